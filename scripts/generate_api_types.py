@@ -243,7 +243,7 @@ IMPORTS = (
     ("typing", ("Any",)),
     ("msgspec", ("Raw",)),
     ("msgspec.structs", ("force_setattr",)),
-    ("kube.apimachinery.meta.hints", ("add_hints",)),
+    ("kube.apimachinery.meta.hints", ("install_attribute_hints",)),
     (
         "kube.apimachinery.meta.struct",
         (

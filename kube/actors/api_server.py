@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kube.actors.runtime.actor import Actor
 from kube.apiserver.coordination.session import Session
-from kube.apiserver.endpoints.pods.kubelets import FindKubelet, no_kubelets
+from kube.apiserver.endpoints.pods.kubelets import FindKubelet, find_no_kubelet
 from kube.apiserver.instance import Instance
 from kube.apiserver.interception import Routes
 from kube.apiserver.loopback import Loopback
@@ -36,7 +36,7 @@ class ApiServer(Actor[None]):
         front_proxy: CertificateAuthority | None = None,
         service_account_key: bytes = b"",
         session: Session | None = None,
-        find_kubelet: FindKubelet = no_kubelets,
+        find_kubelet: FindKubelet = find_no_kubelet,
         routes: Routes | None = None,
     ) -> None:
         self._store = store

@@ -207,12 +207,12 @@ class Controller(Actor[Message]):
             self._log_muted_until.pop(key, None)
         if result.requeue_after is not None:
             self._queue.add_after(key, min(result.requeue_after, MAX_DELAY_SECONDS))
-            self._keep_cause(key)
+            self._save_cause_for_retry(key)
             self._set_timer()
 
     def _handle_failure(self, key: str, error: BaseException) -> None:
         self._log_failure(key, error, self._queue.add_rate_limited(key))
-        self._keep_cause(key)
+        self._save_cause_for_retry(key)
         self._set_timer()
 
     def _log_failure(self, key: str, error: BaseException, seconds: float) -> None:
@@ -229,7 +229,7 @@ class Controller(Actor[Message]):
         else:
             line.error("reconcile failed", exc_info=error)
 
-    def _keep_cause(self, key: str) -> None:
+    def _save_cause_for_retry(self, key: str) -> None:
         """Keep the cause of this reconcile for the retry, unless a newer cause exists."""
         cause = CURRENT.get()
         if cause is not None and cause.parent is not None:

@@ -166,7 +166,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         )
         self._kinds = CustomKinds(self._client.resources)
         if not self._watch_crds or all(map(is_built_in, self._names)):
-            self._start_all()
+            self._start_controllers()
             return None
         return self._start_with_custom_kinds()
 
@@ -179,9 +179,9 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
                 self._kinds.apply_crd_change(None, crd)
         except ApiError as error:  # controllers of built-in kinds don't need the CRDs
             get_logger(USER).warning("custom resources can't be watched without their CRDs", error=str(error))
-        self._start_all()
+        self._start_controllers()
 
-    def _start_all(self) -> None:
+    def _start_controllers(self) -> None:
         later = [name for name in self._names if name in ACTIVATION and name not in self._activated]
         for name in self._names:
             if name not in later:

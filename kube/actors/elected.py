@@ -25,9 +25,7 @@ from kube.client.typed import TypedClient
 log = get_logger(__name__)
 
 EVENT_SOURCES: Final = {"scheduler": "default-scheduler"}
-"""Maps a component to the source name in its Events, where that name differs from the name of the component's
-Lease.
-"""
+"""Maps a component to the source name in its Events, where that name differs from the name of the component's Lease."""
 FLUSH_SECONDS: Final = 0.25
 MAX_PART_NAME_LENGTH: Final = 40
 
@@ -62,7 +60,7 @@ def new_identity(chance: SeededRandom) -> str:
     return f"{socket.gethostname()}_{chance.uid()}"
 
 
-class Elected(Actor[None]):
+class LeaderElectedRunner(Actor[None]):
     """Runs ``component`` as a sibling actor while this process is the leader. Startup completes when the
     component is running or another process is the leader.
 
@@ -147,7 +145,7 @@ class Elected(Actor[None]):
     async def _run_election_loop(self) -> None:
         while not self._finished:
             if self._full_lease:
-                await self._observer.wait_for_state(
+                await self._observer.wait_until_held_or_free(
                     self._full_lease, held=False, meanwhile=self._mark_started
                 )
             await self._elector.run(self._run_as_leader)
@@ -156,7 +154,7 @@ class Elected(Actor[None]):
         """Run the component until the process stops or the Lease is lost."""
         if self._subset_lease_prefix:
             for name in await self._list_subset_leases():
-                await self._observer.wait_for_state(name, held=False)
+                await self._observer.wait_until_held_or_free(name, held=False)
         system = self.context.system
         transport = LeaderTransport(self._transport, self._elector)
         try:
@@ -196,6 +194,6 @@ class Elected(Actor[None]):
     async def _yield_to_full_component(self, ref: Ref[Any]) -> None:
         """Stops this subset of controllers when another process acquires the Lease for the full component."""
         self._has_yielded = False
-        await self._observer.wait_for_state(self._full_lease, held=True)
+        await self._observer.wait_until_held_or_free(self._full_lease, held=True)
         self._has_yielded = True
         await self.context.system.stop_actor(ref)

@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any
 
 from kube.actors.controller_manager import ControllerManager
-from kube.actors.elected import Candidacy, Elected, new_identity
+from kube.actors.elected import Candidacy, LeaderElectedRunner, new_identity
 from kube.actors.runtime.system import ActorSystem
 from kube.apimachinery.arguments import check_argument_types
 from kube.apimachinery.errors import ApiError
@@ -139,7 +139,7 @@ class Controller:
                 identity=new_identity(SeededRandom.system()), lease=lease, namespace=client.namespace
             )
             await system.start(
-                lambda: Elected("manager", create_manager, reported, candidacy), name="election"
+                lambda: LeaderElectedRunner("manager", create_manager, reported, candidacy), name="election"
             )
         else:
             await system.start(lambda: create_manager(reported), name="manager")

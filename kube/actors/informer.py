@@ -42,9 +42,7 @@ return a falsy value, which is faster than an empty iterator.
 """
 
 Missed = Callable[[T | None, T | None], str]
-"""A function that returns the fallback key to send if the ``Keys`` function raised an exception for a
-change.
-"""
+"""A function that returns the fallback key to send if the ``Keys`` function raised an exception for a change."""
 
 
 class WatchStream(ListWatch[T]):
@@ -113,11 +111,11 @@ def _send_messages(tells: Iterable[Tell]) -> Awaitable[None] | None:
         try:
             ref.tell(message)
         except MailboxFullError:
-            return _send_messages_waiting(((ref, message), *rest))
+            return _send_with_backpressure(((ref, message), *rest))
     return None
 
 
-async def _send_messages_waiting(tells: Iterable[Tell]) -> None:
+async def _send_with_backpressure(tells: Iterable[Tell]) -> None:
     """Sends messages in order, waiting whenever a mailbox is full."""
     for ref, message in tells:
         with contextlib.suppress(ActorStoppedError):  # an actor that has stopped needs no message
@@ -163,7 +161,7 @@ class Informer(SharedInformer[T]):
             if old is not None or new is not None:
                 return None
             self.remove_listener(listener)
-            return _send_messages_waiting(on_synced)
+            return _send_with_backpressure(on_synced)
 
         return listener
 

@@ -106,9 +106,7 @@ class StoreMember(Actor[Input]):
             raise
 
     async def _run_disk_operation(self, work: Callable[[], Awaitable[None]]) -> None:
-        """Runs ``work``. Raises UnrecoverableError if data files are missing, because a restart can't restore
-        them.
-        """
+        """Runs ``work``. Raises UnrecoverableError if data files are missing, because a restart can't restore them."""
         try:
             await work()
         except FileNotFoundError as error:

@@ -33,9 +33,7 @@ def _qualified_field_name(package: str, name: str, field: str) -> str:
 
 
 def _find_field(package: str, name: str, field: str) -> Field | None:
-    """Returns the field's entry in ``fields.tsv``, or None for ``apiVersion`` and ``kind``, which that file
-    omits.
-    """
+    """Returns the field's entry in ``fields.tsv``, or None for ``apiVersion`` and ``kind``, which that file omits."""
     return next((each for each in fields_of(package, name) if each.json == field), None)
 
 

@@ -15,9 +15,7 @@ _TYPE_META = ("kind", "apiVersion")
 
 
 class StructSchema:
-    """The patch schema of a Go struct that is listed in ``fields.tsv``. Implements
-    ``strategic.PatchSchema``.
-    """
+    """The patch schema of a Go struct that is listed in ``fields.tsv``. Implements ``strategic.PatchSchema``."""
 
     def __init__(self, package: str, name: str) -> None:
         self._package = package

@@ -175,7 +175,7 @@ def parse_go_type(package: str, text: str) -> GoType:
 
 
 @cache
-def _read_field_table() -> str:
+def _read_fields_tsv() -> str:
     """Reads ``fields.tsv``, which has one line per field, grouped by type."""
     return Path(__file__).with_name("types").joinpath("fields.tsv").read_text(encoding="utf-8")
 
@@ -184,7 +184,7 @@ def _read_field_table() -> str:
 def _all_type_keys() -> tuple[tuple[str, str], ...]:
     """Returns the (package, name) of every type, in the order of ``fields.tsv``."""
     found: dict[tuple[str, str], None] = {}
-    for line in _read_field_table().splitlines()[1:]:
+    for line in _read_fields_tsv().splitlines()[1:]:
         package, name, _ = line.split("\t", 2)
         found[package, name] = None
     return tuple(found)
@@ -193,7 +193,7 @@ def _all_type_keys() -> tuple[tuple[str, str], ...]:
 @memoize(_CACHE_SIZE)
 def _package_lines(package: str) -> str:
     """Returns the lines of ``fields.tsv`` for one package, each preceded by a newline."""
-    text, start = _read_field_table(), f"\n{package}\t"
+    text, start = _read_fields_tsv(), f"\n{package}\t"
     first, last = text.find(start), text.rfind(start)
     return text[first : text.find("\n", last + 1)] if first >= 0 else ""
 

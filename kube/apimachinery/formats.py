@@ -65,7 +65,7 @@ def _is_parsable(parse: Callable[[str], object], text: str) -> bool:
 def _is_email(text: str) -> bool:
     match = _EMAIL.fullmatch(text)
     return match is not None and all(
-        _is_address(host, "", leading_zeros=False) for host in match.groups() if host
+        _is_ip_address(host, "", leading_zeros=False) for host in match.groups() if host
     )
 
 
@@ -81,7 +81,7 @@ def _is_hostname(text: str) -> bool:
 _HOSTNAME_CLASS: Final = {"L": "a", "S": "0"}
 
 
-def _is_address(text: str, mark: str, leading_zeros: bool) -> bool:
+def _is_ip_address(text: str, mark: str, leading_zeros: bool) -> bool:
     if mark not in text or "%" in text:
         return False
     return _is_parsable(ip_address, _LEADING_ZEROS.sub("", text) if leading_zeros and "." in text else text)
@@ -91,9 +91,9 @@ def _is_cidr(text: str) -> bool:
     address, _, bits = text.partition("/")
     if not (bits.isascii() and bits.isdecimal() and len(bits) < 9):
         return False
-    if _is_address(address, ":", leading_zeros=True):
+    if _is_ip_address(address, ":", leading_zeros=True):
         return int(bits) <= 128
-    return _is_address(address, ".", leading_zeros=True) and int(bits) <= 32
+    return _is_ip_address(address, ".", leading_zeros=True) and int(bits) <= 32
 
 
 def _is_mac(text: str) -> bool:
@@ -207,8 +207,8 @@ FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "email": _is_email,
     "hexcolor": _regex_validator(rf"#?(?:{_HEX}{{3}}|{_HEX}{{6}})"),
     "hostname": _is_hostname,
-    "ipv4": lambda text: _is_address(text, ".", leading_zeros=True),
-    "ipv6": lambda text: _is_address(text, ":", leading_zeros=False),
+    "ipv4": lambda text: _is_ip_address(text, ".", leading_zeros=True),
+    "ipv6": lambda text: _is_ip_address(text, ":", leading_zeros=False),
     "isbn": lambda text: _is_isbn10(text) or _is_isbn13(text),
     "isbn10": _is_isbn10,
     "isbn13": _is_isbn13,

@@ -25,9 +25,7 @@ Step = Callable[[list[JsonTree]], Iterable[JsonTree]]
 """One step of a path, which maps the values matched so far to the next matches."""
 
 MAX_VALUES: Final = 100_000
-"""The maximum number of matches per step. Without a limit, unions and recursive descents could multiply the
-matches.
-"""
+"""The maximum number of matches per step. Without a limit, unions and recursive descents could multiply the matches."""
 
 _INT64: Final = range(-(2**63), 2**63)
 _ESCAPE: Final = re.compile(r"\\(x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-3][0-7]{2}|.)", re.DOTALL)
@@ -77,7 +75,7 @@ def _parse_steps(text: str) -> Iterator[Step]:
     at = 0
     while at < len(text) and (char := text[at]) != "}":  # upstream puts the path between braces
         if text.startswith("[?(", at):
-            end = _end_of_filter(text, at + 3)
+            end = _find_filter_end(text, at + 3)
             yield _parse_filter(text[at + 3 : end])
             at = end + 2
         elif text.startswith("....", at):
@@ -94,7 +92,7 @@ def _parse_steps(text: str) -> Iterator[Step]:
             yield _parse_subscript(text[at + 1 : end])
             at = end + 1
         elif char in "\"'":
-            end = _end_of_quote(text, at + 1, char)
+            end = _find_closing_quote(text, at + 1, char)
             yield _constant_step(_unescape_string(text[at + 1 : end], char))
             at = end + 1
         elif char == ".":
@@ -153,7 +151,7 @@ def _unescape_string(text: str, quote: str) -> str:
     return _ESCAPE.sub(replace_escape, text)
 
 
-def _end_of_quote(text: str, start: int, quote: str) -> int:
+def _find_closing_quote(text: str, start: int, quote: str) -> int:
     end = text.find(quote, start)
     while end > 0 and text[end - 1] == "\\":
         end = text.find(quote, end + 1)
@@ -162,10 +160,10 @@ def _end_of_quote(text: str, start: int, quote: str) -> int:
     return end
 
 
-def _end_of_filter(text: str, at: int) -> int:
+def _find_filter_end(text: str, at: int) -> int:
     """Returns the position of the parenthesis in the filter's closing ``)]``."""
     while at < len(text) and text[at] != ")":
-        at = _end_of_quote(text, at + 1, text[at]) + 1 if text[at] in "\"'" else at + 1
+        at = _find_closing_quote(text, at + 1, text[at]) + 1 if text[at] in "\"'" else at + 1
     if at >= len(text):
         raise JSONPathError("unterminated filter")
     if text[at + 1 : at + 2] != "]":

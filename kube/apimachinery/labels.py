@@ -107,7 +107,7 @@ def _validate_requirement(term: Requirement, path: Path | None) -> list[FieldErr
     at = _child_path(path, "values")
     if operator not in _OPERATORS:
         errors.append(field.not_supported(_child_path(path, "operator"), operator, _OPERATORS))
-    elif complaint := _value_count_error(operator, len(values)):
+    elif complaint := _wrong_value_count_message(operator, len(values)):
         errors.append(field.invalid(at, tuple(values), complaint))
     if operator in (GREATER_THAN, LESS_THAN):
         errors.extend(
@@ -121,7 +121,7 @@ def _validate_requirement(term: Requirement, path: Path | None) -> list[FieldErr
     return errors
 
 
-def _value_count_error(operator: str, count: int) -> str:
+def _wrong_value_count_message(operator: str, count: int) -> str:
     if operator in (IN, NOT_IN):
         return "" if count else "for 'in', 'notin' operators, values set can't be empty"
     if operator in (EXISTS, DOES_NOT_EXIST):

@@ -313,7 +313,7 @@ def name_is_dns_subdomain(name: str, prefix: bool = False) -> Complaints:
     return _check_dns1123_subdomain(_mask_trailing_dash(name) if prefix else name)
 
 
-def check_long_name(name: str, prefix: bool = False) -> Complaints:
+def check_subdomain_any_prefix(name: str, prefix: bool = False) -> Complaints:
     """Validates a DNS subdomain name, but accepts any generateName prefix."""
     return () if prefix else _check_dns1123_subdomain(name)
 

@@ -52,9 +52,7 @@ _BINARY_SUFFIX: Final = ("", *_BINARY)
 
 _MAX_DIGITS: Final = 18
 _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
-"""Maps each binary suffix to the maximum number of digits for which upstream prints a quantity as it was
-written.
-"""
+"""Maps each binary suffix to the maximum number of digits for which upstream prints a quantity as it was written."""
 
 
 class Quantity(str, metaclass=PlainStr):
@@ -215,18 +213,18 @@ def compare(left: Quantity, right: Quantity) -> int:
     return (a > b) - (a < b)
 
 
-def _combined_format(left: Quantity, right: Quantity) -> Format:
+def _result_suffix_format(left: Quantity, right: Quantity) -> Format:
     return quantity_format(right if is_zero(left) else left)
 
 
 def add(left: Quantity, right: Quantity) -> Quantity:
     """Returns the sum, in the suffix style of `left`, or of `right` if `left` is zero."""
-    return from_nano(parse_quantity(left) + parse_quantity(right), _combined_format(left, right))
+    return from_nano(parse_quantity(left) + parse_quantity(right), _result_suffix_format(left, right))
 
 
 def sub(left: Quantity, right: Quantity) -> Quantity:
     """Returns the difference, in the suffix style of `left`, or of `right` if `left` is zero."""
-    return from_nano(parse_quantity(left) - parse_quantity(right), _combined_format(left, right))
+    return from_nano(parse_quantity(left) - parse_quantity(right), _result_suffix_format(left, right))
 
 
 def from_nano(nano: int, style: Format = Format.DECIMAL_SI) -> Quantity:

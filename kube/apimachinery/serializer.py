@@ -115,7 +115,7 @@ def decode(kind: type[T], data: bytes) -> T:
     try:
         found: T = _DECODERS[kind].decode(data)
     except _FAILURES:
-        found = _decode_exactly(kind, data, DecodeContext(cuts_numbers=True)).object
+        found = _decode_like_go(kind, data, DecodeContext(cuts_numbers=True)).object
     return found
 
 
@@ -135,18 +135,18 @@ def decode_strict(
     try:
         found: T = _DECODERS[kind].decode(data)
     except _FAILURES:
-        decoded = _decode_exactly(kind, data, DecodeContext(converts=converts))
+        decoded = _decode_like_go(kind, data, DecodeContext(converts=converts))
         return Decoded(decoded.object) if mode == IGNORE else decoded
     # The fast decoder detects neither duplicate fields nor invalid data inside free-form values.
     if encoded or (
         jsontext.is_well_formed(data) if mode == IGNORE else not jsontext.may_have_duplicate_keys(data)
     ):
         return Decoded(found)
-    decoded = _decode_exactly(kind, data, DecodeContext())
+    decoded = _decode_like_go(kind, data, DecodeContext())
     return Decoded(decoded.object) if mode == IGNORE else decoded
 
 
-def _decode_exactly(kind: type, data: bytes, walk: DecodeContext) -> Decoded[Any]:
+def _decode_like_go(kind: type, data: bytes, walk: DecodeContext) -> Decoded[Any]:
     """Decodes the object as Go would, reporting unknown and duplicate fields. Raises DecodeError."""
     try:
         found = _normalized_body_decoder(kind).decode(encode(exact_decoder.normalize_body(kind, data, walk)))

@@ -161,10 +161,10 @@ class AccessControl:
     def _build_authorizer(self, mode: str, webhooks: Iterator[WebhookAuthorization]) -> Authorizer:
         if mode == "Webhook":
             from kube.apiserver.authorization.webhook import WebhookAuthorizer  # noqa: PLC0415  # rarely needed
-            from kube.apiserver.webhook.review import Reviewer  # noqa: PLC0415  # rarely needed
+            from kube.apiserver.webhook.review import ReviewWebhookClient  # noqa: PLC0415  # rarely needed
 
             webhook = next(webhooks)
-            reviewer = Reviewer(
+            reviewer = ReviewWebhookClient(
                 webhook.webhook, "authorization.k8s.io", "SubjectAccessReview", self._client, self._clock
             )
             return WebhookAuthorizer(reviewer, webhook, self._clock)
@@ -194,9 +194,9 @@ class AccessControl:
             )
         if options.webhook is not None:
             from kube.apiserver.authentication.webhook_tokens import WebhookTokenAuthenticator  # noqa: PLC0415  # rarely needed
-            from kube.apiserver.webhook.review import Reviewer  # noqa: PLC0415  # rarely needed
+            from kube.apiserver.webhook.review import ReviewWebhookClient  # noqa: PLC0415  # rarely needed
 
-            reviewer = Reviewer(
+            reviewer = ReviewWebhookClient(
                 options.webhook, "authentication.k8s.io", "TokenReview", self._client, self._clock
             )
             yield WebhookTokenAuthenticator(reviewer, options.webhook_seconds, self._clock)

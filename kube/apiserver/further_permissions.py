@@ -11,12 +11,12 @@ from kube.apiserver.authorization.rbac import GROUP
 
 CERTIFICATES: Final = "certificates.k8s.io"
 CHECKED_GROUPS: Final = (GROUP, CERTIFICATES)
-"""The API groups for which ``rules_for_write`` has rules."""
+"""The API groups for which ``extra_rbac_rules_for_write`` has rules."""
 _DISCOVERY: Final = RULES["system:discovery"][0].non_resource_urls
 """The paths that every authenticated user may read."""
 
 
-def rules_for_path(verb: str, path: str) -> Iterator[PolicyRule]:
+def rbac_rules_for_path(verb: str, path: str) -> Iterator[PolicyRule]:
     """Yields the RBAC rule needed for a non-resource URL. Skips public paths, test bench paths, and paths
     that a rule cannot match exactly.
     """
@@ -26,7 +26,7 @@ def rules_for_path(verb: str, path: str) -> Iterator[PolicyRule]:
         yield PolicyRule(verbs=(verb,), non_resource_urls=(path,))
 
 
-def rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRule]:
+def extra_rbac_rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRule]:
     """Yields the additional RBAC rules needed to store ``obj``. They apply in the object's namespace."""
     match obj.kind, subresource:
         case "ClusterRole", _ if obj.aggregation_rule is not None:

@@ -26,7 +26,7 @@ from kube.apiserver.admission.chain import Chain
 from kube.apiserver.admission.dynamic import AdmissionDependencies, dynamic_plugins
 from kube.apiserver.admission.plugins.chain import default_chain, optional_plugins
 from kube.apiserver.admission.plugins.lookup import Lookup
-from kube.apiserver.admission.plugins.simulated_tests import SimulatedTests
+from kube.apiserver.admission.plugins.simulated_tests import SimulatedHelmTestWarner
 from kube.apiserver.aggregator.controller import Aggregator
 from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionRest
 from kube.apiserver.apiextensions.controller import CrdController
@@ -50,7 +50,7 @@ from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.openid_metadata import OpenIDMetadataHandler
 from kube.apiserver.endpoints.paths import LazyDocumentHandler, PathHandler, StaticDocumentHandler
 from kube.apiserver.endpoints.pods.connections import ConnectionHandler
-from kube.apiserver.endpoints.pods.kubelets import FindKubelet, no_kubelets
+from kube.apiserver.endpoints.pods.kubelets import FindKubelet, find_no_kubelet
 from kube.apiserver.endpoints.resources import ResourceHandler
 from kube.apiserver.endpoints.zpages import ZPages
 from kube.apiserver.flowcontrol.controller import FlowController
@@ -72,7 +72,7 @@ from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.services.strategy import ServiceStrategy
 from kube.apiserver.registry.table import install_all_resources
 from kube.apiserver.start_hooks import Hook, StartHooks
-from kube.apiserver.storage.check import StoreCheck
+from kube.apiserver.storage.check import StoreHealthCheck
 from kube.apiserver.storage.compaction import Compactor
 from kube.apiserver.storage.factory import StorageFactory
 from kube.base.cause import CauseFactory
@@ -123,7 +123,7 @@ class Instance:
         front_proxy: CertificateAuthority | None = None,
         service_account_key: bytes = b"",
         session: Session | None = None,
-        find_kubelet: FindKubelet = no_kubelets,
+        find_kubelet: FindKubelet = find_no_kubelet,
         interceptor: Interceptor | None = None,
         routes: Routes | None = None,
     ) -> None:
@@ -157,7 +157,7 @@ class Instance:
         self._interceptor = interceptor
         self._routes = routes
         self._leases: MasterLeases | None = None
-        self._store_check = StoreCheck(store, clock, metrics)
+        self._store_check = StoreHealthCheck(store, clock, metrics)
         self._stopping = False
 
         self.access = AccessControl(
@@ -290,7 +290,7 @@ class Instance:
         )
         optional = optional_plugins(self.options.enabled_plugins, self.table, self.authorizer)
         if self.options.unscripted is not None:
-            optional += (SimulatedTests(self.stores, self.options.unscripted),)
+            optional += (SimulatedHelmTestWarner(self.stores, self.options.unscripted),)
         return default_chain(
             self.stores,
             self.authorizer,

@@ -12,7 +12,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.filters import Inner, RequestState
 from kube.apiserver.endpoints.resources import success_status_code
-from kube.apiserver.further_permissions import CHECKED_GROUPS, rules_for_path, rules_for_write
+from kube.apiserver.further_permissions import CHECKED_GROUPS, extra_rbac_rules_for_write, rbac_rules_for_path
 from kube.apiserver.http.deadlines import Deadline
 from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpgrade, UpgradableConnection
 from kube.apiserver.registry.rest import ObjectResult, Result
@@ -154,7 +154,7 @@ class Interceptor:
     def _log_unhandled_request(self, exchange: RequestState, status: int) -> None:
         info = exchange.info
         if not info.is_resource_request:
-            for rule in rules_for_path(info.verb, info.path[:_MAX_LOGGED_LENGTH]):
+            for rule in rbac_rules_for_path(info.verb, info.path[:_MAX_LOGGED_LENGTH]):
                 self.requests.add_rule(exchange.user.username, exchange.observation.agent, "", rule)
         elif not exchange.observation.is_logged:
             logged = LoggedRequest(
@@ -222,7 +222,7 @@ class InterceptedBackend:
     def _record_extra_rbac_rules(self, call: InterceptedCall) -> None:
         request, result = call.request, call.result
         if call.agent is not None and request.verb in _STORING and isinstance(result, ObjectResult):
-            for rule in rules_for_write(result.object, request.subresource):
+            for rule in extra_rbac_rules_for_write(result.object, request.subresource):
                 self._interceptor.requests.add_rule(
                     call.user, call.agent, result.object.metadata.namespace, rule
                 )

@@ -101,12 +101,12 @@ class StartHooks:
         self._log = get_logger(__name__)
         for hook in self._pending:
             for name in (hook, *_HOOK_ALIASES.get(hook, ())):
-                health.add(f"poststarthook/{name}", partial(self._check_hook, hook))
-        health.add("informer-sync", partial(self._check_hook, Hook.DEFINITIONS), "readyz")
+                health.add(f"poststarthook/{name}", partial(self._check_hook_finished, hook))
+        health.add("informer-sync", partial(self._check_hook_finished, Hook.DEFINITIONS), "readyz")
         if listens:
-            health.add("autoregister-completion", partial(self._check_hook, Hook.API_SERVICES))
+            health.add("autoregister-completion", partial(self._check_hook_finished, Hook.API_SERVICES))
 
-    def _check_hook(self, name: Hook) -> str:
+    def _check_hook_finished(self, name: Hook) -> str:
         return "not finished" if name in self._pending else ""
 
     async def run(self, name: Hook, *works: Work) -> None:

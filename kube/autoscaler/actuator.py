@@ -33,7 +33,7 @@ _MAX_GRACEFUL_TERMINATION: Final = 600
 _HEADROOM: Final = 30.0
 
 
-class Deletion(Struct, frozen=True):
+class NodeDeletion(Struct, frozen=True):
     since: float
     is_drain: bool
 
@@ -44,7 +44,7 @@ class Actuator:
         self._provider = provider
         self._nodes = environment.listers.lister(Node)
         self._pods = environment.listers.lister(Pod)
-        self.deletions: dict[str, Deletion] = {}
+        self.deletions: dict[str, NodeDeletion] = {}
         self.last_failure = -inf
 
     async def set_taint(self, node: Node, taint: str, unremovable: str = "") -> bool:
@@ -70,7 +70,7 @@ class Actuator:
 
     async def start_deletion(self, node: Node, *, is_drain: bool) -> None:
         if await self.set_taint(node, TO_BE_DELETED):
-            self.deletions[node.metadata.name] = Deletion(self._environment.monotonic(), is_drain)
+            self.deletions[node.metadata.name] = NodeDeletion(self._environment.monotonic(), is_drain)
             self._environment.recorder.event(
                 node, NORMAL, "ScaleDown", "marked the node as toBeDeleted/unschedulable"
             )

@@ -122,7 +122,7 @@ class ClusterAutoscaler:
         starting = {name: each.node for name, each in upcoming.items()}
         await snapshot.update()
         members = self._nodes_by_group(starting)
-        if not self._check_health(starting):
+        if not self._check_enough_nodes_ready(starting):
             self._planner.unneeded = {}
             return False
         pods = list(filter(scale_up.is_unschedulable, snapshot.pods()))
@@ -131,7 +131,7 @@ class ClusterAutoscaler:
                 snapshot.remove_node(name)
                 snapshot.add_node(node)
             if not await self._scale_up(members, await scale_up.filter_out_schedulable(snapshot, pods)):
-                self._restore_minimum(members)
+                self._restore_minimum_group_sizes(members)
             await self._scale_down(members, starting)
         return bool(pods)
 
@@ -145,7 +145,7 @@ class ClusterAutoscaler:
                 members[group.name].append(node)
         return members
 
-    def _check_health(self, starting: Mapping[str, Node]) -> bool:
+    def _check_enough_nodes_ready(self, starting: Mapping[str, Node]) -> bool:
         nodes = self._snapshot.nodes()
         unready = sum(not is_node_ready(node) and node.metadata.name not in starting for node in nodes)
         is_healthy = unready <= max(_OK_UNREADY_COUNT, _MAX_UNREADY_SHARE * len(nodes))
@@ -157,12 +157,14 @@ class ClusterAutoscaler:
     async def _scale_up(self, members: Members, pods: Sequence[Pod]) -> bool:
         """Scales up at most one node group, and returns whether it did."""
         now, recorder = self._environment.now(), self._environment.recorder
-        pods = [pod for pod in pods if not scale_up.is_delayed(pod, now)]
+        pods = [pod for pod in pods if not scale_up.is_scale_up_delayed(pod, now)]
         if all(scale_up.pod_age(pod, now) < _NEW_POD_BUFFER for pod in pods):
             return False
         full = [group for group in self._groups if len(members[group.name]) >= (group.max or 0)]
         options = [
-            await scale_up.estimate(self._snapshot, group, _count_by_zone(members[group.name]), pods)
+            await scale_up.estimate_scale_up(
+                self._snapshot, group, _count_nodes_by_zone(members[group.name]), pods
+            )
             for group in self._groups
             if group not in full
         ]
@@ -188,12 +190,12 @@ class ClusterAutoscaler:
             recorder.event(pod, NORMAL, "TriggeredScaleUp", f"pod triggered scale-up: {change}")
         return True
 
-    def _restore_minimum(self, members: Members) -> None:
+    def _restore_minimum_group_sizes(self, members: Members) -> None:
         """Adds nodes to groups that fell below their minimum size, as a cloud's autoscaling group does."""
         for group in self._groups:
-            zones = _count_by_zone(members[group.name])
+            zones = _count_nodes_by_zone(members[group.name])
             while zones.total() < group.min:
-                zone = group.emptiest_zones(zones)[0]
+                zone = group.zones_by_fewest_nodes(zones)[0]
                 zones[zone] += 1
                 self._provider.create(group, (zone,))
 
@@ -229,5 +231,5 @@ class ClusterAutoscaler:
                 writes += await actuator.set_taint(node, taint, planner.unremovable.get(name, ("",))[0])
 
 
-def _count_by_zone(nodes: Iterable[Node]) -> Counter[str]:
+def _count_nodes_by_zone(nodes: Iterable[Node]) -> Counter[str]:
     return Counter(node.metadata.labels.get(ZONE_LABEL, "") for node in nodes)

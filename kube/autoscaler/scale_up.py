@@ -25,7 +25,7 @@ _BYTES_PER_MILLICORE: Final = 8_000_000
 """The amount of memory that costs the same as one millicore in cluster-autoscaler's GCE prices."""
 
 
-class Option(Struct, frozen=True):
+class ScaleUpOption(Struct, frozen=True):
     """A way to schedule ``pods``: add one node to ``group`` for each entry in ``zones``. ``requested`` and
     ``capacity`` are the CPU and memory totals of the new nodes.
     """
@@ -50,7 +50,7 @@ def pod_age(pod: Pod, now: float) -> float:
     return now - to_seconds(created) if created else 0.0
 
 
-def is_delayed(pod: Pod, now: float) -> bool:
+def is_scale_up_delayed(pod: Pod, now: float) -> bool:
     with suppress(KeyError, ValueError):
         return pod_age(pod, now) <= duration_nanoseconds(pod.metadata.annotations[_DELAY_ANNOTATION]) / 1e9
     return False
@@ -69,7 +69,9 @@ async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> lis
     return [pod for pod in sorted(pods, key=sort_key) if not await snapshot.schedule(pod)]
 
 
-async def estimate(snapshot: Snapshot, group: NodeGroup, zones: Counter[str], pods: Iterable[Pod]) -> Option:
+async def estimate_scale_up(
+    snapshot: Snapshot, group: NodeGroup, zones: Counter[str], pods: Iterable[Pod]
+) -> ScaleUpOption:
     """Bin-packs the pods onto new nodes of the group (first fit decreasing). ``zones`` counts its existing
     nodes per zone.
     """
@@ -80,11 +82,11 @@ async def estimate(snapshot: Snapshot, group: NodeGroup, zones: Counter[str], po
     hopeless: set[object] = set()
     sizes = {resource: get_resource_amount(sample.allocatable, resource) or 1 for resource in (CPU, MEMORY)}
 
-    def node_fraction(pod: Pod) -> float:
+    def requested_node_fraction(pod: Pod) -> float:
         return sum(snapshot.pod_requests(pod).get(resource, 0) / size for resource, size in sizes.items())
 
     async def schedule_on_new_node(pod: Pod) -> bool:
-        for zone in group.emptiest_zones(zones) if len(added) < limit else ():
+        for zone in group.zones_by_fewest_nodes(zones) if len(added) < limit else ():
             mark, node = snapshot.savepoint(), _new_node(group, len(added), zone)
             snapshot.add_node(node)
             if await snapshot.schedule(pod, (node.metadata.name,)):
@@ -95,14 +97,14 @@ async def estimate(snapshot: Snapshot, group: NodeGroup, zones: Counter[str], po
         return False
 
     with snapshot.fork():
-        for pod in sorted(pods, key=node_fraction, reverse=True):
+        for pod in sorted(pods, key=requested_node_fraction, reverse=True):
             if (signature := snapshot.pod_signature(pod)) in hopeless:
                 continue
             if await snapshot.schedule(pod, added) or await schedule_on_new_node(pod):
                 helped.append(pod)
             else:
                 hopeless.add(signature)
-    return Option(
+    return ScaleUpOption(
         group,
         tuple(added.values()),
         helped,
@@ -121,14 +123,14 @@ def _request_cost(requests: Mapping[str, int]) -> int:
     return requests.get(CPU, 0) * _BYTES_PER_MILLICORE + requests.get(MEMORY, 0)
 
 
-def _wasted_fraction(option: Option) -> float:
+def _unused_capacity_fraction(option: ScaleUpOption) -> float:
     return sum(1 - option.requested[name] / total for name, total in option.capacity.items() if total)
 
 
-_SCORES: Final[Mapping[str, Callable[[Option], float]]] = {
+_SCORES: Final[Mapping[str, Callable[[ScaleUpOption], float]]] = {
     "random": lambda _: 0,
     "most-pods": lambda option: -len(option.pods),
-    "least-waste": _wasted_fraction,
+    "least-waste": _unused_capacity_fraction,
     "least-nodes": lambda option: len(option.zones),
     "price": lambda option: (
         len(option.zones) * (option.group.price or 0) / (_request_cost(option.requested) or 1)
@@ -138,7 +140,9 @@ _SCORES: Final[Mapping[str, Callable[[Option], float]]] = {
 """Maps each expander's name to a function that scores a scale-up option. The lowest score wins."""
 
 
-def choose_best_option(options: Sequence[Option], expanders: Iterable[str], chance: random.Random) -> Option:
+def choose_best_option(
+    options: Sequence[ScaleUpOption], expanders: Iterable[str], chance: random.Random
+) -> ScaleUpOption:
     for score in map(_SCORES.__getitem__, expanders):
         best = min(map(score, options))
         options = [option for option in options if score(option) == best]

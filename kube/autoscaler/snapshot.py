@@ -25,9 +25,7 @@ from kube.scheduler.schedule_one import RejectionResult, SchedulingCycle
 from kube.scheduler.scheduler import Scheduler
 
 EXPENDABLE_BELOW: Final = -10
-"""Pods below this priority neither trigger a scale-up nor block a scale-down
-(--expendable-pods-priority-cutoff).
-"""
+"""Pods below this priority neither trigger a scale-up nor block a scale-down (--expendable-pods-priority-cutoff)."""
 
 
 def is_expendable(pod: Pod) -> bool:
@@ -160,7 +158,7 @@ class Snapshot:
         pod = _with_node_name(pod, "")
         evaluation = self._get_scheduling_cycle(pod).evaluate(PodInfo(pod, self._cache.facts.get_facts(pod)))
         if not isinstance(evaluation, RejectionResult):
-            for row in evaluation.feasible_rows().tolist():
+            for row in evaluation.feasible_node_indexes().tolist():
                 name: str = self._cache.columns.names[row]
                 if among is None or name in among:
                     self._add_pod(pod, name)

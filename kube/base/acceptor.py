@@ -146,7 +146,7 @@ class Acceptor:
             if descriptors.are_scarce():
                 listener.accepted.pop(connected, None)
                 connected.close()
-                self._warn("too many open files: rejecting connections until some are closed")
+                self._warn_rate_limited("too many open files: rejecting connections until some are closed")
             else:
                 self._connecting.start(self._connect(listener, connected, client), name="connect")
 
@@ -159,11 +159,13 @@ class Acceptor:
             if getattr(error, "reason", None) in _UNTRUSTED:
                 why = getattr(error, "verify_message", "") or "it has none"
                 where = f"{client[0]}:{client[1]}" if isinstance(client, tuple) else str(client)
-                self._warn("a client's certificate is refused", client=where, why=why, remedy=_REMEDY)
+                self._warn_rate_limited(
+                    "a client's certificate is refused", client=where, why=why, remedy=_REMEDY
+                )
             else:
                 log.debug("TLS handshake failed", client=client, error=str(error))
 
-    def _warn(self, what: str, **fields: str) -> None:
+    def _warn_rate_limited(self, what: str, **fields: str) -> None:
         now = asyncio.get_running_loop().time()
         if now - self._last_warned.get(what, float("-inf")) >= WARNING_INTERVAL_SECONDS:
             self._last_warned[what] = now

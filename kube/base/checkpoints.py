@@ -21,9 +21,7 @@ Queue = Literal["requests", "informers", "controllers", "scheduler", "pods"]
 """Each kind of work has its own queue, so that a list or an informer never waits behind thousands of pods."""
 
 STEP: Final = 32
-"""The default checkpoint cost in microseconds. It is the duration of the smallest unit of work that calls the
-API.
-"""
+"""The default checkpoint cost in microseconds. It is the duration of the smallest unit of work that calls the API."""
 _FEW: Final = 8
 
 QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")

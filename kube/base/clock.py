@@ -162,9 +162,7 @@ class JumpingClock:
                     alarm.handle = loop.call_later(alarm.deadline - now, alarm.fire)
 
     def seconds_until_next_timer(self) -> float:
-        """Return the seconds until the next timer, or infinity if no timer is set. Call it within
-        `suspend_timers`.
-        """
+        """Return the seconds until the next timer, or infinity if no timer is set. Call it within `suspend_timers`."""
         heap = self._heap
         while heap and heap[0][2] not in self._pending:
             heapq.heappop(heap)
@@ -271,9 +269,7 @@ class StallGuard:
         return self._counted + min(self._read() - self._anchor, self._limit)
 
     async def sleep(self, seconds: float) -> None:
-        """Sleep until this clock has advanced by `seconds`. An event loop stall therefore extends the
-        sleep.
-        """
+        """Sleep until this clock has advanced by `seconds`. An event loop stall therefore extends the sleep."""
         deadline = self.monotonic() + seconds
         # Sleep for at least 2 ns. In virtual time a shorter sleep could round to zero, and the caller would
         # then loop forever.

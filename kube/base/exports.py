@@ -18,9 +18,7 @@ _COMMON_TYPE_MODULES: Final = (
     "kube.api.types.core_v1",
     "kube.api.types.apps_v1",
 )
-"""The modules that define the most common types that are nested in API objects, such as ObjectMeta and
-Container.
-"""
+"""The modules that define the most common types that are nested in API objects, such as ObjectMeta and Container."""
 
 
 def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], Any]:

@@ -55,16 +55,16 @@ def add_process_metrics(metrics: Metrics, *wanted: str) -> None:
             "process_virtual_memory_bytes": lambda: _read_statm_bytes(0),
             "process_start_time_seconds": _start_time,
             "process_open_fds": lambda: sum(1 for _ in (_PROC_SELF / "fd").iterdir()),
-            "process_max_fds": _max_files,
+            "process_max_fds": _read_open_file_limit,
         }
     for name, read in reads.items():
         if wanted and name not in wanted:
             continue
         kind = "counter" if name.endswith("_total") else "gauge"
-        metrics.register_callback(name, _NAMES[name], _unlabeled_reader(read), kind=kind)
+        metrics.register_callback(name, _NAMES[name], _build_unlabeled_reader(read), kind=kind)
 
 
-def _unlabeled_reader(read: Callable[[], float]) -> Callable[[], Reading]:
+def _build_unlabeled_reader(read: Callable[[], float]) -> Callable[[], Reading]:
     return lambda: [((), read())]
 
 
@@ -72,7 +72,7 @@ def _read_statm_bytes(column: int) -> float:
     return int((_PROC_SELF / "statm").read_text().split()[column]) * PAGESIZE
 
 
-def _max_files() -> float:
+def _read_open_file_limit() -> float:
     lines = (_PROC_SELF / "limits").read_text().splitlines()
     return float(next(line for line in lines if line.startswith("Max open files")).split()[3])
 

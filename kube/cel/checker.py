@@ -143,7 +143,7 @@ class Checker:
         for overload in overloads:
             if overload.member != member:
                 continue
-            if _obviously_incompatible(given, overload.arguments):
+            if _are_obviously_incompatible(given, overload.arguments):
                 # Use up the type variable numbers that this overload would get, because error messages show
                 # the numbering.
                 self.fresh += len(overload.parameters)
@@ -281,7 +281,7 @@ def is_optional(subject: Type) -> bool:
     return subject.kind is Kind.OPAQUE and subject.name == "optional_type"
 
 
-def _obviously_incompatible(given: Sequence[Type], wanted: Sequence[Type]) -> bool:
+def _are_obviously_incompatible(given: Sequence[Type], wanted: Sequence[Type]) -> bool:
     """Returns whether the types obviously don't match. This quick test rules out most overloads of an operator."""
     return len(given) != len(wanted) or any(
         left.kind is not right.kind and left.kind not in _ADAPTABLE and right.kind not in _ADAPTABLE

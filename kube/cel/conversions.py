@@ -26,7 +26,7 @@ from kube.cel.values import type_of as type_of_value
 _A: Final = type_parameter("A")
 
 
-def _copy_cost(subject: str | bytes, _: Any) -> int:
+def _string_copy_cost(subject: str | bytes, _: Any) -> int:
     return -(-size(subject) // 10)
 
 
@@ -114,7 +114,7 @@ def _build_overloads() -> list[Overload]:
             (source,),
             target,
             call,
-            cost=_copy_cost if {source, target} == {STRING, BYTES} else 1,
+            cost=_string_copy_cost if {source, target} == {STRING, BYTES} else 1,
         )
         for name, source, target, call in sorted(
             rows, key=lambda row: (row[0], names[row[1]] != names[row[2]])

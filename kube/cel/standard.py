@@ -40,7 +40,7 @@ def traversal_cost(length: int) -> int:
     return -(-length // 10)
 
 
-def _first_argument_cost(subject: Any, *_: Any) -> int:
+def _first_argument_traversal_cost(subject: Any, *_: Any) -> int:
     return traversal_cost(size(subject))
 
 
@@ -255,7 +255,7 @@ FUNCTIONS: Final = (
         BOOL,
         str.endswith,
         member=True,
-        cost=_first_argument_cost,
+        cost=_first_argument_traversal_cost,
     ),
     Overload(
         "startsWith",
@@ -264,7 +264,7 @@ FUNCTIONS: Final = (
         BOOL,
         str.startswith,
         member=True,
-        cost=_first_argument_cost,
+        cost=_first_argument_traversal_cost,
     ),
     Overload("matches", "matches", (STRING, STRING), BOOL, placeholder_implementation),
     Overload("matches", "matches_string", (STRING, STRING), BOOL, placeholder_implementation, member=True),

@@ -92,7 +92,7 @@ def _validate_format_call(node: Call) -> Iterator[Issue]:
     def check(index: int, verb: str, _: int | None) -> str:
         nonlocal used
         used = index + 1
-        if wrong := _find_unformattable(values.elements[index], verb.lower()):
+        if wrong := _find_unformattable_argument(values.elements[index], verb.lower()):
             raise _InvalidFormatArgument(wrong, unsupported_type_error(verb, wrong.type))
         return ""
 
@@ -108,10 +108,12 @@ def _validate_format_call(node: Call) -> Iterator[Issue]:
             yield Issue(node.position, f"too many arguments supplied to string.format {count}")
 
 
-def _find_unformattable(node: Node, verb: str) -> Node | None:
+def _find_unformattable_argument(node: Node, verb: str) -> Node | None:
     """Returns the argument or nested element that ``verb`` cannot format, or None."""
     if node.type.kind is not Kind.DYN and node.type.kind not in ACCEPTED[verb][0]:
         return node
     if verb != "s" or not isinstance(node, ListLiteral | MapLiteral):
         return None
-    return next((wrong for part in child_nodes(node) if (wrong := _find_unformattable(part, verb))), None)
+    return next(
+        (wrong for part in child_nodes(node) if (wrong := _find_unformattable_argument(part, verb))), None
+    )

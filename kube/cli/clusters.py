@@ -156,7 +156,7 @@ def reserve_cluster_name(name: str | None) -> NamedCluster:
     raise AssertionError
 
 
-def check_name(_context: click.Context, _parameter: click.Parameter, value: Any) -> Any:
+def validate_cluster_name(_context: click.Context, _parameter: click.Parameter, value: Any) -> Any:
     """A click callback that accepts the same cluster names as the kind tool. Raises click.BadParameter."""
     for name in (value,) if isinstance(value, str) else value or ():
         if not re.fullmatch(r"[a-z0-9]([a-z0-9.-]{0,48}[a-z0-9])?", name):
@@ -199,7 +199,7 @@ def list_(output: str) -> None:
 
 
 @click.command()
-@click.argument("names", metavar="[NAME]...", nargs=-1, callback=check_name)
+@click.argument("names", metavar="[NAME]...", nargs=-1, callback=validate_cluster_name)
 @click.option("--all", "everything", is_flag=True, help="Stop all clusters of this user on this machine.")
 def down(names: tuple[str, ...], everything: bool) -> None:
     """Stop clusters and wait for them to exit. Without a NAME, stop the cluster named default.

@@ -26,7 +26,7 @@ from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
 from kube.cri.registries import RegistrySettings
 
 if TYPE_CHECKING:
-    from kube.cri.images.installation import Progress, Watcher
+    from kube.cri.images.installation import LayerProgress, Watcher
     from kube.cri.images.store import ImageStore
 
 T = TypeVar("T")
@@ -209,7 +209,7 @@ def _show_progress_bars() -> Iterator["Watcher"]:
     with Bars(*columns, console=console, disable=not console.is_terminal) as bars:
         tasks: dict[str, Any] = {}
 
-        def update_bar(progress: "Progress") -> None:
+        def update_bar(progress: "LayerProgress") -> None:
             if progress.layer not in tasks:
                 tasks[progress.layer] = bars.add_task(
                     _short_digest(progress.layer), total=progress.size, state=""

@@ -7,7 +7,7 @@ import click
 from kube.base import text
 from kube.cli.clusters import OWN_KUBECONFIG
 from kube.cli.errors import CommandError
-from kube.cli.target import find_own_kubeconfig, name_option
+from kube.cli.target import find_kube_up_kubeconfig, name_option
 from kube.client import errors
 from kube.client.kubeconfig import kubeconfig as files
 
@@ -30,7 +30,7 @@ from kube.client.kubeconfig import kubeconfig as files
 )
 def kubeconfig(name: str | None, source: Path | None, merge: bool, into: Path) -> None:
     """Print a running cluster's kubeconfig, or merge it into your own."""
-    source = find_own_kubeconfig(source, name)
+    source = find_kube_up_kubeconfig(source, name)
     try:
         config = files.load(source)
         if not merge:

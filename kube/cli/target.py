@@ -10,7 +10,7 @@ from typing import Final
 
 import click
 
-from kube.cli.clusters import DEFAULT, NamedCluster, check_name, list_running_clusters
+from kube.cli.clusters import DEFAULT, NamedCluster, list_running_clusters, validate_cluster_name
 from kube.cli.errors import CommandError, warn
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
@@ -18,16 +18,16 @@ from kube.client.kubeconfig import kubeconfig
 DEFAULT_HELP: Final = "$KUBECONFIG, or else the cluster of kube up"
 
 name_option: Final = click.option(
-    "--name", callback=check_name, help=f"The cluster, as in kube list.  [default: {DEFAULT_HELP}]"
+    "--name", callback=validate_cluster_name, help=f"The cluster, as in kube list.  [default: {DEFAULT_HELP}]"
 )
 
 
 def find_kubeconfig(given: Path | None) -> Path | None:
     """Returns the kubeconfig path for any kind of cluster, or None to use $KUBECONFIG. Raises CommandError."""
-    return None if given is None and os.environ.get("KUBECONFIG") else find_own_kubeconfig(given, None)
+    return None if given is None and os.environ.get("KUBECONFIG") else find_kube_up_kubeconfig(given, None)
 
 
-def find_own_kubeconfig(given: Path | None, name: str | None) -> Path:
+def find_kube_up_kubeconfig(given: Path | None, name: str | None) -> Path:
     """Returns the kubeconfig path for commands that create or print credentials. $KUBECONFIG often points to
     a production cluster, so it is used only if it selects a ``kube up`` cluster. The file may not exist.
     Raises CommandError.

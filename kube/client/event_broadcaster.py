@@ -96,9 +96,7 @@ class EventBroadcaster:
     ) -> None:
         self._client = client
         self._clients: dict[str, TypedClient] = {}
-        """Maps a host name to the client that writes its events, for hosts that have their own
-        credentials.
-        """
+        """Maps a host name to the client that writes its events, for hosts that have their own credentials."""
         self.clock = clock
         self.chance = chance
         self._names = EventNameGenerator(chance)
@@ -263,11 +261,11 @@ class EventBroadcaster:
         host = self._host_key(write)
         if host not in self._held_by_host:
             self._held_by_host[host] = deque()
-            self._tasks.start(self._reconnect(host), name="reconnect")
+            self._tasks.start(self._retry_until_reconnected(host), name="reconnect")
         write.tries = tries
         self._held_by_host[host].append(write)
 
-    async def _reconnect(self, host: str) -> None:
+    async def _retry_until_reconnected(self, host: str) -> None:
         """Retries a host's first event until the server responds, then hands the remaining events back to the
         writers.
         """

@@ -84,7 +84,7 @@ def add_status_subresource_hint(error: ApiError, resource: Resource, subresource
         )
 
 
-def warn_of_base64(obj: Any) -> None:
+def warn_of_str_in_secret_data(obj: Any) -> None:
     """Warns about a str in a Secret's ``data``. It is probably a mistake, but existing programs may rely on
     it being decoded as base64.
     """

@@ -164,7 +164,7 @@ async def wait_until_observed(
         await retries.back_off(saw_event=False)
 
 
-def is_deleted(uid: str) -> Callable[[Any], bool]:
+def build_deleted_predicate(uid: str) -> Callable[[Any], bool]:
     """Returns a predicate that is true once the object with this UID is deleted or replaced. An empty UID
     means the first object seen.
     """

@@ -76,9 +76,7 @@ class RateLimiter:
         self._qps = qps
         self._burst = burst
         self._tokens = burst
-        """The number of tokens in the bucket. It goes negative when waiting items have reserved tokens in
-        advance.
-        """
+        """The number of tokens in the bucket. It goes negative when waiting items have reserved tokens in advance."""
         self._last = 0.0
         self._failures: dict[Hashable, int] = {}
 
@@ -143,9 +141,7 @@ class WorkQueue(Generic[K]):
             self._queue.append(item)
 
     def add_after(self, item: K, seconds: float) -> None:
-        """Adds `item` after a delay. If the item is already scheduled, it is added at the earlier of the two
-        times.
-        """
+        """Adds `item` after a delay. If the item is already scheduled, it is added at the earlier of the two times."""
         if self._shutting_down:
             return
         self._metrics.retries.inc()

@@ -38,7 +38,7 @@ def _may_be_tracked_by_job(pod: Any) -> bool:
     return bool(pod.metadata.finalizers)
 
 
-def _is_custom_or_deleted_cidr(cidr: Any) -> bool:
+def _is_custom_or_terminating_cidr(cidr: Any) -> bool:
     """Returns whether the ServiceCIDR is user-created, or is the default one and is being deleted."""
     return cidr.metadata.name != "kubernetes" or cidr.metadata.deletion_timestamp is not None
 
@@ -90,7 +90,7 @@ def _has_selector(service: Any) -> bool:
     return bool(service.spec.selector)
 
 
-def _is_managed_by_controller(endpoints: Any) -> bool:
+def _is_from_endpoints_controller(endpoints: Any) -> bool:
     """Returns whether the endpoints controller created the object, and so must delete it along with its Service."""
     return "endpoints.kubernetes.io/managed-by" in endpoints.metadata.labels
 
@@ -109,7 +109,7 @@ ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = {
     "statefulset": {("apps", "v1", "statefulsets"): _match_any},
     "replicationcontroller": {("", "v1", "replicationcontrollers"): _match_any},
     "endpointslice": {_SERVICES: _has_selector},
-    "endpoint": {_SERVICES: _has_selector, ("", "v1", "endpoints"): _is_managed_by_controller},
+    "endpoint": {_SERVICES: _has_selector, ("", "v1", "endpoints"): _is_from_endpoints_controller},
     "csrapproving": {_CSRS: _match_any},
     "kubelet-serving-approver": {_CSRS: _match_any},
     "csrsigning": {_CSRS: _match_any},
@@ -138,7 +138,7 @@ ACTIVATION: Final[Mapping[str, Mapping[Resource, Callable[[Any], bool]]]] = {
     "podgroup-protection": {POD_GROUPS: _match_any},
     "podgroup-claims": {POD_GROUPS: _group_has_resource_claims},
     "resourceclaim": {_PODS: _has_resource_claims, ("resource.k8s.io", "v1", "resourceclaims"): _match_any},
-    "service-cidr": {("networking.k8s.io", "v1", "servicecidrs"): _is_custom_or_deleted_cidr},
+    "service-cidr": {("networking.k8s.io", "v1", "servicecidrs"): _is_custom_or_terminating_cidr},
     "service": {_SERVICES: lacks_load_balancer},
     "ttl": {_NODES: _lacks_ttl_annotation},
     "kwok": {

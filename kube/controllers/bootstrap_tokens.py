@@ -36,9 +36,7 @@ def _encode_base64url(data: bytes) -> str:
 
 
 def update_signatures(data: Mapping[str, str], tokens: Mapping[str, str]) -> dict[str, str]:
-    """Returns the ConfigMap data with one signature for each token, and without the signatures of other
-    tokens.
-    """
+    """Returns the ConfigMap data with one signature for each token, and without the signatures of other tokens."""
     rest = {key: value for key, value in data.items() if not key.startswith(SIGNATURE_PREFIX)}
     return rest | {
         f"{SIGNATURE_PREFIX}{token_id}": compute_detached_jws(data[SIGNED_KEY], token_id, token_secret)

@@ -25,12 +25,12 @@ from kube.client.events import WARNING
 from kube.controllers.endpointslice.endpoint import address_types, endpoint_ports, get_pod_addresses
 from kube.controllers.endpointslice.membership import (
     TriggerTimeTracker,
+    build_pod_watch,
+    build_service_watch,
     compute_sync_delay,
     endpoint_hostname,
     find_pods_for_service,
     has_managed_endpoints,
-    pod_watch,
-    service_watch,
     should_pod_be_in_endpoints,
 )
 from kube.controllers.endpointslice.reconciler import HEADLESS, TRIGGER_TIME
@@ -162,9 +162,7 @@ def truncate_subsets(
 
 
 def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
-    """Divides the total ``most`` in proportion to ``sizes``. Each share is rounded up until the total is used
-    up.
-    """
+    """Divides the total ``most`` in proportion to ``sizes``. Each share is rounded up until the total is used up."""
     left, total = most, sum(sizes)
     shares = []
     for size in sizes:
@@ -223,8 +221,8 @@ class EndpointController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            service_watch(own_key),
-            pod_watch(self._services),
+            build_service_watch(own_key),
+            build_pod_watch(self._services),
             Watch(Endpoints, self._keys_for_endpoints),
         )
 

@@ -125,7 +125,7 @@ def estimate_grace_period(pods: Iterable[Pod], deleted_at: float, now: float) ->
     return 0 if now - deleted_at >= longest else longest
 
 
-def summarize_remaining(
+def summarize_remaining_objects(
     row: Resource, namespace: str, items: Sequence[HasMetadata], estimate: int
 ) -> RemainingContent:
     """Summarizes the objects of one resource that remain after a deletion pass."""
@@ -245,7 +245,7 @@ class NamespaceController:
                 assert deleted_at is not None
                 pods = items if (row.group, row.plural) == PODS else ()
                 estimate = estimate_grace_period(pods, to_seconds(deleted_at), self._environment.now())
-                return summarize_remaining(row, name, left, estimate)
+                return summarize_remaining_objects(row, name, left, estimate)
         return NOTHING
 
     async def _list_objects(self, row: Resource, namespace: str) -> Sequence[Any]:

@@ -58,7 +58,7 @@ def find_excess_terminated_pods(pods: Iterable[Pod], threshold: int) -> Sequence
     return heapq.nsmallest(len(ended) - threshold, ended, key=deletion_sort_key)
 
 
-def find_unscheduled_terminating(pods: Iterable[Pod]) -> Sequence[Pod]:
+def find_unscheduled_deleted_pods(pods: Iterable[Pod]) -> Sequence[Pod]:
     return [pod for pod in pods if pod.metadata.deletion_timestamp is not None and not pod.spec.node_name]
 
 
@@ -98,9 +98,7 @@ class PodGarbageCollector:
         return (GC,) if new is None else ()
 
     def _keys_for_pod(self, _old: Pod | None, _new: Pod | None) -> Iterable[str]:
-        """Starts garbage collection when the first pod is seen. From then on, each run schedules the next
-        run.
-        """
+        """Starts garbage collection when the first pod is seen. From then on, each run schedules the next run."""
         if self._started:
             return ()
         self._started = True
@@ -119,7 +117,7 @@ class PodGarbageCollector:
         await rest()
         for pod in await self._find_orphaned_pods():
             doomed[pod.metadata.uid] = (pod, "orphaned")
-        for pod in find_unscheduled_terminating(terminating):
+        for pod in find_unscheduled_deleted_pods(terminating):
             doomed[pod.metadata.uid] = (pod, "unscheduled")
         calls = [partial(self._force_delete_pod, pod, reason) for pod, reason in doomed.values()]
         for result in await self._environment.gather(calls):

@@ -14,12 +14,12 @@ from kube.api.helpers.device_claims import (
     FINALIZER,
     MAX_CONSUMERS,
     NoClaimError,
-    check_owner,
     claim_name,
     consumer_reference,
     group_shares_claim,
     is_pod_group_consumer,
     is_reserved_for,
+    require_claim_owner,
 )
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.helpers.resource_names import EXTENDED_RESOURCE_CLAIM_ANNOTATION
@@ -38,9 +38,7 @@ from kube.controllers.framework.interface import Environment, Result, Watch, del
 from kube.controllers.framework.metrics import ControllerMetrics
 
 POD_CLAIM_NAME_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
-"""The annotation on a generated ResourceClaim that names the corresponding entry in the pod's
-``resourceClaims``.
-"""
+"""The annotation on a generated ResourceClaim that names the corresponding entry in the pod's ``resourceClaims``."""
 MAX_GENERATE_NAME_LENGTH: Final = 57
 """The maximum length of a ResourceClaim's generateName."""
 
@@ -208,7 +206,7 @@ class ResourceClaimController:
             name = claim_name(pod, each)
             claim = None if name is None else self._claims.get(namespace, name)
             if claim is not None:
-                check_owner(pod, claim)
+                require_claim_owner(pod, claim)
             if name is None or claim is not None:
                 return None
         for claim in self._claims.by_index(BY_OWNER, pod.metadata.uid):

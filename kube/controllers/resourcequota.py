@@ -18,7 +18,7 @@ from kube.api.quota.devices import (
     UNKNOWN,
     ExtendedResourceInfo,
     extended_claim_pod_name,
-    extended_resources,
+    extended_resources_by_class,
     is_extended_claim_for_pod,
 )
 from kube.api.quota.scopes import matches_scopes
@@ -47,7 +47,7 @@ _CLASSES: Final = ("resource.k8s.io", "deviceclasses")
 NEEDED: Final = {"create", "delete", "list", "watch"}
 
 
-def is_quotable(row: Resource) -> bool:
+def can_be_limited_by_quota(row: Resource) -> bool:
     return row.namespaced and set(row.verbs) >= NEEDED and (row.group, row.plural) not in IGNORED
 
 
@@ -96,7 +96,7 @@ class ResourceQuotaController:
         return (Watch(ResourceQuota, own_key), *classes, *others)
 
     def watch_of(self, row: Resource) -> Watch[Any] | None:
-        if not is_quotable(row):
+        if not can_be_limited_by_quota(row):
             return None
         self._resources[row.gvr] = row
         return Watch(row.gvr, partial(self._keys_for_object, row))
@@ -112,7 +112,7 @@ class ResourceQuotaController:
         """
         if old is None:
             if new is not None and self._idle_quotas:
-                self._schedule_recount_for_new(row, new)
+                self._schedule_recount_after_add(row, new)
             return ()
         quotas = self._quotas.list(namespace=old.metadata.namespace)
         for quota in quotas:
@@ -121,7 +121,7 @@ class ResourceQuotaController:
             meta_namespace_key(quota) for quota in quotas if self._record_released_usage(quota, row, old, new)
         ]
 
-    def _schedule_recount_for_new(self, row: Resource, new: HasMetadata) -> None:
+    def _schedule_recount_after_add(self, row: Resource, new: HasMetadata) -> None:
         """Schedules a recount of quota usage after an object is added, because the last count may have run
         before the object reached the cache.
         """
@@ -135,7 +135,9 @@ class ResourceQuotaController:
 
     def _on_device_class_change(self, old: Any | None, new: Any | None) -> Iterable[str]:
         """Schedules a recount when the extended resource of a DeviceClass is added, removed or changed."""
-        before, after = (extended_resources([each] if each is not None else ()) for each in (old, new))
+        before, after = (
+            extended_resources_by_class([each] if each is not None else ()) for each in (old, new)
+        )
         if before != after:
             names = ExtendedResourceInfo(before).quota_names() | ExtendedResourceInfo(after).quota_names()
             for quota in self._quotas.list():
@@ -146,7 +148,7 @@ class ResourceQuotaController:
     def _get_extended_resources(self, row: Resource) -> ExtendedResourceInfo:
         if self._classes is None or not is_resource_claim(row):
             return UNKNOWN
-        return ExtendedResourceInfo(extended_resources(self._classes.list()))
+        return ExtendedResourceInfo(extended_resources_by_class(self._classes.list()))
 
     def _schedule_recount_when_overdue(self, quota: ResourceQuota, obj: HasMetadata | None) -> None:
         """Schedules a recount for the end of a terminating pod's grace period, when the pod stops counting

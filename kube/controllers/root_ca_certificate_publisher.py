@@ -69,7 +69,7 @@ class RootCACertificatePublisher:
             raise
         finally:
             took = self._monotonic() - since
-            self._meter.count_and_observe("sync_total", "sync_duration_seconds", took, str(code))
+            self._meter.record_timed_operation("sync_total", "sync_duration_seconds", took, str(code))
         return Result()
 
     async def _sync(self, key: str) -> None:

@@ -103,7 +103,7 @@ class TaintEvictionController:
         why = "Taint manager: deleting due to NoExecute taint"
         await evict_pod(self._client, pod, "DeletionByTaintManager", why, self._environment.now())
         late = self._environment.monotonic() - since - tolerated
-        self._meter.count_and_observe("pod_deletions_total", "pod_deletion_duration_seconds", late)
+        self._meter.record_timed_operation("pod_deletions_total", "pod_deletion_duration_seconds", late)
         self._scheduled.pop(key, None)
         return Result()
 

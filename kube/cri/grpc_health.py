@@ -23,7 +23,7 @@ async def check_health(
 ) -> tuple[bool, str]:
     """Returns whether the service is healthy, and a message. Raises OSError or EOFError."""
     reader, writer = streams
-    body = protowire.string_field(1, service) if service else b""
+    body = protowire.encode_string_field(1, service) if service else b""
     message = b"\0" + struct.pack(">I", len(body)) + body
     writer.write(
         _PREFACE
@@ -62,9 +62,7 @@ def _encode_frame(type_: int, flags: int, stream: int, payload: bytes) -> bytes:
 
 
 def _encode_request_headers(authority: str) -> bytes:
-    """Encodes the request headers as HPACK literals, so that no compression table is needed (RFC 7541,
-    6.2.2).
-    """
+    """Encodes the request headers as HPACK literals, so that no compression table is needed (RFC 7541, 6.2.2)."""
     headers = (
         (":method", "POST"),
         (":scheme", "http"),

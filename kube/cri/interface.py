@@ -303,7 +303,7 @@ class RuntimeHandler(msgspec.Struct, frozen=True):
     """Whether the handler supports user namespaces."""
 
 
-def check_user_namespaces(handlers: Iterable[RuntimeHandler], name: str) -> None:
+def require_user_namespace_support(handlers: Iterable[RuntimeHandler], name: str) -> None:
     """Raises RuntimeServiceError if the handler with this name can't give a pod a user namespace."""
     if not any(each.user_namespaces for each in handlers if each.name == name):
         who = f'RuntimeClass handler "{name}"' if name else "runtime"
@@ -365,9 +365,7 @@ class RuntimeService(Protocol):
         """
 
     async def start_container(self, container_id: str) -> None:
-        """Starts a created container. Its state may remain CREATED until the runtime emits the STARTED
-        event.
-        """
+        """Starts a created container. Its state may remain CREATED until the runtime emits the STARTED event."""
 
     async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # defined by CRI
         """Stops a container and waits for it to exit, killing it after ``timeout`` seconds. Idempotent;

@@ -45,9 +45,7 @@ class NodeDirectories:
 
 
 def _remove_abandoned_dirs() -> None:
-    """Removes the node directories that crashed processes left behind, along with the cgroups of their
-    nodes.
-    """
+    """Removes the node directories that crashed processes left behind, along with the cgroups of their nodes."""
     for folder in Path(gettempdir()).glob(f"{_PREFIX}*"):
         with suppress(OSError):
             if has_exited((folder / _OWNER).read_text()):

@@ -97,9 +97,7 @@ async def check_runtime(name: str, folder: Path | None = None) -> RuntimeCheckRe
 
 
 async def _run_test_container(name: str, parent: Path | None) -> str:
-    """Runs a test container and returns a description of the runtime. Raises UnsupportedHostError or
-    OSError.
-    """
+    """Runs a test container and returns a description of the runtime. Raises UnsupportedHostError or OSError."""
     if not _IS_LINUX:
         raise UnsupportedHostError(
             HostFinding("real containers need Linux", "Run kube in a virtual machine with Linux")

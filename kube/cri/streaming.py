@@ -1,8 +1,8 @@
 """Interfaces for container logs, exec, attach and port forwarding.
 
 In CRI v1, a runtime serves streams over HTTP and writes logs to files. Here, streams and logs are Python
-objects, so that simulated containers need no server or files. ``kube.cri.log_file`` reads the log files of
-real containers.
+objects, so that simulated containers need no server or files. ``kube.cri.log_file`` reads the log files
+of real containers.
 """
 
 import asyncio

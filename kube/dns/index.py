@@ -37,7 +37,7 @@ class Endpoints(NamedTuple):
     ports: Sequence[Port]
 
 
-class Index:
+class ClusterDNSIndex:
     def __init__(self) -> None:
         self.services: dict[Key, Service] = {}
         self.namespaces: set[str] = set()

@@ -82,7 +82,7 @@ def add_answer_records(message: Message, answer: Answer, size: int, chance: rand
     message.authority = to_rrsets(answer.authority, asked)
 
 
-def encode_truncated(message: Message, size: int, chance: random.Random) -> bytes:
+def encode_within_size_limit(message: Message, size: int, chance: random.Random) -> bytes:
     """Encodes a message in at most ``size`` bytes.
 
     If the response is too large, a random subset of its records is kept. An empty truncated response would
@@ -103,7 +103,7 @@ def encode_truncated(message: Message, size: int, chance: random.Random) -> byte
                 message.answer.append(dns.rrset.from_rdata_list(last.name, last.ttl, rest))
 
 
-def formerr_response(wire: bytes) -> bytes:
+def build_format_error_response(wire: bytes) -> bytes:
     """Returns a FORMERR response to an unparsable query, or b"" if the data is a response or is too short."""
     if len(wire) < _HEADER or wire[2] & _RESPONSE:
         return b""

@@ -43,7 +43,7 @@ class Responder:
                 query, recursion_available=True, our_payload=messages.MAX_PACKET
             )
         except dns.exception.DNSException:
-            return messages.formerr_response(wire)
+            return messages.build_format_error_response(wire)
         size = messages.MAX_MESSAGE if by_tcp else min(max(512, query.payload), messages.MAX_PACKET)
         problem = _validate_query(query)
         if problem is None:
@@ -54,7 +54,7 @@ class Responder:
                 problem = dns.rcode.SERVFAIL
         if problem is not None:
             response.set_rcode(problem)
-        return messages.encode_truncated(response, size, self._rng)
+        return messages.encode_within_size_limit(response, size, self._rng)
 
     async def _fill_response(self, query: Message, response: Message, size: int) -> None:
         (question,) = query.question

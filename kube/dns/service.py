@@ -23,9 +23,7 @@ def cluster_ip(service_cidr: str) -> str:
 
 
 async def publish_dns_service(client: TypedClient, service_ip: str, server: tuple[str, int]) -> None:
-    """Points the ``kube-dns`` Service at ``server``, unless the Service already selects pods. Raises
-    ApiError.
-    """
+    """Points the ``kube-dns`` Service at ``server``, unless the Service already selects pods. Raises ApiError."""
     with ignoring(is_not_found):
         if (await client.get(Service, NAME, namespace=NAMESPACE)).spec.selector:
             return

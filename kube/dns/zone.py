@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from kube.api.validation.checks import normalize_ips
-from kube.dns.index import Index, Key, Port, normalize_port
+from kube.dns.index import ClusterDNSIndex, Key, Port, normalize_port
 
 VERSION: Final = "1.1.0"
 TTL: Final = 30
@@ -49,7 +49,9 @@ class Target(NamedTuple):
 
 
 class Zone:
-    def __init__(self, index: Index, domain: str = "cluster.local", *, verify_pods: bool = False) -> None:
+    def __init__(
+        self, index: ClusterDNSIndex, domain: str = "cluster.local", *, verify_pods: bool = False
+    ) -> None:
         """With ``verify_pods``, names under ``pod`` resolve only for the IPs of existing pods."""
         self._index = index
         self._domain = domain
@@ -62,7 +64,7 @@ class Zone:
             found = self._index.reverse_lookup(ip)
             return _ptr_answer(name, [f"{each}.svc.{self._domain}" for each in found]) if found else None
         chain: list[Record] = []
-        while (labels := self._relative_labels(name)) is not None:
+        while (labels := self._labels_before_cluster_domain(name)) is not None:
             alias = self._find_external_name(labels)
             if not alias:
                 return self._build_answer(name, labels, kind, chain)
@@ -72,7 +74,7 @@ class Zone:
             name = alias
         return Answer(chain, alias=name) if chain else None
 
-    def _relative_labels(self, name: str) -> list[str] | None:
+    def _labels_before_cluster_domain(self, name: str) -> list[str] | None:
         """Returns the labels before the cluster domain, or None if the name is outside of it."""
         if name == self._domain:
             return []

@@ -43,7 +43,7 @@ class Backoff:
             return event_time
         return event_time + entry[0]
 
-    def next_attempt_since_update(self, key: str, now: float) -> float:
+    def retry_time_after_last_attempt(self, key: str, now: float) -> float:
         """Returns the time of the next attempt, counted from the previous attempt."""
         entry = self._entries.get(key)
         if entry is None or self._has_expired(now, entry[1]):

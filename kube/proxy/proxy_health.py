@@ -66,14 +66,14 @@ class ProxyHealthServer:
             server.close()
         self._servers.clear()
 
-    def record_queued(self) -> None:
+    def record_sync_queued(self) -> None:
         """Records that a change is waiting to be synced."""
         now = self._clock.now()
-        self.metrics.record_queued(now)
+        self.metrics.record_sync_queued(now)
         if self._waiting_since is None:
             self._waiting_since = now
 
-    def record_updated(self, family: str) -> None:
+    def record_family_synced(self, family: str) -> None:
         self._updated[family] = self._clock.now()
 
     def record_all_synced(self) -> None:
@@ -86,14 +86,14 @@ class ProxyHealthServer:
             return _NOT_FOUND
         now, since = self._clock.now(), self._waiting_since
         is_healthy = since is None or now - since < HEALTH_TIMEOUT_SECONDS
-        is_ok = is_healthy and (path == "/livez" or _is_node_eligible(self.node))
+        is_ok = is_healthy and (path == "/livez" or _is_eligible_for_load_balancer(self.node))
         last = now if is_ok else max(self._updated.values(), default=0.0)
         answer: dict[str, Any] = {
             "lastUpdated": micro_from_seconds(last),
             "currentTime": micro_from_seconds(now),
         }
         if path == "/healthz":
-            answer["nodeEligible"] = _is_node_eligible(self.node)
+            answer["nodeEligible"] = _is_eligible_for_load_balancer(self.node)
         answer["healthy"] = is_healthy
         answer["status"] = {
             family: {"lastUpdated": micro_from_seconds(updated), "healthy": is_healthy}
@@ -112,7 +112,7 @@ class ProxyHealthServer:
         return Page(HTTPStatus.OK, TEXT, texts[path].encode()) if path in texts else _NOT_FOUND
 
 
-def _is_node_eligible(node: Node | None) -> bool:
+def _is_eligible_for_load_balancer(node: Node | None) -> bool:
     """Returns whether load balancers may use the node: it exists and is not about to be deleted."""
     if node is None or node.metadata.deletion_timestamp is not None:
         return False

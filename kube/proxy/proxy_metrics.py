@@ -87,7 +87,7 @@ class ProxyMetrics:
                 if triggered > self._since:
                     self._triggers[new.metadata.namespace, new.metadata.name] = new.address_type, triggered
 
-    def record_queued(self, now: float) -> None:
+    def record_sync_queued(self, now: float) -> None:
         for family in (IPV4, IPV6):
             self._queued.child(family).set(now)
 
@@ -100,7 +100,7 @@ class ProxyMetrics:
         self._synced.child(family).set(now)
         for key in [key for key, (version, _) in self._triggers.items() if version == family]:
             self._programming.child(family).observe(now - self._triggers.pop(key)[1])
-        self._update_no_local_endpoints(family, changes)
+        self._track_missing_local_endpoints(family, changes)
 
     def record_all_synced(self) -> None:
         """Records that no changes are pending."""
@@ -108,7 +108,7 @@ class ProxyMetrics:
         for each in self._pending.values():
             each.set(0)
 
-    def _update_no_local_endpoints(self, family: str, changes: Changes) -> None:
+    def _track_missing_local_endpoints(self, family: str, changes: Changes) -> None:
         for name, server in changes.items():
             port = None if server is None else server.port
             lacks = server is not None and server.has_endpoints and not server.local

@@ -25,7 +25,7 @@ def schedule_with_nominated_pods(
         return cycle.run(pod, nominated)
     nominations.hide_all()
     alone = cycle.evaluate_uncached(
-        info, frozenset(columns.names[row] for row in beside.feasible_rows().tolist())
+        info, frozenset(columns.names[row] for row in beside.feasible_node_indexes().tolist())
     )
     if isinstance(alone, RejectionResult):
         return alone

@@ -13,7 +13,7 @@ REJECTED: Final = -1
 _DRAWS: Final = 16
 
 
-class BestRows:
+class BestNodeTracker:
     """Tracks the indexes of the highest-scoring nodes. The caller owns the ``scores`` and ``fits`` arrays,
     and must call ``on_score_changed`` after changing a node's entry.
     """
@@ -29,9 +29,7 @@ class BestRows:
         self._is_narrow = False
 
     def on_score_changed(self, row: int, before: int, score: int) -> None:
-        """Updates the candidates after the score of the node at index ``row`` changed from ``before`` to
-        ``score``.
-        """
+        """Updates the candidates after the score of the node at index ``row`` changed from ``before`` to ``score``."""
         rows = self._rows
         # After ``restrict_to``, a node may have become allowed even if its score did not rise, so such
         # changes can't be skipped.
@@ -62,7 +60,7 @@ class BestRows:
         """
         rows, scores, fits = self._rows, self._scores, self._fits
         if rows is None:
-            rows = self._rows = self._find_best_rows()
+            rows = self._rows = self._find_best_nodes()
         number = len(rows)
         for _ in range(_DRAWS if number else 0):
             row = rows.item(int(chance.random() * number))
@@ -75,7 +73,7 @@ class BestRows:
         self._rows, self._is_narrow = None, False
         return None
 
-    def _find_best_rows(self) -> Ints:
+    def _find_best_nodes(self) -> Ints:
         scores = self._scores.copy()
         np.putmask(scores, ~self._fits, REJECTED)
         self._highest = scores.max(initial=REJECTED).item()

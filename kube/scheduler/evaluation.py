@@ -13,7 +13,7 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from kube.scheduler.best_rows import REJECTED, BestRows
+from kube.scheduler.best_rows import REJECTED, BestNodeTracker
 from kube.scheduler.cache.columns import Bools, Change, Ints, NodeColumns, RowView, array_max, array_min
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
@@ -22,9 +22,9 @@ from kube.scheduler.framework.interface import VectorPlugin, check_score
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.selection import Scorer
 from kube.scheduler.framework.status import unresolvable
-from kube.scheduler.row_answers import RowScoreCache
+from kube.scheduler.row_answers import NodeScoreCache
 
-_MAX_INCREMENTAL_ROWS: Final = 24
+_MAX_INCREMENTAL_NODES: Final = 24
 """If more nodes than this have changed, re-evaluating all nodes at once is faster."""
 
 
@@ -63,7 +63,7 @@ class Evaluation:
         fits: Bools = columns.valid[view.rows].copy()
         self._apply_filters(fits, filters.static)
         self._static_fits = fits
-        self._evaluate_all_rows()
+        self._evaluate_all_nodes()
 
     @property
     def is_single_use(self) -> bool:
@@ -84,8 +84,8 @@ class Evaluation:
     def _recompute_if_stale(self) -> None:
         if self._is_stale:
             self._is_stale = False
-            self._compute_feasible()
-            self._compute_totals()
+            self._compute_feasible_nodes()
+            self._compute_total_scores()
 
     def refresh(self) -> bool:
         """Applies recent cache changes to the results. Returns False if that is impossible and a new
@@ -101,22 +101,22 @@ class Evaluation:
         self._reasons = None
         reaches_far = bool(self._filters.extensions) and self._notify_plugins(changes)
         rows = {change[0] for change in changes}
-        if len(rows) > _MAX_INCREMENTAL_ROWS:
-            self._evaluate_all_rows()
+        if len(rows) > _MAX_INCREMENTAL_NODES:
+            self._evaluate_all_nodes()
         elif self._best is not None:
             if reaches_far:
                 self._best.clear_restriction()
             for row in rows:
-                self._refresh_best_row(row, self._best)
+                self._refresh_node_ranking(row, self._best)
             self._is_stale = True
         else:
             is_stale = reaches_far
             for row in rows:
-                is_stale |= self._refresh_row(row, reaches_far=reaches_far)
+                is_stale |= self._refresh_node(row, reaches_far=reaches_far)
             if reaches_far:
-                self._compute_feasible()
+                self._compute_feasible_nodes()
             if is_stale:
-                self._compute_totals()
+                self._compute_total_scores()
         return True
 
     def _notify_plugins(self, changes: Iterable[Change]) -> bool:
@@ -133,20 +133,20 @@ class Evaluation:
 
     # Evaluating all nodes
 
-    def _evaluate_all_rows(self) -> None:
+    def _evaluate_all_nodes(self) -> None:
         """Recomputes, for all nodes, the filter and score results that depend on the pods on a node."""
         self._row_fits = fits = self._static_fits.copy()
         self._apply_filters(fits, self._filters.by_row)
         self._scored = self._is_stale = False
-        self._compute_feasible()
-        self._compute_totals()
+        self._compute_feasible_nodes()
+        self._compute_total_scores()
         self._best = None
         """Tracks the highest-scoring nodes. It is used only if no score depends on which other nodes are
         feasible. Filters that count pods across nodes then run only on the chosen node.
         """
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
-            self._best = BestRows(self._base, self._row_fits)
-            self._answers = RowScoreCache(
+            self._best = BestNodeTracker(self._base, self._row_fits)
+            self._answers = NodeScoreCache(
                 self._columns, self.pod, self.state, self._filters.by_row, self._dynamic
             )
 
@@ -156,13 +156,13 @@ class Evaluation:
             if rejected is not None:
                 fits &= rejected == 0 if rejected.dtype != np.bool_ else ~rejected
 
-    def _compute_feasible(self) -> None:
+    def _compute_feasible_nodes(self) -> None:
         self._feasible = self._row_fits
         if self._filters.by_pods:
             self._feasible = self._row_fits.copy()
             self._apply_filters(self._feasible, self._filters.by_pods)
 
-    def _compute_totals(self) -> None:
+    def _compute_total_scores(self) -> None:
         feasible = self._feasible
         fitting = np.count_nonzero(feasible)  # five times as fast as any() or all()
         if not fitting:
@@ -176,7 +176,7 @@ class Evaluation:
         if self._reaching_scorers:
             is_all = self._only is None and fitting == len(feasible)
             chosen = slice(0, len(feasible)) if is_all else feasible
-            view = self._view if is_all else RowView(self._columns, self.feasible_rows())
+            view = self._view if is_all else RowView(self._columns, self.feasible_node_indexes())
             for scorer in self._reaching_scorers:
                 self._add_normalized_scores(
                     total, chosen, scorer, scorer.plugin.score_all(self.state, self.pod, view)
@@ -235,7 +235,7 @@ class Evaluation:
 
     # Evaluating one node
 
-    def _refresh_row(self, row: int, *, reaches_far: bool) -> bool:
+    def _refresh_node(self, row: int, *, reaches_far: bool) -> bool:
         """Re-evaluates the node at index ``row``, and returns whether all total scores must be recomputed.
         ``reaches_far`` means that the plugins that count pods across nodes will be rerun on all nodes anyway.
         """
@@ -260,7 +260,7 @@ class Evaluation:
             self._total[row] += self._base.item(row) - before
         return False
 
-    def _refresh_best_row(self, row: int, best: BestRows) -> None:
+    def _refresh_node_ranking(self, row: int, best: BestNodeTracker) -> None:
         before = self._base.item(row) if self._row_fits.item(row) else REJECTED
         score = self._answers.get_score(row) if self._static_fits.item(row) else REJECTED
         self._row_fits[row] = score != REJECTED
@@ -293,9 +293,9 @@ class Evaluation:
 
     def fits(self, node: str) -> bool:
         row = self._columns.row_of.get(node)
-        return row is not None and row in self.feasible_rows()
+        return row is not None and row in self.feasible_node_indexes()
 
-    def best_rows(self) -> Ints:
+    def best_node_indexes(self) -> Ints:
         """Returns the indexes of the nodes with the highest score, in ascending order. The result is empty if
         the pod fits nowhere.
         """
@@ -306,15 +306,13 @@ class Evaluation:
         found: Ints = (total == highest).nonzero()[0]
         return found if self._only is None else self._only[found]
 
-    def pick_best_row(self, chance: random.Random) -> int | None:
-        """Returns the index of a random node among those with the highest score, or None if the pod fits
-        nowhere.
-        """
+    def pick_best_node(self, chance: random.Random) -> int | None:
+        """Returns the index of a random node among those with the highest score, or None if the pod fits nowhere."""
         if self._best is not None:
             row = self._best.pick(chance, self._passes_cross_node_filters if self._filters.by_pods else None)
             if row is not None:
                 return row
-        rows = self.best_rows()
+        rows = self.best_node_indexes()
         if not len(rows):
             return None
         if self._best is not None:
@@ -341,14 +339,12 @@ class Evaluation:
             found.unschedulable_plugins |= set(self._narrowing)
         return found
 
-    def feasible_rows(self) -> Ints:
+    def feasible_node_indexes(self) -> Ints:
         return np.flatnonzero(self.feasible) if self._only is None else self._only[self.feasible]
 
     def scores_by_plugin(self) -> dict[str, tuple[Ints, Ints]]:
-        """Returns the raw and the normalized scores of each plugin, before weighting, for the feasible
-        nodes.
-        """
-        rows = self.feasible_rows()
+        """Returns the raw and the normalized scores of each plugin, before weighting, for the feasible nodes."""
+        rows = self.feasible_node_indexes()
         view = RowView(self._columns, rows)
         parts = {}
         for scorer in self._framework.scorers:

@@ -56,7 +56,7 @@ def explain(evaluation: Evaluation, columns: NodeColumns, weights: Mapping[str, 
     names = columns.names
     fitting = _explain_feasible_nodes(evaluation, names)
     rejected = _explain_rejected_nodes(columns, evaluation.diagnose(), {node.name for node in fitting})
-    best = tuple(sorted(names[row] for row in map(int, evaluation.best_rows())))
+    best = tuple(sorted(names[row] for row in map(int, evaluation.best_node_indexes())))
     return Explanation((*fitting, *rejected), best, weights)
 
 
@@ -84,7 +84,7 @@ def _explain_feasible_nodes(evaluation: Evaluation, names: list[str]) -> list[No
         plugin: (raw.tolist(), scores.tolist())
         for plugin, (raw, scores) in evaluation.scores_by_plugin().items()
     }
-    rows = evaluation.feasible_rows().tolist()
+    rows = evaluation.feasible_node_indexes().tolist()
     totals = evaluation.total[evaluation.feasible].tolist()
     nodes = [
         NodeExplanation(

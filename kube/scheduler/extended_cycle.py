@@ -45,7 +45,7 @@ class ExtenderCycle:
         evaluation = cycle.evaluate(info) if columns.count else None
         if not isinstance(evaluation, Evaluation) or not evaluation.feasible.any():
             return await self._preempt(pod, cycle.run(pod))
-        names = [columns.names[row] for row in evaluation.feasible_rows().tolist()]
+        names = [columns.names[row] for row in evaluation.feasible_node_indexes().tolist()]
         is_nominated = nominated in names
         filtered = await extenders.filter(
             pod, self._get_nodes([nominated] if is_nominated else self._sample_nodes(names))
@@ -63,7 +63,7 @@ class ExtenderCycle:
         totals = {
             columns.names[row]: total + scores.get(columns.names[row], 0)
             for row, total in zip(
-                chosen.feasible_rows().tolist(), chosen.total[chosen.feasible].tolist(), strict=True
+                chosen.feasible_node_indexes().tolist(), chosen.total[chosen.feasible].tolist(), strict=True
             )
         }
         highest = max(totals.values())

@@ -15,7 +15,7 @@ from kube.scheduler.framework.failures import PluginError
 from kube.scheduler.framework.status import Code, Status
 from kube.scheduler.nominations import Nominations
 from kube.scheduler.plugins.gang_scheduling import GangScheduling
-from kube.scheduler.preemption.gang import GangPreemptionResult, GangTrial
+from kube.scheduler.preemption.gang import GangPreemptionInput, GangPreemptionResult
 from kube.scheduler.queue.queued_pod import QueuedPod
 from kube.scheduler.queue.scheduling_queue import SchedulingQueue
 from kube.scheduler.schedule_one import PlacementResult, RejectionResult, SchedulingCycle
@@ -161,7 +161,7 @@ class GangCycle:
             return placed, tried.why
 
         self._nominations.apply_for_pod(pod)
-        trial = GangTrial(self._cycle, pods, self._gangs.group_priority(pod), held, attempt)
+        trial = GangPreemptionInput(self._cycle, pods, self._gangs.group_priority(pod), held, attempt)
         for plugin in self._cycle.framework.post_filter:
             if not hasattr(plugin, "post_filter_group"):
                 continue

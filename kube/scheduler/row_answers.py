@@ -1,6 +1,4 @@
-"""Re-evaluates a single node after its pods change. Nodes with equal resource amounts share a cached
-result.
-"""
+"""Re-evaluates a single node after its pods change. Nodes with equal resource amounts share a cached result."""
 
 from collections.abc import Sequence
 from operator import itemgetter
@@ -17,7 +15,7 @@ from kube.scheduler.framework.selection import Scorer
 _CACHE_SIZE: Final = 1024
 
 
-class RowScoreCache:
+class NodeScoreCache:
     """Caches the per-node scores for a set of equivalent pods. Caching pays off because most clusters have
     many identical nodes that fill up in the same way.
     """
@@ -44,14 +42,14 @@ class RowScoreCache:
     def get_score(self, row: int) -> int:
         """The sum of the weighted scores, or REJECTED if the pod does not fit."""
         if self._amounts is None:
-            return self._evaluate_row(row)
+            return self._evaluate_node(row)
         amounts = tuple(map(itemgetter(row), self._amounts))
         answer = self._known.get(amounts)
         if answer is None:
-            answer = self._known[amounts] = self._evaluate_row(row)
+            answer = self._known[amounts] = self._evaluate_node(row)
         return answer
 
-    def _evaluate_row(self, row: int) -> int:
+    def _evaluate_node(self, row: int) -> int:
         state, pod, columns = self._state, self._pod, self._columns
         for plugin in self._filters:
             if plugin.filter_row(state, pod, columns, row):

@@ -22,7 +22,7 @@ from kube.scheduler.framework.diagnosis import NO_NODES, Diagnosis, FitError, Re
 from kube.scheduler.framework.failures import describe_plugin_error
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.status import Code, Status, unresolvable
-from kube.scheduler.trial import Trial
+from kube.scheduler.trial import PreemptionDryRun
 
 EXPLAIN: Final = "scheduler.kube-actors.dev/explain"
 """A pod with this annotation gets an explanation of the choice of its node in the annotation ``DECISION``."""
@@ -109,7 +109,7 @@ class SchedulingCycle:
         """
         if nominated and evaluation.fits(nominated):
             return self.assume_and_reserve(info, evaluation.state, nominated)
-        row = evaluation.pick_best_row(self._rng)
+        row = evaluation.pick_best_node(self._rng)
         if row is None:
             return None
         return self.assume_and_reserve(info, evaluation.state, self.cache.columns.names[row])
@@ -160,7 +160,7 @@ class SchedulingCycle:
         return self._build_rejection(diagnosis)
 
     def post_filter(self, info: PodInfo, state: CycleState, diagnosis: Diagnosis) -> RejectionResult:
-        diagnosis.trial = Trial(self.framework, self.cache, state, info)
+        diagnosis.trial = PreemptionDryRun(self.framework, self.cache, state, info)
         nominated = None if self.framework.post_filter else ""
         reasons = list(self.framework.idle_reasons)
         for plugin in self.framework.post_filter:

@@ -274,10 +274,10 @@ class Scheduler:
             error,
             self._update_nomination(pod, rejected.nominated),
             victims,
-            tuple(self._displaced_nominees(pod, rejected.nominated)) if rejected.nominated else (),
+            tuple(self._displaced_nominated_pods(pod, rejected.nominated)) if rejected.nominated else (),
         )
 
-    def _displaced_nominees(self, pod: Pod, node: str) -> Iterator[Pod]:
+    def _displaced_nominated_pods(self, pod: Pod, node: str) -> Iterator[Pod]:
         for uid in self.nominations.lower_priority_uids(pod.spec.priority or 0, node):
             queued = self.queue.get(uid)
             if queued is not None:

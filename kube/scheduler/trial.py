@@ -11,7 +11,7 @@ from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.status import SUCCESS, Status
 
 
-class Trial:
+class PreemptionDryRun:
     """Simulates pod removals in the scheduler cache. The caller must add removed pods back before other code
     reads the cache.
     """

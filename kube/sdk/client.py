@@ -33,7 +33,7 @@ from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.pods import streams, targets
 from kube.client.pods.streams import PodStreams
 from kube.client.typed import Selector, build_options
-from kube.client.wait import ObjectWaiter, is_deleted
+from kube.client.wait import ObjectWaiter, build_deleted_predicate
 from kube.client.watch import DEFAULT_BUFFER, Watch
 from kube.sdk.objects import Object, ObjectClient, Target, default_kind_to_pod
 
@@ -228,9 +228,9 @@ class Client(ObjectClient):
         """
         __tracebackhide__ = True
         is_many = label_selector is not None
-        if name and predicate is None and (is_many or not _is_bare_kind(kind)):
+        if name and predicate is None and (is_many or not _is_kind_without_name(kind)):
             name, predicate = "", name
-        is_named = bool(name) or not _is_bare_kind(kind)
+        is_named = bool(name) or not _is_kind_without_name(kind)
         if not isinstance(name, str) or is_named == is_many or (predicate and condition):
             raise TypeError(
                 'pass a kind, a name and a condition or function: wait_for("pod", "web", "Ready"), '
@@ -266,7 +266,7 @@ class Client(ObjectClient):
         """
         __tracebackhide__ = True
         wait = ObjectWaiter(self, *await self._resolve_target(kind, name, namespace))
-        if not await wait.wait_until(is_deleted(_get_uid(kind)), _timeout_to_seconds(timeout)):
+        if not await wait.wait_until(build_deleted_predicate(_get_uid(kind)), _timeout_to_seconds(timeout)):
             raise await self._build_timeout_error(wait)
 
     async def _build_timeout_error(self, wait: ObjectWaiter, hint: str = "") -> TimeoutError:
@@ -434,7 +434,7 @@ def _timeout_to_seconds(timeout: Span | None) -> float | None:
     )
 
 
-def _is_bare_kind(target: Any) -> bool:
+def _is_kind_without_name(target: Any) -> bool:
     return isinstance(target, type | tuple | Resource) or (isinstance(target, str) and "/" not in target)
 
 

@@ -40,11 +40,13 @@ async def apply(
 
     items = list(source)
     order = sorted(range(len(items)), key=lambda index: items[index].type not in KINDS_APPLIED_FIRST)
-    written = await write_all([items[index] for index in order], decode, write, dry_run=dry_run)
+    written = await validate_and_write_items(
+        [items[index] for index in order], decode, write, dry_run=dry_run
+    )
     return tuple(obj for _, obj in sorted(zip(order, written, strict=True)))
 
 
-async def write_all(
+async def validate_and_write_items(
     items: Sequence[ManifestItem], decode: Decode, write: Write, *, dry_run: bool
 ) -> list[Any]:
     """Validates all items and then writes them. If the items include both a CRD and its custom resources,

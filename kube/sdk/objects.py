@@ -207,7 +207,7 @@ class ObjectClient(TypedClient):
         items = list(
             sources.read_objects(f"{text}\n" if isinstance(text, str) and "\n" not in text else text, source)
         )
-        return tuple(await manifests.write_all(items, self._decode, write, dry_run=dry_run))
+        return tuple(await manifests.validate_and_write_items(items, self._decode, write, dry_run=dry_run))
 
     async def patch(
         self,
@@ -437,7 +437,7 @@ class ObjectClient(TypedClient):
         if models.is_model(obj):
             obj = models.to_manifest(obj)
         if type(obj) is Secret:
-            mistakes.warn_of_base64(obj)
+            mistakes.warn_of_str_in_secret_data(obj)
         elif isinstance(obj, Mapping):
             tree, lenient = obj, options.field_validation in ("Ignore", "Warn")
             obj, unknown = await self._decode(sources.ManifestItem(tree), lenient=lenient)

@@ -18,7 +18,7 @@ from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.changes import Change, Sample, content_fields, generate_changes, split_samples
 from kube.shake.core.installation import Json
-from kube.shake.core.oracles import Experiment
+from kube.shake.core.oracles import SpecChangeRuns
 from kube.shake.core.records import RecordedRun
 from kube.shake.settings import Code, Settings, ShakeSetupError
 from kube.shake.tap import CHECKPOINT
@@ -105,13 +105,15 @@ class SampleTests:
             await _wait_for_checkpoint(client)
             await edit.revert(client)
 
-    async def run_experiment(self, name: str, run: Callable[[Code], Awaitable[RecordedRun]]) -> Experiment:
+    async def run_experiment(
+        self, name: str, run: Callable[[Code], Awaitable[RecordedRun]]
+    ) -> SpecChangeRuns:
         """Tests the named change. ``run`` executes a test on a new cluster."""
         edit, fresh = SampleEdit(self.changes[name]), None
         changed = await run(partial(self.run_change_test, edit))
         if edit.after is not None and not changed.failure:
             fresh = await run(partial(self._create_with_change, edit))
-        return Experiment(
+        return SpecChangeRuns(
             sample=edit.change.sample.ref,
             changed=changed,
             fresh=fresh if edit.is_created else None,
@@ -125,7 +127,9 @@ class SampleTests:
                 await client.create(sample.manifest)
             else:
                 head = {key: sample.manifest[key] for key in ("apiVersion", "kind", "metadata")}
-                edit.is_created = await _try_write(client.create({**head, **(edit.after or {})})) is not None
+                edit.is_created = (
+                    await _write_unless_rejected(client.create({**head, **(edit.after or {})})) is not None
+                )
 
 
 class SampleEdit:
@@ -141,20 +145,24 @@ class SampleEdit:
 
     async def apply(self, client: Client) -> bool:
         self._before = await self._read_content(client)
-        self.after = await _try_write(client.patch(self.change.sample.manifest, self.change.patch))
+        self.after = await _write_unless_rejected(
+            client.patch(self.change.sample.manifest, self.change.patch)
+        )
         return self.after is not None
 
     async def revert(self, client: Client) -> None:
         """Reverts the change, including any defaults that it caused to be set."""
         patch = diff(await self._read_content(client), self._before)
-        self.is_taken_back = await _try_write(client.patch(self.change.sample.manifest, patch)) is not None
+        self.is_taken_back = (
+            await _write_unless_rejected(client.patch(self.change.sample.manifest, patch)) is not None
+        )
 
     async def _read_content(self, client: Client) -> Json:
         manifest: Any = self.change.sample.manifest
         return content_fields(_to_dict(await client.get(manifest)))
 
 
-async def _try_write(write: Awaitable[Any]) -> Json | None:
+async def _write_unless_rejected(write: Awaitable[Any]) -> Json | None:
     """Returns the content of the written object, or None if validation or a webhook rejected the write."""
     try:
         return content_fields(_to_dict(await write))

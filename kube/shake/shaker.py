@@ -27,16 +27,16 @@ from kube.shake.core.judge import (
 from kube.shake.core.machine import GAVE_UP
 from kube.shake.core.masks import FieldMasks
 from kube.shake.core.names import NameNormalizer
-from kube.shake.core.noise import NoiseDetector
+from kube.shake.core.noise import NoisyFieldDetector
 from kube.shake.core.oracles import (
     AFTER_REVERT_PREFIX,
     HISTORY_PATTERNS,
-    Experiment,
-    Oracles,
+    HistoryIndependenceChecker,
+    SpecChangeRuns,
     is_change_rejected,
     is_change_reverted,
 )
-from kube.shake.core.pace import drop_premature_runs, is_slower, slowest_pace
+from kube.shake.core.pace import drop_premature_runs, has_longer_polling_period, slowest_operator_timing
 from kube.shake.core.plan import NO_OLD_STATES, Fault, Plan, plan_faults, select_trials
 from kube.shake.core.records import RecordedRun
 from kube.shake.core.report import (
@@ -82,7 +82,7 @@ class ShakeRunner:
         self._snapshot: object = None
         self._baseline_runs: list[RecordedRun] = []
         self._numbers = count(1)
-        self._noise = NoiseDetector()
+        self._noise = NoisyFieldDetector()
         self._samples = SampleTests((), settings.timeout)
         self._masks_of_changes = self._masks
         self._run_seconds = 0.0
@@ -106,14 +106,14 @@ class ShakeRunner:
         deadline = begin + (self._settings.budget or inf)
         try:
             await self._prepare_snapshot()
-            if self._jobs == 1 or not await self._run_trials_optimistically(deadline):
+            if self._jobs == 1 or not await self._run_trials_during_baseline(deadline):
                 await self._record_baseline()
                 if self._jobs < self._settings.jobs:
                     self.result.notes.append(
                         "The trials run one at a time, because runs side by side failed. Does the operator listen on a fixed port?"
                     )
                 await self._run_trials(self._choose_faults(), deadline)
-            pace, quiet = slowest_pace(self._baseline_runs), self._settings.quiet
+            pace, quiet = slowest_operator_timing(self._baseline_runs), self._settings.quiet
             if max(pace.start, pace.period) > 2 * quiet:
                 self.result.notes.append(
                     f"The trials waited for the operator's pauses: {pace.start:.0f} s at its start, and {pace.period:.0f} s in its work."
@@ -138,7 +138,7 @@ class ShakeRunner:
         add_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
         self.result.planned = self.result.trials
 
-    async def _run_trials_optimistically(self, deadline: float) -> bool:
+    async def _run_trials_during_baseline(self, deadline: float) -> bool:
         """Starts the trials while the extended baseline run is still waiting for late operator activity. The
         trials are evaluated only once the extended run has matched the other baseline runs. If it does not
         match, discards the trials and returns False.
@@ -180,7 +180,7 @@ class ShakeRunner:
         raises ``_IncompleteBaselineError`` before recording any verdict.
         """
         now = asyncio.get_running_loop().time
-        waiting, unjudged = deque(faults), deque[tuple[Fault, RecordedRun | Experiment, float]]()
+        waiting, unjudged = deque(faults), deque[tuple[Fault, RecordedRun | SpecChangeRuns, float]]()
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
         self.result.planned, skipped = len(faults), set[str]()
         self._on_progress(self.result)
@@ -188,8 +188,10 @@ class ShakeRunner:
         async def verify_baseline() -> None:
             if patient is not None:
                 _, run = await asyncio.shield(patient)
-                is_slow = is_slower(
-                    run.pace, slowest_pace(self._baseline_runs), self._settings.baseline_quiet_seconds
+                is_slow = has_longer_polling_period(
+                    run.pace,
+                    slowest_operator_timing(self._baseline_runs),
+                    self._settings.baseline_quiet_seconds,
                 )
                 if is_slow or find_differences(self._baseline_runs, run, self._masks):
                     raise _IncompleteBaselineError
@@ -212,7 +214,9 @@ class ShakeRunner:
             while waiting and now() < deadline:
                 fault, begin = waiting.popleft(), now()
                 first = await (
-                    self._run_experiment(fault) if fault.action == "change" else self._run_trial(fault)
+                    self._run_spec_change_experiment(fault)
+                    if fault.action == "change"
+                    else self._run_trial(fault)
                 )
                 unjudged.append((fault, first, now() - begin))
                 await evaluate_finished_trials()
@@ -242,7 +246,7 @@ class ShakeRunner:
         begin = now()
         fault, test = await self._find_fault_by_name(name), None
         if fault.action == "change":
-            verdict = await self._evaluate_trial(fault, await self._run_experiment(fault))
+            verdict = await self._evaluate_trial(fault, await self._run_spec_change_experiment(fault))
             edit, is_back = (
                 SampleEdit(self._samples.changes[fault.target]),
                 verdict[1].startswith(AFTER_REVERT_PREFIX),
@@ -279,7 +283,7 @@ class ShakeRunner:
             for run in self._baseline_runs
             for each in plan_faults([run], names, self._masks).faults
         }
-        faults |= {str(each): each for each in self._plan_fault_free_trials()[0]}
+        faults |= {str(each): each for each in self._plan_rbac_and_change_faults()[0]}
         if name not in faults:
             raise ShakeSetupError(f"there is no trial {name!r}: {suggest_name(name, [*faults], 'trials')}")
         return faults[name]
@@ -349,7 +353,7 @@ class ShakeRunner:
             )
         faults, (others, immutable) = (
             plan_faults(self._baseline_runs, NameNormalizer(self._baseline_runs), self._masks),
-            self._plan_fault_free_trials(),
+            self._plan_rbac_and_change_faults(),
         )
         # Changes that add a field missing from the sample are tried last.
         late = [
@@ -366,7 +370,7 @@ class ShakeRunner:
         self.result.left_out = chosen.left_out
         return chosen.faults
 
-    def _plan_fault_free_trials(self) -> tuple[list[Fault], int]:
+    def _plan_rbac_and_change_faults(self) -> tuple[list[Fault], int]:
         """Returns the trials that inject no fault (RBAC denials and sample changes), and the number of
         changes skipped as immutable.
         """
@@ -408,21 +412,21 @@ class ShakeRunner:
             f"the operator has lost its Lease in {_ATTEMPTS} runs in a row: if the machine is overloaded, give fewer --jobs"
         )
 
-    async def _run_experiment(self, fault: Fault, *, is_patient: bool = False) -> Experiment:
+    async def _run_spec_change_experiment(self, fault: Fault, *, is_patient: bool = False) -> SpecChangeRuns:
         return await self._samples.run_experiment(
             fault.target, partial(self._run_trial, None, is_patient=is_patient)
         )
 
-    async def _evaluate_change(self, fault: Fault, first: Experiment) -> tuple[Verdict, str]:
+    async def _evaluate_change(self, fault: Fault, first: SpecChangeRuns) -> tuple[Verdict, str]:
         """Evaluates a change to a sample. If there are differences, a second experiment must confirm them.
         The second experiment waits for late operator activity, and also shows which fields vary between two
         newly created objects.
         """
-        oracles = Oracles(self._baseline_runs, self._masks_of_changes)
+        oracles = HistoryIndependenceChecker(self._baseline_runs, self._masks_of_changes)
         if found := oracles.find_differences([first]):
             if self._get_matching_finding(found) is not None:
                 return self._record_finding(fault, first.changed, found)
-            second = await self._run_experiment(fault, is_patient=True)
+            second = await self._run_spec_change_experiment(fault, is_patient=True)
             if repeated := oracles.find_differences([first, second]):
                 return self._record_finding(fault, second.changed, repeated)
             if unexplained := oracles.find_differences([first], [second]) + oracles.find_differences(
@@ -440,11 +444,11 @@ class ShakeRunner:
             fault, run, find_new_rbac_denials((), replace(run, refusals=frozenset([fault.target])))
         )
 
-    async def _evaluate_trial(self, fault: Fault, first: RecordedRun | Experiment) -> tuple[Verdict, str]:
+    async def _evaluate_trial(self, fault: Fault, first: RecordedRun | SpecChangeRuns) -> tuple[Verdict, str]:
         """Returns the trial's verdict. A new difference is a finding only if it recurs in a second trial and
         is absent from an additional baseline run.
         """
-        if isinstance(first, Experiment):
+        if isinstance(first, SpecChangeRuns):
             return await self._evaluate_change(fault, first)
         if fault.action == "rbac":
             return self._evaluate_rbac_denial(fault, first)
@@ -453,7 +457,7 @@ class ShakeRunner:
         if first.fault_at is None:
             return _not_reached_verdict(fault, first)
         found = self._differences_after_fault(first)
-        is_new = self._noise.add_before_fault(
+        is_new = self._noise.add_pre_fault_differences(
             differences_before_fault(self._baseline_runs, first, self._masks)
         )
         self._noise.add(fault, found)

@@ -29,7 +29,7 @@ from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
 from kube.shake.core.injection import FaultInjection
 from kube.shake.core.masks import LEADER, SUFFIX_LENGTH, TOUCH, FieldMasks, Fields, format_path
-from kube.shake.core.pace import PaceMeter
+from kube.shake.core.pace import OperatorTimingMeter
 from kube.shake.core.records import ObjectRef, RecordedRead, RecordedWrite, Writer
 from kube.why.secrets import printed_secret_forms
 
@@ -54,7 +54,7 @@ class RequestInterceptor:
         self,
         cluster: Cluster,
         injection: FaultInjection,
-        meter: PaceMeter,
+        meter: OperatorTimingMeter,
         masks: FieldMasks,
         kill: Callable[[], None],
         *,
@@ -215,7 +215,7 @@ class RequestInterceptor:
             verb=request.verb,
             ref=self.build_ref(request.resource.kind, namespace, call.name + "*" * is_generated),
             subresource=request.subresource,
-            is_conditional=_is_conditional(request),
+            is_conditional=_has_resource_version_check(request),
         )
         if by == "operator" and self._is_leader_election_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
@@ -256,7 +256,7 @@ class RequestInterceptor:
         if action == "fail":
             self._injection.begin()
             raise RuleSpec(action="fail", status=500).build_error(call)
-        if action == "conflict" and _is_conditional(request):
+        if action == "conflict" and _has_resource_version_check(request):
             # Really modify the object, because after a conflict the operator may rely on receiving a watch
             # event.
             self._injection.begin()
@@ -386,7 +386,7 @@ def _format_permission(request: LoggedRequest) -> str:
     return f"{request.verb} {resource}" + f" in {request.namespace}" * bool(request.namespace)
 
 
-def _is_conditional(request: Request) -> bool:
+def _has_resource_version_check(request: Request) -> bool:
     if isinstance(request.body, Patch):
         return _RESOURCE_VERSION_PATTERN.search(request.body.data) is not None
     return request.verb == "update" and bool(request.body.metadata.resource_version)

@@ -1,6 +1,4 @@
-"""Runs the operator and the test once on a dedicated cluster, by executing the commands of
-``TrialStateMachine``.
-"""
+"""Runs the operator and the test once on a dedicated cluster, by executing the commands of ``TrialStateMachine``."""
 
 import asyncio
 import secrets
@@ -29,14 +27,14 @@ from kube.shake.core.machine import (
     TEST_FAILS,
     UNSETTLED,
     Command,
-    Limits,
     Observation,
     RunFailedError,
     TrialStateMachine,
+    TrialTimeouts,
 )
 from kube.shake.core.masks import FieldMasks
 from kube.shake.core.names import NameNormalizer
-from kube.shake.core.pace import PaceMeter, pending_timer_seconds, slowest_pace
+from kube.shake.core.pace import OperatorTimingMeter, pending_timer_seconds, slowest_operator_timing
 from kube.shake.core.plan import Fault, max_state_lifetime
 from kube.shake.core.records import ObjectRef, RecordedRun
 from kube.shake.core.report import format_section
@@ -181,15 +179,15 @@ class Trial:
         self._baseline_runs = learned
         self._masks = masks
         self._is_patient = is_patient
-        names, pace = NameNormalizer(learned), slowest_pace(learned)
+        names, pace = NameNormalizer(learned), slowest_operator_timing(learned)
         self._injection = FaultInjection(fault, names)
-        self._meter = PaceMeter(settings.quiet, pace if learned else None)
+        self._meter = OperatorTimingMeter(settings.quiet, pace if learned else None)
         user = settings.deployed.user if settings.deployed else OPERATOR.username
         self._tap = RequestInterceptor(cluster, self._injection, self._meter, masks, operator.kill, user=user)
         if settings.deployed:
             cluster.loopback.interceptor.listeners.append(self._tap.record_response)
         patience = settings.baseline_quiet_seconds if fault is None else settings.patience
-        limits = Limits(
+        limits = TrialTimeouts(
             quiet=settings.quiet,
             # Add the quiet time, so that the wait does not end just before an operator whose polling period
             # equals --patience wakes up.
@@ -283,13 +281,13 @@ class Trial:
 
     async def _compare_with_baseline(self) -> None:
         run = await self._snapshot_run()
-        can_compare = self._can_compare() and not self._is_patient
+        can_compare = self._has_baseline_state() and not self._is_patient
         if can_compare and not state_differences(self._baseline_runs, run, self._masks):
             self._machine.record_comparison(is_usual=True)
         else:
             timers, period = (
                 pending_timer_seconds(run.objects),
-                slowest_pace([*self._baseline_runs, run]).period,
+                slowest_operator_timing([*self._baseline_runs, run]).period,
             )
             # Allow for exponential back-off, whose next pause is twice as long.
             if self._injection.fault is not None:
@@ -298,14 +296,14 @@ class Trial:
 
     async def _handle_checkpoint(self) -> RecordedRun | None:
         run = await self._snapshot_run()
-        is_judged = run.fault_at is not None and self._can_compare()
+        is_judged = run.fault_at is not None and self._has_baseline_state()
         if is_judged and differences_after_fault(self._baseline_runs, run, self._masks):
             return run
         self._checkpoints.append(run)
         self._tap.release_checkpoint()
         return None
 
-    def _can_compare(self) -> bool:
+    def _has_baseline_state(self) -> bool:
         """Returns whether the baseline runs have a recorded state for this point in the test."""
         has_checkpoint = all(len(run.checkpoints) > len(self._checkpoints) for run in self._baseline_runs)
         return bool(self._baseline_runs) and (self._machine.has_passed or has_checkpoint)

@@ -23,7 +23,7 @@ MIN_CANCELLATIONS = 100
 """The number of cancelled timers below which compacting the heap is not worthwhile."""
 
 
-class OutsideWorldError(NotImplementedError):
+class UnsupportedIOError(NotImplementedError):
     """Simulated code tried to use a socket, a thread, a subprocess or a signal."""
 
 
@@ -188,15 +188,15 @@ class VirtualTimeLoop(asyncio.BaseEventLoop):
     def call_soon_threadsafe(
         self, callback: Callable[[Unpack[_Ts]], object], *args: *_Ts, context: Context | None = None
     ) -> asyncio.Handle:
-        """Behaves like ``call_soon``. Raises OutsideWorldError if called from another thread."""
+        """Behaves like ``call_soon``. Raises UnsupportedIOError if called from another thread."""
         if asyncio._get_running_loop() is not self:  # noqa: SLF001  # documented, and does not raise outside a loop
-            raise OutsideWorldError("a thread called into the simulation")
+            raise UnsupportedIOError("a thread called into the simulation")
         return self.call_soon(callback, *args, context=context)
 
 
 def _build_unsupported_method(name: str) -> Callable[..., NoReturn]:
     def raise_unsupported(self: VirtualTimeLoop, *_: object, **__: object) -> NoReturn:
-        raise OutsideWorldError(f"{type(self).__name__}.{name}: there is no outside world under simulation")
+        raise UnsupportedIOError(f"{type(self).__name__}.{name}: there is no outside world under simulation")
 
     raise_unsupported.__name__ = name
     return raise_unsupported
@@ -217,7 +217,7 @@ UNSUPPORTED_METHODS = (
     *("create_unix_server", "connect_accepted_socket", "connect_read_pipe", "connect_write_pipe"),
     *("subprocess_exec", "subprocess_shell"),
 )
-"""The event loop methods that do real I/O. Each raises OutsideWorldError as soon as it is called, without
+"""The event loop methods that do real I/O. Each raises UnsupportedIOError as soon as it is called, without
 being awaited.
 """
 

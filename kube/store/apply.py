@@ -220,7 +220,7 @@ class StateMachine:
 
     def _apply_txn(self, txn: Txn) -> TxnResult:
         plan = self._plan_txn(txn)
-        self._check_plan(plan)
+        self._validate_txn_plan(plan)
         return self._execute_plan(plan, self.kv.revision)
 
     def read_txn(self, txn: Txn) -> TxnResult:
@@ -241,10 +241,10 @@ class StateMachine:
         target, holds = _TARGET[compare.target], _COMPARE[compare.result]
         return all(map(holds, map(target, kvs), repeat(compare.operand)))
 
-    def _check_plan(self, plan: _TxnPlan) -> None:
+    def _validate_txn_plan(self, plan: _TxnPlan) -> None:
         """Validates all puts and then all ranges, so that the first error is the one that etcd would report."""
         self._check_puts(plan, KeyRanges())
-        self._check_ranges(plan)
+        self._check_range_revisions(plan)
 
     def _check_puts(self, plan: _TxnPlan, deleted: KeyRanges) -> None:
         """Validates the puts of a txn. ``deleted`` holds the keys that the txn deletes earlier; a put can't
@@ -262,12 +262,12 @@ class StateMachine:
             elif isinstance(op, _TxnPlan):
                 self._check_puts(op, deleted)
 
-    def _check_ranges(self, plan: _TxnPlan) -> None:
+    def _check_range_revisions(self, plan: _TxnPlan) -> None:
         for op in plan.ops:
             if isinstance(op, Range):
                 self.kv.check_revision(op.revision)
             elif isinstance(op, _TxnPlan):
-                self._check_ranges(op)
+                self._check_range_revisions(op)
 
     def _execute_plan(self, plan: _TxnPlan, before: int) -> TxnResult:
         """``before`` is the store revision before the txn. The txn's first write starts the next revision."""

@@ -45,9 +45,7 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 SWEEP_INTERVAL_SECONDS = 0.5
-"""Seconds between sweeps, the periodic checks for timed-out requests. No sweeps run while the store is
-idle.
-"""
+"""Seconds between sweeps, the periodic checks for timed-out requests. No sweeps run while the store is idle."""
 WATCHES_PER_ITERATION = 256
 """When many watches share a key range, at most this many of them receive their events per loop iteration (see
 ``mvcc.watchable``).
@@ -121,9 +119,7 @@ class StoreFrontend(MemberObserver, ABC):
         self._capacity_waiters: deque[asyncio.Future[None]] = deque()
         """Requests that are blocked by the limits on in-flight count or bytes."""
         self._changed: list[asyncio.Future[None]] = []
-        """The futures of callers that wait for a leader change or for the next check for timed-out
-        requests.
-        """
+        """The futures of callers that wait for a leader change or for the next check for timed-out requests."""
         self._sweeps = 0
         self._timeout_sweeps = int(config.request_timeout / SWEEP_INTERVAL_SECONDS) + 1
         self._closed = False
@@ -257,9 +253,9 @@ class StoreFrontend(MemberObserver, ABC):
 
     def watch_fanout_pending(self, member: Member) -> None:
         if self._pumping is None:
-            self._pumping = self._loop.call_soon(self._serve_watch_batch, member)
+            self._pumping = self._loop.call_soon(self._serve_deferred_watch_batch, member)
 
-    def _serve_watch_batch(self, member: Member) -> None:
+    def _serve_deferred_watch_batch(self, member: Member) -> None:
         """Delivers events to the next batch of deferred watches. If more watches are waiting, runs again in
         the next loop iteration.
         """
@@ -284,7 +280,7 @@ class StoreFrontend(MemberObserver, ABC):
         if size > self.config.max_request_bytes:
             raise RequestTooLargeError(size, self.config.max_request_bytes)
         if self.directory is not None and not frees_space(request):
-            self._check_disks(self.directory, size)
+            self._require_disk_space(self.directory, size)
         measured = self.measured
         if measured is not None and measured.machine.kv.size + size + PUT_GROWTH >= self._quota:
             await self._check_quota(measured, request)
@@ -319,13 +315,13 @@ class StoreFrontend(MemberObserver, ABC):
     def _submit(self, proposal: Proposal) -> None:
         """Sends a proposal to the leader, or queues it in ``_unsent`` until there is a leader."""
 
-    def _submit_unsent(self) -> None:
+    def _submit_unsent_proposals(self) -> None:
         unsent, self._unsent = self._unsent, deque()
         for proposal in unsent:
             if not proposal.future.done():
                 self._submit(proposal)
 
-    def _check_disks(self, directory: "StoreDirectory", size: int) -> None:
+    def _require_disk_space(self, directory: "StoreDirectory", size: int) -> None:
         """Raises DiskFullError if a majority of the members can't write ``size`` more bytes, because their
         disks are full.
         """
@@ -469,14 +465,14 @@ class StoreFrontend(MemberObserver, ABC):
                 # applied.
                 proposal.set_result(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
-                self._submit_unsent()
+                self._submit_unsent_proposals()
             self._after_sweep()
-            self._wake_all()
+            self._wake_all_waiters()
 
     def _after_sweep(self) -> None:
         """A hook that is called after each periodic check for timed-out requests."""
 
-    def _wake_all(self) -> None:
+    def _wake_all_waiters(self) -> None:
         waiting = [*self._changed, *self._capacity_waiters]
         self._changed = []
         self._capacity_waiters.clear()
@@ -493,4 +489,4 @@ class StoreFrontend(MemberObserver, ABC):
         for proposal in self._in_flight:
             proposal.set_result(StoppedError())
         self.subscriptions.close()
-        self._wake_all()
+        self._wake_all_waiters()

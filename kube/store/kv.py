@@ -60,7 +60,7 @@ class KeyValue(msgspec.Struct, frozen=True, gc=False, array_like=True):
     def value(self) -> bytes:
         """The stored bytes, decompressed if necessary."""
         content: Any = self.content
-        return content if type(content) is bytes else content.expand()
+        return content if type(content) is bytes else content.decompress()
 
 
 class EventType(IntEnum):

@@ -148,14 +148,14 @@ def _is_large_snapshot(snapshot: Snapshot) -> bool:
     return isinstance(data, StateSnapshot) and len(data.kv.bases) + len(data.kv.changes) > RESTORE_BATCH_SIZE
 
 
-def _committed_before(committed: list[Entry], entries: list[Entry]) -> list[Entry]:
+def _committed_entries_before(committed: list[Entry], entries: list[Entry]) -> list[Entry]:
     """Returns the entries of ``committed`` that precede the first of ``entries``."""
     if not entries or not committed or committed[-1].index < entries[0].index:
         return committed
     return committed[: max(0, entries[0].index - committed[0].index)]
 
 
-def _filter_by_disk_space(proposals: list[Proposal], disk: "WalStorage") -> list[Proposal]:
+def _accept_proposals_that_fit(proposals: list[Proposal], disk: "WalStorage") -> list[Proposal]:
     """Returns the proposals that fit on the disk, and fails the rest with DiskFullError."""
     if disk.has_room(sum(proposal.size + ENTRY_BYTES for proposal in proposals)) and not disk.full:
         return proposals
@@ -226,9 +226,7 @@ class Member:
         self.machine = run_to_completion(self._restore_incrementally(snapshot))
         self._restoration: Generator[None, None, StateMachine] | None = None
         self._restored: StateMachine | None = None
-        """The state machine that was restored from the leader's snapshot and is about to replace
-        ``machine``.
-        """
+        """The state machine that was restored from the leader's snapshot and is about to replace ``machine``."""
         self.node = RawNode(config.raft, storage, rng, applied=snapshot.index)
         self.raft: Raft = self.node.raft
         self.applied_index = snapshot.index
@@ -354,7 +352,7 @@ class Member:
     def _propose(self, proposals: list[Proposal]) -> list[Proposal] | None:
         """Proposes a batch to Raft. Returns the proposals if Raft dropped them, otherwise None."""
         if self._disk is not None:
-            proposals = _filter_by_disk_space(proposals, self._disk)
+            proposals = _accept_proposals_that_fit(proposals, self._disk)
             if not proposals:
                 return None
         try:
@@ -441,17 +439,17 @@ class Member:
         self._ready, self.unsettled = ready, True
         if ready.early:
             self._transport.send(ready.messages)
-        synced = _committed_before(ready.committed, ready.entries)
+        synced = _committed_entries_before(ready.committed, ready.entries)
         if synced:
             self._apply(synced)
 
     def _finish_ready_after_sync(self, ready: Ready) -> None:
-        """Finishes processing the Ready that ``_begin_ready_before_sync`` started, once the sync is
-        complete.
-        """
+        """Finishes processing the Ready that ``_begin_ready_before_sync`` started, once the sync is complete."""
         if not ready.early:
             self._transport.send(ready.messages)
-        self._apply_ready(ready, ready.committed[len(_committed_before(ready.committed, ready.entries)) :])
+        self._apply_ready(
+            ready, ready.committed[len(_committed_entries_before(ready.committed, ready.entries)) :]
+        )
         self.node.advance()
 
     def _apply_ready(self, ready: Ready, committed: list[Entry]) -> None:

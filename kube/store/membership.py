@@ -93,7 +93,7 @@ class MemberTable(msgspec.Struct, frozen=True):
             return self._promote_member(member)
         if any(each.id == member for each in self.members):
             raise MemberExistsError(member)
-        self._check_urls(info)
+        self._require_unique_peer_urls(info)
         if learner and sum(each.is_learner for each in self.members) >= MAX_LEARNERS:
             raise TooManyLearnersError
         added = replace(info, name="", client_urls=(), is_learner=learner)
@@ -114,10 +114,10 @@ class MemberTable(msgspec.Struct, frozen=True):
     def _update_member(self, member: int, infos: Mapping[int, MemberInfo]) -> "MemberTable":
         info = self.get(member)
         new = infos.get(member, info)
-        self._check_urls(new)
+        self._require_unique_peer_urls(new)
         return self._replace_member(replace(info, peer_urls=new.peer_urls))
 
-    def _check_urls(self, info: MemberInfo) -> None:
+    def _require_unique_peer_urls(self, info: MemberInfo) -> None:
         taken = [url for each in self.members if each.id != info.id for url in each.peer_urls]
         if any(url in taken for url in info.peer_urls):
             raise PeerURLExistsError

@@ -123,16 +123,16 @@ class InProcessFrontend(StoreFrontend):
             self.serving = self.measured = serving
             if serving is not None:
                 self.subscriptions.move_to_member(serving.machine.watches)
-            self._wake_all()
-        self._share_versions()
+            self._wake_all_waiters()
+        self._share_leader_key_values()
         self._notify_activity()
         if self._leader is not None:
-            self._submit_unsent()
+            self._submit_unsent_proposals()
 
     def state_replaced(self, member: Member) -> None:  # noqa: ARG002  # all members are updated, not just this one
-        self._share_versions()
+        self._share_leader_key_values()
 
-    def _share_versions(self) -> None:
+    def _share_leader_key_values(self) -> None:
         """Lets the followers reuse the leader's KeyValue objects instead of storing equal copies; see
         ``KVStore.twins``.
         """

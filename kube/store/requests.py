@@ -121,7 +121,9 @@ def estimate_growth(request: Request) -> int:
     if isinstance(request, (Put, OptimisticPut)):
         return len(request.key) + len(request.value) + PUT_GROWTH
     if isinstance(request, Txn):
-        return max(sum(map(_op_growth, request.success)), sum(map(_op_growth, request.failure)))
+        return max(
+            sum(map(_estimate_op_growth, request.success)), sum(map(_estimate_op_growth, request.failure))
+        )
     return _LEASE_GROWTH if isinstance(request, LeaseGrantRequest) else 0
 
 
@@ -132,7 +134,7 @@ def frees_space(request: object) -> bool:
     return isinstance(request, (DeleteRange, OptimisticDelete, Compact, LeaseRevokeRequest))
 
 
-def _op_growth(op: Op) -> int:
+def _estimate_op_growth(op: Op) -> int:
     return estimate_growth(op) if isinstance(op, (Put, Txn)) else 0
 
 
@@ -166,9 +168,7 @@ def has_writes(txn: Txn) -> bool:
 
 
 def without_notes(txn: Txn, notes: dict[bytes, object]) -> Txn:
-    """Returns a copy of the txn whose puts have no ``note``. The removed notes are stored in ``notes`` by
-    key.
-    """
+    """Returns a copy of the txn whose puts have no ``note``. The removed notes are stored in ``notes`` by key."""
     if not _has_notes(txn):
         return txn
     return Txn(txn.compares, _strip_notes(txn.success, notes), _strip_notes(txn.failure, notes))
@@ -236,11 +236,11 @@ def _collect_and_check_writes(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], K
                 _collect_and_check_writes(op.failure),
             )
             # Only one of the two branches is executed, so both may write the same keys.
-            _check_no_overlap(puts_then, deleted, puts)
-            _check_no_overlap(puts_else, deleted, puts)
+            _reject_duplicate_writes(puts_then, deleted, puts)
+            _reject_duplicate_writes(puts_else, deleted, puts)
             puts = _merge_into_larger(puts, _merge_into_larger(puts_then, puts_else))
             deleted = deleted.union(deleted_then).union(deleted_else)
-    _check_no_overlap(own, deleted, puts)
+    _reject_duplicate_writes(own, deleted, puts)
     return _merge_into_larger(puts, own), deleted
 
 
@@ -251,7 +251,7 @@ def _merge_into_larger(one: dict[bytes, None], other: dict[bytes, None]) -> dict
     return larger
 
 
-def _check_no_overlap(keys: dict[bytes, None], deleted: KeyRanges, puts: dict[bytes, None]) -> None:
+def _reject_duplicate_writes(keys: dict[bytes, None], deleted: KeyRanges, puts: dict[bytes, None]) -> None:
     for key in keys:
         if key in puts or key in deleted:
             raise DuplicateKeyError(key)

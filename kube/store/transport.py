@@ -61,11 +61,11 @@ class InProcessTransport:
             if inbox is None or not inbox(message):
                 lost = type(message) is InstallSnapshot
                 report = SnapshotReported(message.to, False) if lost else PeerUnreachable(message.to)
-                self._report(message.from_, report)
+                self._report_to_sender(message.from_, report)
             elif type(message) is InstallSnapshot:
-                self._report(message.from_, SnapshotReported(message.to, True))
+                self._report_to_sender(message.from_, SnapshotReported(message.to, True))
 
-    def _report(self, sender: int, report: PeerUnreachable | SnapshotReported) -> None:
+    def _report_to_sender(self, sender: int, report: PeerUnreachable | SnapshotReported) -> None:
         inbox = self._inboxes.get(sender)
         if inbox is not None:
             inbox(report)

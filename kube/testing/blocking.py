@@ -139,9 +139,7 @@ class BlockingStream(BlockingProxy, Generic[T]):
 
 
 def _wrap_as_blocking(method: Callable[..., Any]) -> Callable[..., Any]:
-    """Returns a blocking method for a ``BlockingProxy`` subclass, with the signature and docstring of
-    ``method``.
-    """
+    """Returns a blocking method for a ``BlockingProxy`` subclass, with the signature and docstring of ``method``."""
 
     @wraps(method)
     def call(self: BlockingProxy, /, *arguments: Any, **keywords: Any) -> Any:

@@ -65,7 +65,7 @@ class Watchdog:
         with suppress(OSError, ValueError, KeyError), selectors.DefaultSelector() as selector:
             for each in self._sockets():
                 selector.register(each.fileno(), selectors.EVENT_READ, each)
-            return [key.data for key, _ in selector.select(0) if _has_request(key.data)]
+            return [key.data for key, _ in selector.select(0) if _has_pending_request(key.data)]
         return []
 
 
@@ -76,7 +76,7 @@ def _duplicate_socket(original: socket.socket) -> socket.socket:
     return copy
 
 
-def _has_request(readable: socket.socket) -> bool:
+def _has_pending_request(readable: socket.socket) -> bool:
     """Returns whether a readable socket has a pending request or connection, rather than just having been
     closed by the client.
     """

@@ -53,22 +53,22 @@ def validate_options(options: TracingOptions) -> None:
     """Raises ConfigurationError if the options are invalid or the endpoint needs a package that is not installed."""
     if errors := _validation_errors(options):
         raise ConfigurationError(aggregate(errors))
-    if not is_http(options.endpoint) and find_spec("grpc") is None:
+    if not is_http_endpoint(options.endpoint) and find_spec("grpc") is None:
         raise ConfigurationError(
             f"{options.endpoint} is an endpoint for gRPC, which needs a package: {install_command('grpcio')} "
             "(the URL of an endpoint for HTTP begins with http://)"
         )
 
 
-def is_http(endpoint: str) -> bool:
+def is_http_endpoint(endpoint: str) -> bool:
     return endpoint.startswith(("http://", "https://"))
 
 
 def _validation_errors(options: TracingOptions) -> list[FieldError]:
-    return [*_rate_errors(options.sampling_rate_per_million), *_endpoint_errors(options.endpoint)]
+    return [*_sampling_rate_errors(options.sampling_rate_per_million), *_endpoint_errors(options.endpoint)]
 
 
-def _rate_errors(rate: int) -> Iterator[FieldError]:
+def _sampling_rate_errors(rate: int) -> Iterator[FieldError]:
     path = Path("samplingRatePerMillion")
     if rate < 0:
         yield invalid(path, rate, "sampling rate must be positive")

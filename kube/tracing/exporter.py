@@ -62,7 +62,7 @@ class Exporter:
             self._dropped.inc()
             return
         self._waiting.append(span)
-        self._bytes += _text_bytes(span)
+        self._bytes += _span_string_bytes(span)
         if len(self._waiting) == BATCH:
             self._full.set()
         if self._sending is None:
@@ -74,7 +74,7 @@ class Exporter:
 
     async def _send_all(self, delay: float) -> None:
         """Sends batches until the buffer is empty."""
-        await _sleep_or_until_set(delay, self._full)
+        await _wait_for_event_or_timeout(delay, self._full)
         while True:
             self._full.clear()
             batch = tuple(islice(self._waiting, BATCH))
@@ -86,14 +86,14 @@ class Exporter:
                 self._log_once(str(error))
                 if error.is_retryable and not self._closing.is_set():
                     asked = min(error.retry_after, MAX_RETRY_AFTER)
-                    await _sleep_or_until_set(max(self._backoff.next(), asked), self._closing)
+                    await _wait_for_event_or_timeout(max(self._backoff.next(), asked), self._closing)
                     continue
                 self._dropped.inc(len(batch))
             else:
                 self._backoff.reset()
                 self._sent.inc(len(batch))
             for _ in batch:
-                self._bytes -= _text_bytes(self._waiting.popleft())
+                self._bytes -= _span_string_bytes(self._waiting.popleft())
             if not self._waiting:
                 break
         self._sending = None
@@ -114,11 +114,11 @@ class Exporter:
         await self._receiver.aclose()
 
 
-def _text_bytes(span: Span) -> int:
+def _span_string_bytes(span: Span) -> int:
     return len(span.name) + len(span.error) + size_of(span.attributes)
 
 
-async def _sleep_or_until_set(seconds: float, end: asyncio.Event) -> None:
+async def _wait_for_event_or_timeout(seconds: float, end: asyncio.Event) -> None:
     """Waits for ``seconds``, or until the event is set."""
     with suppress(TimeoutError):
         async with asyncio.timeout(seconds):

@@ -5,7 +5,13 @@ from struct import pack
 from typing import Final
 
 from kube.base.version import VERSION
-from kube.base.wire.protowire import FIXED64, bytes_field, field_tag, number_field, string_field
+from kube.base.wire.protowire import (
+    FIXED64,
+    encode_bytes_field,
+    encode_number_field,
+    encode_string_field,
+    field_tag,
+)
 from kube.tracing.context import SpanContext
 from kube.tracing.tracer import Span
 
@@ -20,38 +26,40 @@ def encode_export_request(spans: Iterable[Span], resource_attributes: Mapping[st
     """Encodes the spans with one OTLP resource per service, so that trace viewers can distinguish the services."""
     services: dict[str, list[bytes]] = {}
     for span in spans:
-        services.setdefault(span.service, []).append(bytes_field(2, _encode_span(span)))
-    scope = bytes_field(1, string_field(1, "kube-actors") + string_field(2, VERSION))
+        services.setdefault(span.service, []).append(encode_bytes_field(2, _encode_span(span)))
+    scope = encode_bytes_field(1, encode_string_field(1, "kube-actors") + encode_string_field(2, VERSION))
     resources = (
-        bytes_field(1, _encode_attributes(1, {**resource_attributes, "service.name": service}))
-        + bytes_field(2, scope + b"".join(encoded))
+        encode_bytes_field(1, _encode_attributes(1, {**resource_attributes, "service.name": service}))
+        + encode_bytes_field(2, scope + b"".join(encoded))
         for service, encoded in services.items()
     )
-    return b"".join(bytes_field(1, resource) for resource in resources)
+    return b"".join(encode_bytes_field(1, resource) for resource in resources)
 
 
 def _encode_span(span: Span) -> bytes:
     parts = [
         _encode_ids(span.context),
-        bytes_field(4, span.parent_id.to_bytes(8, "big")) if span.parent_id else b"",
+        encode_bytes_field(4, span.parent_id.to_bytes(8, "big")) if span.parent_id else b"",
         _encode_string(5, span.name),
-        number_field(6, _SERVER if span.service in _SERVERS else _INTERNAL),
+        encode_number_field(6, _SERVER if span.service in _SERVERS else _INTERNAL),
         field_tag(7, FIXED64) + pack("<Q", span.start),
         field_tag(8, FIXED64) + pack("<Q", span.end),
         _encode_attributes(9, span.attributes),
-        bytes_field(13, _encode_ids(span.link)) if span.link is not None else b"",
-        bytes_field(15, _encode_string(2, span.error) + number_field(3, _ERROR)) if span.error else b"",
+        encode_bytes_field(13, _encode_ids(span.link)) if span.link is not None else b"",
+        encode_bytes_field(15, _encode_string(2, span.error) + encode_number_field(3, _ERROR))
+        if span.error
+        else b"",
     ]
     return b"".join(parts)
 
 
 def _encode_string(field: int, text: str) -> bytes:
     """Escapes lone surrogates (from a file name, for example), which would otherwise make the whole batch fail."""
-    return bytes_field(field, text.encode(errors="backslashreplace"))
+    return encode_bytes_field(field, text.encode(errors="backslashreplace"))
 
 
 def _encode_ids(context: SpanContext) -> bytes:
-    return bytes_field(1, context.trace_id.to_bytes(16, "big")) + bytes_field(
+    return encode_bytes_field(1, context.trace_id.to_bytes(16, "big")) + encode_bytes_field(
         2, context.span_id.to_bytes(8, "big")
     )
 
@@ -59,6 +67,6 @@ def _encode_ids(context: SpanContext) -> bytes:
 def _encode_attributes(field: int, attributes: Mapping[str, str | int]) -> bytes:
     encoded = b""
     for key, value in attributes.items():
-        any_value = _encode_string(1, value) if isinstance(value, str) else number_field(3, value)
-        encoded += bytes_field(field, _encode_string(1, key) + bytes_field(2, any_value))
+        any_value = _encode_string(1, value) if isinstance(value, str) else encode_number_field(3, value)
+        encoded += encode_bytes_field(field, _encode_string(1, key) + encode_bytes_field(2, any_value))
     return encoded

@@ -12,7 +12,7 @@ from typing import Any, Final, Protocol
 
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.wire.protowire import Value, WireError, iter_fields
-from kube.tracing.configuration import is_http
+from kube.tracing.configuration import is_http_endpoint
 from kube.tracing.environment import DEFAULTS, ExportSettings
 
 _RETRY_INFO: Final = b"type.googleapis.com/google.rpc.RetryInfo"
@@ -52,7 +52,7 @@ class Receiver(Protocol):
 
 
 def create_receiver(endpoint: str, settings: ExportSettings = DEFAULTS) -> Receiver:
-    return (HTTPReceiver if is_http(endpoint) else GRPCReceiver)(endpoint, settings)
+    return (HTTPReceiver if is_http_endpoint(endpoint) else GRPCReceiver)(endpoint, settings)
 
 
 class HTTPReceiver:

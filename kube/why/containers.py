@@ -82,7 +82,7 @@ def explain_restarts(evidence: PodEvidence) -> Iterator[Finding]:
             text, advice = describe_termination(evidence, container, end)
             yield Finding(
                 "Restarted",
-                f"The container {container.name} has restarted {_format_times(status.restart_count)}, the last time "
+                f"The container {container.name} has restarted {_format_repeat_count(status.restart_count)}, the last time "
                 f"{format_time_since(end.finished_at, evidence.now)} ago: {text}.",
                 advice,
                 evidence.logs.get(container.name, ()),
@@ -154,12 +154,12 @@ def _explain_waiting_container(
     end = status.last_state.terminated
     if reason == "CrashLoopBackOff" and end is not None:
         text, advice = describe_termination(evidence, container, end)
-        text = f"The container {name} has restarted {_format_times(status.restart_count)} and exits each time. Last time, {text}."
+        text = f"The container {name} has restarted {_format_repeat_count(status.restart_count)} and exits each time. Last time, {text}."
         return Finding(reason, text, advice, evidence.logs.get(name, ()))
     if reason in ("", "ContainerCreating"):
         return _explain_pending_creation(evidence, f"The container {name} is being created.")
     said = waiting.message.strip() or reason
-    text = f"The container {name} can't start: {_ensure_period(said)}"
+    text = f"The container {name} can't start: {_ensure_trailing_period(said)}"
     advice = _missing_object_advice(said) or _ADVICE.get(reason, "")
     if reason in ("ErrImagePull", "ImagePullBackOff") and container.image_pull_policy == "Always":
         if _node_has_image(evidence, container.image):
@@ -189,10 +189,12 @@ def _explain_pending_creation(evidence: PodEvidence, otherwise: str) -> Finding:
     if event.reason == "Pulling":  # volumes and sandbox are ready by now, even if they failed earlier
         return Finding("ContainerCreating", f"{otherwise} {event.message}.")
     said = event.message.strip()
-    return Finding(event.reason, f"The pod can't start: {_ensure_period(said)}", _missing_object_advice(said))
+    return Finding(
+        event.reason, f"The pod can't start: {_ensure_trailing_period(said)}", _missing_object_advice(said)
+    )
 
 
-def _ensure_period(message: str) -> str:
+def _ensure_trailing_period(message: str) -> str:
     return message if message.endswith((".", "?")) else f"{message}."
 
 
@@ -231,5 +233,5 @@ def _explain_readiness_gates(pod: Pod) -> Iterator[Finding]:
             )
 
 
-def _format_times(number: int) -> str:
+def _format_repeat_count(number: int) -> str:
     return "once" if number == 1 else f"{number} times"

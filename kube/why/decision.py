@@ -112,7 +112,7 @@ async def explain_scheduling(
             "Pods of lower priority were preempted there to make room for the pod, so no score mattered."
         )
     elif node and not unknown:
-        notes += _explain_mismatch(node, explanation, version)
+        notes += _explain_replay_mismatch(node, explanation, version)
     if not node and pod.spec.scheduling_group is not None and explanation.best:
         notes.append("This is about the pod alone, but the pods of a PodGroup get their nodes together.")
     return SchedulingDecision(
@@ -169,7 +169,7 @@ async def _replay_before_nomination(
     return None
 
 
-def _explain_mismatch(node: str, explanation: Explanation, version: str) -> Iterator[str]:
+def _explain_replay_mismatch(node: str, explanation: Explanation, version: str) -> Iterator[str]:
     """Yields a note if the real decision differs from the replayed decision, with possible reasons."""
     if version and explanation.nodes and all(each.name != node for each in explanation.feasible_nodes()):
         yield (
@@ -216,7 +216,7 @@ def _find_shortages(scheduler: Scheduler, pod: Pod, explanation: Explanation) ->
         asked, free, largest = requests[name], 0, 0
         if columns.count:
             rows = slice(0, columns.size)
-            allocatable, used = columns.resources.amounts_for_rows(name, rows)
+            allocatable, used = columns.resources.amounts_for_nodes(name, rows)
             valid = columns.valid[rows]
             free, largest = int((allocatable - used)[valid].max()), int(allocatable.max())
         unit = NANO // 1000 if name == CPU else NANO

@@ -28,7 +28,7 @@ class UnboundPodState(Struct, frozen=True):
 
 async def find_state_before_binding(client: TypedClient, pod: Pod) -> UnboundPodState | None:
     """Returns the pod's last state before its binding, or None if that state has been compacted. Raises ApiError."""
-    return await _find_state_before(
+    return await _find_state_before_change(
         client, pod, pod.metadata.resource_version, lambda at: bool(at.spec.node_name)
     )
 
@@ -43,13 +43,13 @@ async def find_state_before_nomination(
     if pod is None:
         return None
     node = pod.status.nominated_node_name
-    found = await _find_state_before(
+    found = await _find_state_before_change(
         client, pod, unbound.resource_version, lambda at: at.status.nominated_node_name == node
     )
     return found if found is not None and found.pod is not None else None
 
 
-async def _find_state_before(
+async def _find_state_before_change(
     client: TypedClient, pod: Pod, version: str, has_changed: Callable[[Pod], bool]
 ) -> UnboundPodState | None:
     """Returns the pod's last state before ``has_changed`` became true. ``has_changed`` must be true at the

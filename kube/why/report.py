@@ -56,7 +56,7 @@ async def describe_last_state(
             )
             last = next(iter(listed.items), None)
         if last is None:
-            await report.add_missing(resource, name)
+            await report.add_missing_object(resource, name)
         else:
             await report.add_object(last)
         if isinstance(last, CustomObject):  # include the workloads that its operator created
@@ -132,7 +132,7 @@ class _ReportBuilder:
         rows = [row for row in rows if row.namespaced or not self._namespace]
         return [each for row in rows for each in await self._list(row) if not _is_ready(each)]
 
-    async def add_missing(self, resource: Resource, name: str) -> None:
+    async def add_missing_object(self, resource: Resource, name: str) -> None:
         block = [f"{_format_title(resource.kind, self._namespace, name)} does not exist."]
         self.blocks.append(block)
         namesakes = await self._list(

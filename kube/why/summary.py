@@ -65,7 +65,7 @@ def summarize(made: SchedulingDecision, other: str = "") -> Summary:
     other = other or ("" if fits or explanation.message else made.node)
     weights = explanation.weights
     return Summary(
-        title=f"Why {made.node or 'no node'}: {_format_headline(made, fitting)}."
+        title=f"Why {made.node or 'no node'}: {_format_decision_headline(made, fitting)}."
         if made.node or not fitting
         else f"Now it would fit on {format_node_count(len(fitting))}.",
         state=_describe_replayed_state(made) if shown else "",
@@ -113,7 +113,7 @@ def _explain_node_rejection(explanation: Explanation, name: str) -> str:
     return f"There was no node {name}."
 
 
-def _format_headline(made: SchedulingDecision, fitting: Sequence[NodeExplanation]) -> str:
+def _format_decision_headline(made: SchedulingDecision, fitting: Sequence[NodeExplanation]) -> str:
     explanation = made.explanation
     if explanation.message:
         return explanation.message.removesuffix(".")

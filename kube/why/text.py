@@ -49,7 +49,7 @@ def _format_workload(found: Workload, width: int) -> Iterator[str]:
     yield from _format_findings(found.findings, width)
     if len(found.groups) > 1:
         for group in found.groups:
-            yield f"  {len(group.pods):>6}  {group.status}: {_format_examples(group.pods, len(group.pods))}"
+            yield f"  {len(group.pods):>6}  {group.status}: {_format_example_names(group.pods, len(group.pods))}"
 
 
 def _format_pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
@@ -90,7 +90,7 @@ def _format_decision(made: Summary, width: int, other: str) -> Iterator[str]:
             yield f"{format_node_count(made.rejected)} did not fit:"
     for reason in made.reasons:
         plugin = f" ({reason.plugin})" if reason.plugin else ""
-        yield f"  {reason.count:>6}  {reason.text}{plugin}: {_format_examples(reason.examples, reason.count)}"
+        yield f"  {reason.count:>6}  {reason.text}{plugin}: {_format_example_names(reason.examples, reason.count)}"
     if made.more_reasons:
         yield f"          and {made.more_reasons} more reasons; --output json has all"
     yield from made.shortages
@@ -107,7 +107,7 @@ def _format_score_table(made: Summary, ranks: Sequence[str]) -> Iterator[str]:
         yield f"  {line}"
 
 
-def _format_examples(names: Sequence[str], count: int) -> str:
+def _format_example_names(names: Sequence[str], count: int) -> str:
     return ", ".join((*map(_truncate_name, names[:EXAMPLES]), *(["…"] if count > EXAMPLES else [])))
 
 

@@ -11,7 +11,7 @@ import pytest
 from kube.api import types
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery import serializer
-from kube.apimachinery.json.body_limits import MAX_DEPTH, check_content
+from kube.apimachinery.json.body_limits import MAX_DEPTH, enforce_body_limits
 from kube.apimachinery.json.shapes import StructShape, shape_for_type
 from kube.apimachinery.meta import v1 as meta_v1
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, IntOrString, always, shared
@@ -340,7 +340,7 @@ def test_a_body_that_cannot_say_it(body, message):
 def test_the_deepest_trees_have_their_repeated_keys_named(opening, closing):
     inside = MAX_DEPTH - 1
     body = b'{"a":1,"a":2,"b":%b1%b}' % (opening * inside, closing * inside)
-    check_content(body)
+    enforce_body_limits(body)
     assert serializer.decode_tree(body, serializer.WARN).problems == ('duplicate field "a"',)
 
 

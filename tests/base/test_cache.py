@@ -97,7 +97,9 @@ def test_a_result_can_count_for_the_limit():
 @pytest.mark.parametrize(
     "argument", ["\ud800", ("\ud800",), 1 << 100, int, frozenset({(object(),)})], ids=type
 )
-@pytest.mark.parametrize("memoize", [memoize(10), memoize_recent_calls], ids=["memoize", "memoize_recent_calls"])
+@pytest.mark.parametrize(
+    "memoize", [memoize(10), memoize_recent_calls], ids=["memoize", "memoize_recent_calls"]
+)
 def test_results_for_any_argument_are_kept_until_all_are_forgotten(memoize, argument):
     asked = []
     note = memoize(lambda value: asked.append(value))  # noqa: PLW0108  # a function of Python

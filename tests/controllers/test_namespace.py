@@ -28,7 +28,7 @@ from kube.controllers.namespace import (
     RemainingContent,
     compute_retry_delay,
     estimate_grace_period,
-    summarize_remaining,
+    summarize_remaining_objects,
     update_deletion_conditions,
 )
 
@@ -60,16 +60,16 @@ def test_the_estimate_is_the_longest_grace(pods, passed, estimate):
 
 
 def test_what_remains_of_a_resource():
-    assert summarize_remaining(PODS, "doomed", [], 30) == NOTHING
+    assert summarize_remaining_objects(PODS, "doomed", [], 30) == NOTHING
     with_finalizer = pod(finalizers=("example.com/held",))
-    assert summarize_remaining(PODS, "doomed", [with_finalizer, pod()], 30) == RemainingContent(
+    assert summarize_remaining_objects(PODS, "doomed", [with_finalizer, pod()], 30) == RemainingContent(
         {"pods.": 2}, {"example.com/held": 1}, 30
     )
-    assert summarize_remaining(DEPLOYMENTS, "doomed", [with_finalizer], 0).estimate == 15
-    assert summarize_remaining(DEPLOYMENTS, "doomed", [pod()], 0).errors == (
+    assert summarize_remaining_objects(DEPLOYMENTS, "doomed", [with_finalizer], 0).estimate == 15
+    assert summarize_remaining_objects(DEPLOYMENTS, "doomed", [pod()], 0).errors == (
         "unexpected items still remain in namespace: doomed for gvr: apps/v1, Resource=deployments",
     )
-    assert "for gvr: /v1, Resource=pods" in summarize_remaining(PODS, "doomed", [pod()], 0).errors[0]
+    assert "for gvr: /v1, Resource=pods" in summarize_remaining_objects(PODS, "doomed", [pod()], 0).errors[0]
 
 
 def test_retries_slow_down_to_half_of_the_estimate():

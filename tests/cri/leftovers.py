@@ -59,7 +59,7 @@ def refuse_outbound(monkeypatch: pytest.MonkeyPatch) -> list[object]:
         raise ConnectionRefusedError
 
     monkeypatch.setattr(outbound, "dial_original_destination", dial)
-    monkeypatch.setattr(outbound_packets, "_Flow", flow)
+    monkeypatch.setattr(outbound_packets, "_PacketFlow", flow)
     return reached
 
 

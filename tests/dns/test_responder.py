@@ -13,7 +13,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import SystemClock
 from kube.dns import forwarder
 from kube.dns.forwarder import Forwarder
-from kube.dns.index import Index
+from kube.dns.index import ClusterDNSIndex
 from kube.dns.responder import Responder
 from kube.dns.zone import Zone
 from tests.dns.test_zone import NS, endpoint_slice, service
@@ -28,7 +28,7 @@ async def upstream():
 
 @pytest.fixture
 def world(upstream):
-    index = Index()
+    index = ClusterDNSIndex()
     index.namespace_changed(None, Namespace(metadata=ObjectMeta(name="shop")))
     index.service_changed(None, service("web", "10.96.0.1"))
     index.service_changed(None, service("many", "None"))

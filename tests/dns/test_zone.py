@@ -5,7 +5,7 @@ import pytest
 from kube.api.types.core_v1 import Namespace, Pod, PodIP, PodStatus, Service, ServicePort, ServiceSpec
 from kube.api.types.discovery_v1 import Endpoint, EndpointConditions, EndpointPort, EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.dns.index import Index
+from kube.dns.index import ClusterDNSIndex
 from kube.dns.zone import Zone
 
 NS = "shop.svc.cluster.local"
@@ -47,7 +47,7 @@ def pod(ip, uid="1"):
 
 @pytest.fixture
 def index():
-    index = Index()
+    index = ClusterDNSIndex()
     for namespace in ("shop", "kube-system"):
         index.namespace_changed(None, Namespace(metadata=ObjectMeta(name=namespace)))
     for each in (
@@ -163,7 +163,7 @@ def test_only_pods_that_exist_have_names_if_they_are_verified(index):
 
 
 def test_deleted_objects_leave_nothing_behind(index):
-    empty = vars(Index())
+    empty = vars(ClusterDNSIndex())
     for each in tuple(index.services.values()):
         index.service_changed(each, None)
     for name in ("shop", "kube-system"):

@@ -17,12 +17,12 @@ from msgspec.structs import replace
 
 from kube import Cluster, InvalidError, Snapshot
 from kube.actors.cluster.config import default_node_config
-from kube.actors.snapshots.contents import Contents
+from kube.actors.snapshots.contents import SnapshotContents
 from kube.apimachinery.errors import ApiError, ignoring, is_not_found
 from kube.cri.network import nftables
-from kube.cri.network.policy import PolicyTable
+from kube.cri.network.policy import NetworkPolicyTableBuilder
 from kube.dns import messages
-from kube.dns.index import Index
+from kube.dns.index import ClusterDNSIndex
 from kube.dns.zone import Zone
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.nftables.ruleset import Ruleset
@@ -101,7 +101,7 @@ def as_backup(trees, _):
         prefix = resource.prefix() if resource else "/registry/example.org/pools/"
         key = prefix + f"{metadata['namespace']}/{metadata['name']}".lstrip("/")
         keys.append(KeyValue(key.encode(), json.dumps(tree).encode(), revision, revision, 1, 0))
-    return Snapshot(Contents(revision=len(keys) + 2, keys=tuple(keys)))
+    return Snapshot(SnapshotContents(revision=len(keys) + 2, keys=tuple(keys)))
 
 
 def as_dump(trees, folder):
@@ -371,7 +371,7 @@ def test_the_rules_of_services_have_only_valid_values():
 
 @pytest.mark.long
 def test_the_rules_of_network_policies_have_only_valid_values():
-    rules = PolicyTable("node-0")
+    rules = NetworkPolicyTableBuilder("node-0")
     for policy in decoded("networkpolicies"):
         rules.set_policy(policy)
     for pod in decoded("pods"):
@@ -384,7 +384,7 @@ def test_the_rules_of_network_policies_have_only_valid_values():
 
 def test_dns_answers_with_the_valid_addresses():
     services, slices = services_and_slices()
-    index = Index()
+    index = ClusterDNSIndex()
     index.namespaces.add(SHARED)
     for each in services:
         index.service_changed(None, each)

@@ -18,7 +18,7 @@ def test_it_doubles_up_to_the_maximum():
 
 def test_a_key_without_failures_is_due_immediately():
     assert Backoff().next_attempt_time("a", 5.0) == 5.0
-    assert Backoff().next_attempt_since_update("a", 5.0) == 5.0
+    assert Backoff().retry_time_after_last_attempt("a", 5.0) == 5.0
     assert Backoff().get("a") == 0
 
 

@@ -79,6 +79,6 @@ async def test_a_runtime_that_is_down():
     with pytest.raises(
         RuntimeServiceError, match="Internal Error: failed to list pod stats: the runtime is down"
     ):
-        await pages.page("/stats/summary", {})
-    _, text = await pages.page("/metrics/resource", {})
+        await pages.render_endpoint("/stats/summary", {})
+    _, text = await pages.render_endpoint("/metrics/resource", {})
     assert "\nresource_scrape_error 1.0\n" in text.decode()

@@ -20,9 +20,9 @@ from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.errors import ApiError
 from kube.base.clock import SystemClock
 from kube.cri.network.nftables import replace_table_script
-from kube.cri.network.policy import PolicyTable
+from kube.cri.network.policy import NetworkPolicyTableBuilder
 from kube.dns.forwarder import Forwarder
-from kube.dns.index import Index
+from kube.dns.index import ClusterDNSIndex
 from kube.dns.responder import Responder
 from kube.dns.zone import Zone
 from kube.proxy.change_tracker import ChangeTracker
@@ -145,7 +145,7 @@ def accepted() -> dict[type, list]:
 async def test_the_kernel_takes_all_rules(accepted, machine):
     if not await machine.run("sh", "-c", "command -v nft || true"):
         refuse("this host lacks nft")
-    tracker, policies = ChangeTracker("IPv4", "node-1"), PolicyTable("node-1", ("ip", "ip6"))
+    tracker, policies = ChangeTracker("IPv4", "node-1"), NetworkPolicyTableBuilder("node-1", ("ip", "ip6"))
     for each in accepted[Service]:
         tracker.service_changed(None, each)
     for each in accepted[EndpointSlice]:
@@ -163,7 +163,7 @@ async def test_the_kernel_takes_all_rules(accepted, machine):
 
 
 async def test_dns_answers_every_question_and_forgets_every_object(accepted):
-    index = Index()
+    index = ClusterDNSIndex()
     changed = {
         Namespace: index.namespace_changed,
         Service: index.service_changed,
@@ -184,7 +184,7 @@ async def test_dns_answers_every_question_and_forgets_every_object(accepted):
     for kind, take in changed.items():
         for each in accepted[kind]:
             take(each, None)
-    assert vars(index) == vars(Index())
+    assert vars(index) == vars(ClusterDNSIndex())
 
 
 async def test_programs_of_the_system_are_found_without_the_path_of_root(machine, monkeypatch):

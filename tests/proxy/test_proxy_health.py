@@ -24,8 +24,8 @@ async def test_a_node_is_healthy_while_changes_take_effect_in_time(node):
     assert (await get("192.0.2.1:10256/livez"))[1] == "200"
     assert (await get("192.0.2.1:10256/healthz"))[1] == "503", "there is no Node yet"
     health.node = Node()
-    health.record_queued()
-    health.record_updated("IPv4")
+    health.record_sync_queued()
+    health.record_family_synced("IPv4")
     clock.advance(HEALTH_TIMEOUT_SECONDS - 1)
     assert (await get("192.0.2.1:10256/healthz"))[1] == "200"
     clock.advance(1)

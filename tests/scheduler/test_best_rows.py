@@ -11,7 +11,7 @@ from small_cluster import SmallCluster, labelled
 
 from kube.api.types.core_v1 import TopologySpreadConstraint
 from kube.apimachinery.meta.v1 import LabelSelector
-from kube.scheduler.best_rows import BestRows
+from kube.scheduler.best_rows import BestNodeTracker
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.scheduler import BindInstruction, Scheduler
 
@@ -55,7 +55,7 @@ def test_each_pod_gets_one_of_the_best_nodes(seed, constraints):
 def test_a_better_row_counts_again_once_it_is_allowed():
     """Its score need not rise for that: the pod that kept others away may have asked for nothing."""
     scores, fits = np.array([9, 7, 7]), np.array([True, True, True])
-    best, chance = BestRows(scores, fits), random.Random(1)
+    best, chance = BestNodeTracker(scores, fits), random.Random(1)
     assert best.pick(chance, lambda row: row != 0) is None
     best.restrict_to(np.array([1, 2]))
     assert best.pick(chance, lambda row: row != 0) in (1, 2)
@@ -65,7 +65,7 @@ def test_a_better_row_counts_again_once_it_is_allowed():
 
 def test_all_rows_with_the_highest_score_have_the_same_chance():
     scores, fits = np.array([7, 9, 9, 3, 9, 8]), np.array([True, True, True, True, False, True])
-    best, chance = BestRows(scores, fits), random.Random(1)
+    best, chance = BestNodeTracker(scores, fits), random.Random(1)
     found = Counter(best.pick(chance, None) for _ in range(1000))
     assert found.keys() == {1, 2}
     assert min(found.values()) > 400

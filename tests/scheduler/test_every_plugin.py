@@ -39,7 +39,7 @@ def answers(cycle, each):
     columns = cycle.cache.columns
     info = PodInfo(each, cycle.cache.facts.of(each))
     evaluation = cycle.evaluate(info)
-    rows = evaluation.feasible_rows()
+    rows = evaluation.feasible_node_indexes()
     names = [columns.names[row] for row in rows]
     diagnosis = evaluation.diagnose()
     rejected = {

@@ -133,8 +133,8 @@ MUTANTS = (
     _mutant(
         "unavailable-new-pods-not-counted",
         "controllers/deployment/rollout.py",
-        "    return cleanup + _scale_down_surplus(left, sum_available_after_scaling([*left, new]) - floor)",
-        "    return cleanup + _scale_down_surplus(left, sum_spec_replicas([*left, new]) - floor)",
+        "    return cleanup + _plan_surplus_scale_down(left, sum_available_after_scaling([*left, new]) - floor)",
+        "    return cleanup + _plan_surplus_scale_down(left, sum_spec_replicas([*left, new]) - floor)",
         "a rollout never exceeds maxUnavailable",
         controller="deployment",
     ),
@@ -198,7 +198,7 @@ MUTANTS = (
     _mutant(
         "endpoints-of-pods-that-change-stay",
         "controllers/endpointslice/membership.py",
-        "        return find_service_keys_for_pod(services, new) if endpoint_changed(old, new) else ()\n",
+        "        return find_service_keys_for_pod(services, new) if pod_change_affects_endpoints(old, new) else ()\n",
         "        return ()\n",
         "the cluster converges once faults stop",
         controller="endpointslice",

@@ -10,7 +10,7 @@ from kube.simulation.loop import (
     UNSUPPORTED_METHODS,
     DeadlockError,
     LivelockError,
-    OutsideWorldError,
+    UnsupportedIOError,
     VirtualTimeLoop,
 )
 
@@ -94,7 +94,7 @@ def test_a_long_run_is_no_endless_loop() -> None:
 def test_the_outside_world_is_refused(name: str) -> None:
     virtual = VirtualTimeLoop()
     try:
-        with pytest.raises(OutsideWorldError, match=name):
+        with pytest.raises(UnsupportedIOError, match=name):
             getattr(virtual, name)()
     finally:
         virtual.close()
@@ -109,7 +109,7 @@ def test_calls_from_other_threads_are_refused() -> None:
         def call() -> None:
             try:
                 running.call_soon_threadsafe(print)
-            except OutsideWorldError as error:
+            except UnsupportedIOError as error:
                 refused.append(error)
 
         thread = threading.Thread(target=call)

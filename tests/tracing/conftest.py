@@ -6,7 +6,7 @@ import grpc
 import grpc.aio
 import pytest
 
-from kube.base.wire.protowire import bytes_field, number_field, string_field
+from kube.base.wire.protowire import encode_bytes_field, encode_number_field, encode_string_field
 from tests.tracing.collector import Collector, collecting
 
 
@@ -25,10 +25,12 @@ async def grpc_collector() -> AsyncIterator[Collector]:
         made.headers = dict(call.invocation_metadata())
         made.take(request)
         if made.status != 200:
-            delay = bytes_field(1, number_field(1, made.retry_after))
-            detail = string_field(1, "type.googleapis.com/google.rpc.RetryInfo") + bytes_field(2, delay)
+            delay = encode_bytes_field(1, encode_number_field(1, made.retry_after))
+            detail = encode_string_field(1, "type.googleapis.com/google.rpc.RetryInfo") + encode_bytes_field(
+                2, delay
+            )
             await call.abort(
-                grpc.StatusCode.UNAVAILABLE, "", (("grpc-status-details-bin", bytes_field(3, detail)),)
+                grpc.StatusCode.UNAVAILABLE, "", (("grpc-status-details-bin", encode_bytes_field(3, detail)),)
             )
         return b""
 

@@ -114,7 +114,7 @@ async def test_a_retry_waits_as_long_as_the_receiver_asks(
         pauses.append(seconds)
         either.status = 200 if either.requests else 429
 
-    monkeypatch.setattr(exporter, "_sleep_or_until_set", pause)
+    monkeypatch.setattr(exporter, "_wait_for_event_or_timeout", pause)
     either.retry_after = asked
     made = Exporter(create_receiver(either.url), Metrics())
     made.add(span())

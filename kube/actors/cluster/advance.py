@@ -32,14 +32,16 @@ _ROUNDING: Final = 1e-6
 """Seconds by which a jump overshoots a timer, so that the timer is due on all derived clocks despite rounding."""
 
 
-def check_can_advance(config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: Loopback) -> None:
+def require_clock_jump_support(
+    config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: Loopback
+) -> None:
     """Raises RuntimeError if the cluster has a component that does not support clock jumps."""
     runtimes = config.runtimes() | {node.config.runtime or config.runtime for node in nodes.values()}
     watchers = (watch.call for watch in loopback.interceptor.watches if watch.call.agent is not None)
     joined = sorted({call.user for call in watchers if call.user.startswith(NODE_PREFIX)})
     has_directory = config.data_dir is not None
     reasons = {
-        "other processes can use its store, and their leases would expire: use a store in memory": config.is_shared,
+        "other processes can use its store, and their leases would expire: use a store in memory": config.is_store_shared,
         "the next start would find objects from the future: leave out the data directory": has_directory,
         "real containers keep the host's time: use simulated nodes": bool(runtimes - {RUNTIMES[0]}),
         f"kubelets in other processes would miss their heartbeats: stop {', '.join(joined)}": bool(joined),

@@ -92,7 +92,7 @@ class ClusterApi:
         config, options = self._config, self._build_server_options(documents)
 
         async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
-            if config.is_kept:
+            if config.may_have_existing_data:
                 return await load_or_create_stored_ca(store, clock.now(), chance.fork(fork), name)
             return CertificateAuthority.create(clock.now(), chance.fork(fork), name)
 
@@ -104,7 +104,9 @@ class ClusterApi:
         self._administrator = AutoRenewingKeyPair(authority.issue_admin_cert, clock.now)
         keys = chance.fork("service-account-key")
         service_account_key = (
-            await load_or_create_token_key(store, keys) if config.is_kept else generate_token_key(keys)
+            await load_or_create_token_key(store, keys)
+            if config.may_have_existing_data
+            else generate_token_key(keys)
         )
         self.signing_key = options.authentication.signing_key or SigningKey(service_account_key)
         self.stored_keys = lambda: {
@@ -134,13 +136,13 @@ class ClusterApi:
     async def _choose_features(self, store: Store) -> Features:
         """Raises ConfigurationError."""
         config, version = self._config, self._config.kubernetes_version
-        if config.is_kept:
+        if config.may_have_existing_data:
             version = await stored_version.read_version(store, version)
         try:
             features = resolve_features(version, config.feature_gates, config.runtime_config)
         except ValueError as error:
             raise ConfigurationError(str(error)) from None
-        if config.is_kept:
+        if config.may_have_existing_data:
             await stored_version.record_version(store, features.version)
         return features
 

@@ -117,8 +117,8 @@ class Cluster:
         self._store: Store | None = None
         self._session: Session | None = None
         self._clock = config.clock or (SystemClock() if config.test_bench is False else JumpingClock())
-        if config.original is not None:
-            self._clock = copies.clock_for_snapshot(config.clock, config.original.time)
+        if config.snapshot_contents is not None:
+            self._clock = copies.clock_for_snapshot(config.clock, config.snapshot_contents.time)
         self._guard: StallGuard | None = None
         self._stop_task: asyncio.Task[None] | None = None
         self._steps = StartupSteps()
@@ -163,17 +163,17 @@ class Cluster:
         system = self._system = ActorSystem(clock=guard, chance=chance, metrics=metrics, causes=causes)
         store = self._store = await self._cluster_store.open(system, chance)
         await self._on_store_opened(store)
-        if config.is_kept and config.seed is not None:
+        if config.may_have_existing_data and config.seed is not None:
             # Mix the store's revision into the seed, or this run would generate names and UIDs that are
             # already in the store.
             chance = system.chance = chance.fork(f"revision {await store.current_revision()}")
-        if config.is_shared:
+        if config.is_store_shared:
             self._session = Session(store, guard)
             await self._session.start()
         # With an external store, another process may become leader while this process is suspended. Fencing
         # then rejects this process's late writes.
         served = store if config.store is None else cast("Store", FencedStore(store))
-        if config.is_kept and (await store.range(_DEFAULT_NAMESPACE)).kvs:
+        if config.may_have_existing_data and (await store.range(_DEFAULT_NAMESPACE)).kvs:
             self._steps = StartupSteps(has_data=True)
         self._steps.begin("the API server was", state=self._api.startup_error)
         scheduler = self._scheduler_configuration if config.scheduler else None
@@ -234,7 +234,7 @@ class Cluster:
             candidacy=candidacy,
             scheduler=self._scheduler_configuration,
         )
-        if (original := self.config.original) is not None:
+        if (original := self.config.snapshot_contents) is not None:
             await machines.restore_from_snapshot(original.killed)
         await machines.recover_autoscaled_nodes()
         if self._controllers:
@@ -403,9 +403,7 @@ class Cluster:
 
     @property
     def reader(self) -> TypedClient:
-        """Like ``client``, but it returns the cached objects without copying them. The objects must not be
-        modified.
-        """
+        """Like ``client``, but it returns the cached objects without copying them. The objects must not be modified."""
         return self._api.reader
 
     @cached_property
@@ -435,10 +433,10 @@ class Cluster:
         new time. Timers fire in order. Raises ValueError for an invalid duration, and RuntimeError if the
         cluster does not support clock jumps.
         """
-        from kube.actors.cluster.advance import advance_clock, check_can_advance  # noqa: PLC0415  # only tests need it
+        from kube.actors.cluster.advance import advance_clock, require_clock_jump_support  # noqa: PLC0415  # only tests need it
 
         self._require_interceptor()
-        check_can_advance(self.config, self.nodes, self.loopback)
+        require_clock_jump_support(self.config, self.nodes, self.loopback)
         return await advance_clock(
             self._clock, lambda: _require_running(self._guard), self.loopback, duration
         )

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.actors.cluster.api import ClusterApi
 from kube.actors.cluster.config import ClusterConfig
 from kube.actors.controller_manager import ControllerManager
-from kube.actors.elected import Candidacy, Elected, controller_subset_name
+from kube.actors.elected import Candidacy, LeaderElectedRunner, controller_subset_name
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
@@ -90,7 +90,7 @@ class ClusterComponents:
 
         def create_with_election() -> Actor[Any]:
             assert candidacy is not None
-            return Elected(name, make, self._transport(name, user), candidacy)
+            return LeaderElectedRunner(name, make, self._transport(name, user), candidacy)
 
         self._running[name] = (
             await system.start(create_without_election, name=name)
@@ -132,7 +132,7 @@ class ClusterComponents:
                 steady_nodes=frozenset(
                     each.node_name for each in nodes if isinstance(each, SteadyNodeConfig)
                 ),
-                namespace_deletion_delay=config.deletion_delay(),
+                namespace_deletion_delay=config.get_namespace_deletion_delay(),
                 machines=self._machines,
             )
         )

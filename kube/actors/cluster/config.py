@@ -34,7 +34,7 @@ from kube.store.kv import Store
 from kube.tracing.options import TracingOptions
 
 if TYPE_CHECKING:
-    from kube.actors.snapshots.contents import Contents
+    from kube.actors.snapshots.contents import SnapshotContents
     from kube.actors.snapshots.snapshot import Snapshot
     from kube.cri.registries import RegistrySettings
     from kube.kubelet.simulated.cluster_script import ClusterScript
@@ -65,9 +65,7 @@ _FILE_ARGUMENTS: Final = (
 )
 
 _LENIENT_CONVERSIONS: Final[Conversions] = {"max_events": int, "seed": no_conversion}
-"""Lenient conversions for the arguments that existing programs may pass with a type other than the declared
-one.
-"""
+"""Lenient conversions for the arguments that existing programs may pass with a type other than the declared one."""
 
 
 def _default_image_dir() -> str:
@@ -284,12 +282,12 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             raise ValueError(
                 f"namespace_deletion_delay is 0 or more seconds, not {self.namespace_deletion_delay}"
             )
-        self.registries()  # raises ValueError if the settings are invalid
-        if self._has_groups and self.nodes != (1 if self.snapshot is None else 0):
+        self.registry_settings()  # raises ValueError if the settings are invalid
+        if self._has_node_groups and self.nodes != (1 if self.snapshot is None else 0):
             raise ValueError("the simulation has nodes: leave out the other argument nodes")
-        self._check_groups()
-        self._check_api_server()
-        self._check_publish()
+        self._validate_node_groups()
+        self._validate_api_server_settings()
+        self._validate_published_ports()
         self._check_host_images()
         for runtime in self.runtimes():
             if runtime not in RUNTIMES:
@@ -299,22 +297,22 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 f"a store is an etcd's URL, an Etcd3Config or an object with kube.store.kv.Store's methods, not {self.store!r}"
             )
 
-    def _check_groups(self) -> None:
+    def _validate_node_groups(self) -> None:
         if self.node_groups:
             from kube.kubelet.simulated.cluster_script import ClusterScript  # noqa: PLC0415  # most clusters have no groups
 
             ClusterScript(nodes=self.groups, autoscaler=(self.script or ClusterScript()).autoscaler)
-        if self.autoscales and (self.is_shared or "*" not in self.controllers):
+        if self.autoscales and (self.is_store_shared or "*" not in self.controllers):
             raise ValueError(
                 "a node group with max needs a cluster with its own store and the default controllers: "
                 "leave out store and etcd_listen, and have * among the controllers"
             )
 
-    def _check_api_server(self) -> None:
+    def _validate_api_server_settings(self) -> None:
         if self.kubernetes_version is not None:
             force_setattr(self, "kubernetes_version", minor_version(self.kubernetes_version))
         # If the version comes from an existing store, the features can only be checked at startup.
-        if self.kubernetes_version is not None or not self.is_kept:
+        if self.kubernetes_version is not None or not self.may_have_existing_data:
             resolve_features(self.kubernetes_version, self.feature_gates, self.runtime_config)
         if self.runtime_config and (unknown := self.runtime_config.keys() - runtime_config_keys()):
             raise ValueError(f"runtime_config: there is no API version or resource {min(unknown)!r} here")
@@ -338,7 +336,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         least = 8 if is_simulated else 16  # the DNS Service uses the tenth address
         if any(each.num_addresses < least for each in ranges):
             raise ValueError(f"the service cluster IP range must be at least {least} IP addresses")
-        if self.is_shared or self.data_dir is not None:
+        if self.is_store_shared or self.data_dir is not None:
             raise ValueError("service_cluster_ip_range is for a cluster in memory")
         force_setattr(self, "service_cluster_ip_range", ",".join(map(str, ranges)))
         for each in (each for each in ranges if each.version == 6):
@@ -364,7 +362,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             if self.runtimes().isdisjoint(("process", "oci")):
                 raise ValueError("host images need the runtime process or oci: choose one of them")
 
-    def _check_publish(self) -> None:
+    def _validate_published_ports(self) -> None:
         if self.publish:
             from kube.actors.network.loopback_ports import parse_published  # noqa: PLC0415  # rarely needed
 
@@ -382,12 +380,12 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         return cast("ClusterScript | None", self.simulation)
 
     @property
-    def original(self) -> "Contents | None":
+    def snapshot_contents(self) -> "SnapshotContents | None":
         """Return the contents of ``snapshot``, or None if no snapshot was given."""
         return None if self.snapshot is None else cast("Snapshot", self.snapshot).contents
 
     @property
-    def _has_groups(self) -> bool:
+    def _has_node_groups(self) -> bool:
         return self.script is not None and bool(self.script.nodes)
 
     @property
@@ -400,16 +398,16 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         return any(group.max is not None for group in self.groups)
 
     @property
-    def is_shared(self) -> bool:
+    def is_store_shared(self) -> bool:
         """Whether other control planes can use the store."""
         return self.store is not None or self.etcd_listen is not None
 
     @property
-    def is_kept(self) -> bool:
+    def may_have_existing_data(self) -> bool:
         """Whether the store may have the data of an earlier cluster."""
-        return self.is_shared or self.data_dir is not None or self.snapshot is not None
+        return self.is_store_shared or self.data_dir is not None or self.snapshot is not None
 
-    def registries(self) -> "RegistrySettings | None":
+    def registry_settings(self) -> "RegistrySettings | None":
         """Return None if the cluster has neither ``plain_http`` nor ``registry_mirrors``. Raises ValueError."""
         if not self.plain_http and not self.registry_mirrors:
             return None
@@ -425,7 +423,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         """Return the runtime of each numbered node (``node-0`` and so on). An empty string means the default
         ``runtime``.
         """
-        if self._has_groups:
+        if self._has_node_groups:
             return ()
         if isinstance(self.nodes, int):
             return ("",) * self.nodes
@@ -433,22 +431,22 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             return tuple(runtime for runtime, count in self.nodes.items() for _ in range(count))
         return ()
 
-    def deletion_delay(self) -> float:
+    def get_namespace_deletion_delay(self) -> float:
         if self.namespace_deletion_delay is not None:
             return self.namespace_deletion_delay
         return 0.0 if self.listen is None else 5.0
 
-    def place(self) -> str:
+    def control_plane_location(self) -> str:
         """Return a string that identifies this control plane across restarts."""
         if self.store is None:
             return AT_THE_STORE
         return gethostname() if self.listen is None else f"{gethostname()} {self.listen[0]}:{self.listen[1]}"
 
-    def election(self) -> ElectionConfig | None:
+    def election_config(self) -> ElectionConfig | None:
         if isinstance(self.leader_election, ElectionConfig):
             return self.leader_election
         is_on = (
-            self.is_shared or self.listen is not None
+            self.is_store_shared or self.listen is not None
             if self.leader_election is None
             else self.leader_election
         )
@@ -458,7 +456,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         """Return the configurations of the initial nodes. If ``nodes`` is only a count, ``numbers`` supplies
         the N of each name ``node-N``, by default starting at 0.
         """
-        given, original = self._explicit_node_configs(numbers), self.original
+        given, original = self._explicit_node_configs(numbers), self.snapshot_contents
         for group in self.node_groups:
             names = {each.node_name for each in given}
             own = group.initial_node_configs(

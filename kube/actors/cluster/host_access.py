@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig
 from kube.actors.cluster.nodes import ClusterNodes
-from kube.actors.elected import Candidacy, Elected
+from kube.actors.elected import Candidacy, LeaderElectedRunner
 from kube.actors.network.load_balancers import NAME, LoadBalancers
 from kube.actors.network.loopback_ports import (
     LoopbackPorts,
@@ -75,8 +75,10 @@ class HostAccess:
         """
         recorder = self._machines.shared.broadcaster.recorder(_COMPONENT)
         make = partial(LoadBalancers, recorder=recorder, nodes=self._nodes if self._has_real_nodes else None)
-        if candidacy is not None and self._config.is_shared:
-            self._system.spawn(lambda: Elected(NAME, make, transport, candidacy), name=f"{NAME}-election")
+        if candidacy is not None and self._config.is_store_shared:
+            self._system.spawn(
+                lambda: LeaderElectedRunner(NAME, make, transport, candidacy), name=f"{NAME}-election"
+            )
         else:
             self._system.spawn(lambda: make(transport), name=NAME)
 

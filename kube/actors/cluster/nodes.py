@@ -102,7 +102,7 @@ class ClusterNodes:
             node.spawn(self._system)
             self.schedule_failures((config.node_name,))
 
-        original = self._config.original
+        original = self._config.snapshot_contents
         return SimulatedCloud(
             self._config.groups,
             (*self.configs, *(() if original is None else original.killed)),
@@ -130,7 +130,7 @@ class ClusterNodes:
         so that they can register as Ready. This is safe because no other node exists yet.
         """
         config = self._config
-        if config.is_kept or "," in config.cluster_cidr:
+        if config.may_have_existing_data or "," in config.cluster_cidr:
             return
         ranges = CidrSet(config.cluster_cidr, config.node_mask)
         for each in self.configs:
@@ -269,7 +269,7 @@ class ClusterNodes:
                 Path(config.image_dir).expanduser(),
                 None if config.data_dir is None else Path(config.data_dir).expanduser() / "nodes",
                 self._programs,
-                registries=config.registries(),
+                registries=config.registry_settings(),
                 host_images=parse_host_images(config.host_images),
                 network=network,
                 proxy=self._transport("kube-proxy", component_user(PROXY)),

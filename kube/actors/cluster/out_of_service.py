@@ -12,7 +12,9 @@ from kube.client.typed import TypedClient
 
 async def take_out_of_service(client: TypedClient, name: str) -> None:
     """Taint the node, and delete its pods without a grace period."""
-    await _replace_taint(client, name, Taint(key=OUT_OF_SERVICE, value="nodeshutdown", effect="NoExecute"))
+    await _set_out_of_service_taint(
+        client, name, Taint(key=OUT_OF_SERVICE, value="nodeshutdown", effect="NoExecute")
+    )
     for pod in await client.list(Pod, field_selector=f"spec.nodeName={name}"):
         with suppress(NotFoundError):
             meta = pod.metadata
@@ -20,10 +22,10 @@ async def take_out_of_service(client: TypedClient, name: str) -> None:
 
 
 async def return_to_service(client: TypedClient, name: str) -> None:
-    await _replace_taint(client, name)
+    await _set_out_of_service_taint(client, name)
 
 
-async def _replace_taint(client: TypedClient, name: str, *taints: Taint) -> None:
+async def _set_out_of_service_taint(client: TypedClient, name: str, *taints: Taint) -> None:
     while True:
         with suppress(ConflictError):
             node = await client.get(Node, name)

@@ -26,16 +26,16 @@ async def register_control_plane(
     identity = new_identity(chance.fork("identity"))
     configs = config.node_configs()
     predecessors: tuple[str, ...] = ()
-    if config.is_kept:
+    if config.may_have_existing_data:
         process = process_identity() if config.clock is None else ""
-        me = ControlPlane(identity=identity, place=config.place(), process=process)
+        me = ControlPlane(identity=identity, place=config.control_plane_location(), process=process)
         wanted = len(config.numbered_runtimes())
         entered = await ControlPlaneRegistry(store, session, clock).register(
             me, wanted, partial(_read_node_numbers, store)
         )
         configs = config.node_configs(entered.node_numbers())
         predecessors = entered.predecessors
-    election = config.election()
+    election = config.election_config()
     if election is None:
         return configs, None
     return configs, Candidacy(identity=identity, config=election, predecessors=predecessors)

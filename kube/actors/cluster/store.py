@@ -76,7 +76,7 @@ class ClusterStore:
             directory=directory,
         )
         self._parts.push_async_callback(store.aclose)
-        if (original := self._config.original) is not None:
+        if (original := self._config.snapshot_contents) is not None:
             from kube.actors.snapshots.store import restore  # noqa: PLC0415  # rarely needed
 
             restore(store.front, original, cast("bytes", self._config.encryption), chance.fork("snapshot"))

@@ -22,7 +22,7 @@ from kube.base.backoff import Backoff
 from kube.base.tasks import wait_for_task
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
-from kube.dns.index import Index
+from kube.dns.index import ClusterDNSIndex
 from kube.dns.server import Address, DnsServer, Listen
 from kube.dns.service import publish_dns_service
 from kube.dns.zone import Zone
@@ -42,9 +42,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     upstreams: tuple[Address, ...] = ()
     """The servers to which all other queries are forwarded."""
     service_ip: str = ""
-    """The cluster IP of the ``kube-dns`` Service. If it is set, the Service is updated to point to this
-    server.
-    """
+    """The cluster IP of the ``kube-dns`` Service. If it is set, the Service is updated to point to this server."""
     verify_pods: bool = False
     """Whether pod DNS names resolve only for existing pods. If False, the IP is taken from the name and pods
     are not watched.
@@ -72,7 +70,7 @@ class ClusterDns(Actor[Any]):
         self._client = TypedClient(transport)
         self._listen = listen
         self._settings = settings
-        self._index = Index()
+        self._index = ClusterDNSIndex()
         self._zone = Zone(self._index, settings.domain, verify_pods=settings.verify_pods)
         self._handlers: dict[type[Any], Callable[[Any, Any], None]] = {
             Service: self._index.service_changed,

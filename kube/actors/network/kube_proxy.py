@@ -37,9 +37,7 @@ _NOT_HEADLESS: Final = "!service.kubernetes.io/headless"
 
 
 class WaitUntilSynced(Request[None]):
-    """A request that is answered once all changes that the API server has reported so far have taken
-    effect.
-    """
+    """A request that is answered once all changes that the API server has reported so far have taken effect."""
 
 
 class _Retry(msgspec.Struct, frozen=True):
@@ -119,7 +117,7 @@ class KubeProxy(Actor[Any]):
 
     def _apply_change(self, kind: type[Any], old: Any, new: Any) -> None:
         self._has_changes = True
-        self._health.record_queued()
+        self._health.record_sync_queued()
         self._health.metrics.record_change(kind, new)
         if old is new is None:
             self._unsynced_kinds.discard(kind)
@@ -195,4 +193,4 @@ class KubeProxy(Actor[Any]):
             metrics.record_sync_failure(family)
             raise
         metrics.record_sync(family, changes, clock.monotonic() - began, clock.now())
-        self._health.record_updated(family)
+        self._health.record_family_synced(family)

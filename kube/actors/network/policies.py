@@ -24,7 +24,7 @@ from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.network.nftables import Table, replace_table_script, update_table_script
-from kube.cri.network.policy import PolicyTable
+from kube.cri.network.policy import NetworkPolicyTableBuilder
 from kube.cri.network.policy_rules import Family
 
 NAME: Final = "inet kube-network-policies"
@@ -67,7 +67,7 @@ class NetworkPolicies(Actor[Any]):
         self._recorder = recorder
         self._client = TypedClient(transport)
         self._load = load
-        self._rules = PolicyTable(node_name, families)
+        self._rules = NetworkPolicyTableBuilder(node_name, families)
         self._loaded: Table | None = None
         """The nftables table that is currently loaded in the kernel, or None if it is unknown."""
         self._watched_kinds: set[type[Any]] = set()
@@ -99,7 +99,7 @@ class NetworkPolicies(Actor[Any]):
         if isinstance(message, IsolatePod):
             reply = self.context.defer()
             self._waiting.append((message, reply))
-            self._schedule_load()
+            self._schedule_rule_load()
             return reply
         self.receive_batch([message])
         return None
@@ -112,7 +112,7 @@ class NetworkPolicies(Actor[Any]):
                 case _Retry():
                     self._has_changes, self._will_retry = True, False
                     self._warned.clear()
-        self._schedule_load()
+        self._schedule_rule_load()
 
     def _apply_change(self, kind: type[Any], old: Any, new: Any) -> None:
         self._has_changes = True
@@ -139,7 +139,7 @@ class NetworkPolicies(Actor[Any]):
         else:
             rules.set_namespace(new)
 
-    def _schedule_load(self) -> None:
+    def _schedule_rule_load(self) -> None:
         if not self._unsynced_kinds and not self._rules.has_policies:
             # If no policy exists, pods need not wait for the rules, which this kernel may be unable to load.
             for _, reply in self._waiting:
@@ -155,7 +155,7 @@ class NetworkPolicies(Actor[Any]):
                 self._has_changes = False
                 waiting, self._waiting = self._waiting, []
                 try:
-                    await self._load_changes([message for message, _ in waiting])
+                    await self._load_rule_changes([message for message, _ in waiting])
                 except RuntimeServiceError as error:
                     self._handle_load_failure(str(error))
                     for message, reply in waiting:
@@ -183,7 +183,7 @@ class NetworkPolicies(Actor[Any]):
             self._will_retry = True
             self.context.after(self._backoff.next(), _Retry())
 
-    async def _load_changes(self, isolated: Iterable[IsolatePod]) -> None:
+    async def _load_rule_changes(self, isolated: Iterable[IsolatePod]) -> None:
         for each in isolated:
             self._rules.set_sandbox_ips(each.pod, each.ips)
         old, new = self._loaded, self._rules.build_table()

@@ -1,5 +1,5 @@
-"""A ``Machines`` implementation (``kube.controllers.kwok.controller``) for a standalone controller manager.
-It starts no kubelets, because other programs run them.
+"""A ``SimulatedMachines`` implementation (``kube.controllers.kwok.controller``) for a standalone controller
+manager. It starts no kubelets, because other programs run them.
 """
 
 from collections.abc import Callable, Iterable

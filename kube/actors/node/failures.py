@@ -90,9 +90,9 @@ class NodeFailures:
         for number, plan in enumerate(plans):
             if plan.matches_node(name, labels or node.config.labels):
                 own = chance.fork(f"failure {number} of {name}")
-                self._schedule_next(_FailureSchedule(node, plan, now, plan.times(own), own))
+                self._schedule_next_failure(_FailureSchedule(node, plan, now, plan.times(own), own))
 
-    def _schedule_next(self, course: "_FailureSchedule") -> None:
+    def _schedule_next_failure(self, course: "_FailureSchedule") -> None:
         found = next(course.times, None)
         if found is not None:
             begin, end = (course.start + each for each in found)
@@ -112,7 +112,7 @@ class NodeFailures:
             await clock.sleep(max(end - clock.monotonic(), 0.0))
             if self._nodes.get(name) is course.node:  # the node may have been replaced
                 await self.end(name, kind)
-                self._schedule_next(course)
+                self._schedule_next_failure(course)
 
 
 class _FailureSchedule(NamedTuple):

@@ -1,4 +1,4 @@
-"""Simulates the Nodes that users create with KWOK's annotation. Implements ``Machines`` from
+"""Simulates the Nodes that users create with KWOK's annotation. Implements ``SimulatedMachines`` from
 ``kube.controllers.kwok.controller``.
 """
 

@@ -173,12 +173,12 @@ class Kubelet(Actor[StreamMessage | Compare]):
             self._state.usage.remove(uid)
             if not attempts:
                 self._report_failure(pod, error)
-            self.call_later(RETRY.delay(attempts), lambda: self._retry_add(pod, attempts + 1))
+            self.call_later(RETRY.delay(attempts), lambda: self._retry_add_pod(pod, attempts + 1))
             return
         self._workers[uid] = worker
         worker.request_sync()
 
-    def _retry_add(self, pod: Pod, attempts: int) -> None:
+    def _retry_add_pod(self, pod: Pod, attempts: int) -> None:
         """Tries again to add the newest version of the pod, if the pod still exists and has no worker."""
         metadata = pod.metadata
         assert self._stream is not None

@@ -52,9 +52,7 @@ class System(Protocol):
 
 
 class Cell:
-    """Manages one actor's lifecycle. The cell outlives the actor instance, which is replaced on each
-    restart.
-    """
+    """Manages one actor's lifecycle. The cell outlives the actor instance, which is replaced on each restart."""
 
     def __init__(
         self,
@@ -112,9 +110,7 @@ class Cell:
     # Starting
 
     def start_nowait(self, *, again: bool = False) -> None:
-        """Runs `on_start`, then starts handling messages. With `again`, a new actor instance is created
-        first.
-        """
+        """Runs `on_start`, then starts handling messages. With `again`, a new actor instance is created first."""
         self.state, self.failure = State.STARTING, None
         try:
             if again:
@@ -130,9 +126,7 @@ class Cell:
             self._starting = self._variables.run(self.run_task, waiting, "on_start", self._on_start_done)
 
     async def start(self, *, again: bool = False) -> None:
-        """Like `start_nowait`, but waits until the actor is running, and raises the error if startup
-        fails.
-        """
+        """Like `start_nowait`, but waits until the actor is running, and raises the error if startup fails."""
         starter = self._starter = asyncio.get_running_loop().create_future()
         try:
             self.start_nowait(again=again)
@@ -222,7 +216,7 @@ class Cell:
             self._starter.set_exception(reason)
         await self._wait_or_cancel(self._starting, 0)
         await self._wait_or_cancel(turns.handler, self._stop_timeout(deadline) if error is None else 0)
-        turns.fail_unanswered(reason)
+        turns.fail_pending_asks(reason)
         for timer in self.timers:
             timer.cancel()
         try:

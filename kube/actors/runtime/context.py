@@ -62,9 +62,7 @@ class Context(Generic[M]):
         return get_logger(type(self._cell.actor).__module__).bind(actor=self.path)
 
     def new_cause(self, name: str) -> Cause:
-        """Return a new cause whose parent is the cause of the current message, for use in `with
-        because(cause):`.
-        """
+        """Return a new cause whose parent is the cause of the current message, for use in `with because(cause):`."""
         return self.system.causes.new(name)
 
     def spawn(

@@ -37,7 +37,7 @@ class ActorInfo:
     """The type of the message that took longest."""
 
     @property
-    def lives(self) -> bool:
+    def is_alive(self) -> bool:
         return self.state != State.STOPPED.value
 
 
@@ -87,15 +87,15 @@ class ActorMetrics:
     def record_stopped(self, info: ActorInfo) -> None:
         """Adds a stopped actor's statistics to the totals."""
         for attribute, values in self._stopped.items():
-            _accumulate(values, info, attribute)
+            _add_to_class_total(values, info, attribute)
 
     def _collect_samples(self, attribute: str) -> Iterator[tuple[tuple[str, ...], float]]:
         values = dict(self._stopped[attribute])
         for info in self._describe():
-            _accumulate(values, info, attribute)
+            _add_to_class_total(values, info, attribute)
         return (((kind,), value) for kind, value in values.items())
 
 
-def _accumulate(values: dict[str, float], info: ActorInfo, attribute: str) -> None:
+def _add_to_class_total(values: dict[str, float], info: ActorInfo, attribute: str) -> None:
     before, value = values.get(info.kind, 0), getattr(info, attribute)
     values[info.kind] = max(before, value) if attribute in _MAX_AGGREGATED else before + value

@@ -203,7 +203,7 @@ class MessageDispatcher:
             reply.future.add_done_callback(lambda _: self._unanswered.pop(reply, None))
         return reply
 
-    def fail_unanswered(self, reason: BaseException) -> None:
+    def fail_pending_asks(self, reason: BaseException) -> None:
         for reply in list(self._unanswered):
             reply.fail(reason)
         self._unanswered.clear()

@@ -127,9 +127,7 @@ class SchedulerActor(Actor[Message]):
         self._continue_queued = False
         self._timer: Timer | None = None
         self._pending_explains: list[tuple[Pod, Reply[Explanation]]] = []
-        """The pending ``Explain`` requests, which wait until the informers that the plugins need have
-        synced.
-        """
+        """The pending ``Explain`` requests, which wait until the informers that the plugins need have synced."""
         self._causes: dict[str, Cause] = {}
         """The cause of the event that queued each pod."""
 
@@ -178,7 +176,7 @@ class SchedulerActor(Actor[Message]):
             client,
             self.core,
             nominate=self._writes.nominate,
-            bound=self._report_bound,
+            bound=self._report_pod_bound,
             failed=self._handle_scheduling_failure,
             permitted=self._metrics.observe_permit,
             wake=self._resume_scheduling,
@@ -320,7 +318,7 @@ class SchedulerActor(Actor[Message]):
         self._bindings.start()
         if more:
             self._resume_scheduling()
-        self._set_timer()
+        self._set_backoff_timer()
 
     def _apply_decision(self, decision: Decision, seconds: float, cause: Cause | None) -> None:
         if isinstance(decision, BindInstruction):
@@ -347,14 +345,14 @@ class SchedulerActor(Actor[Message]):
             except MailboxFullError:
                 self._continue_queued = False  # the next message in the mailbox resumes scheduling
 
-    def _set_timer(self) -> None:
+    def _set_backoff_timer(self) -> None:
         """Arms a single timer for the earliest backoff deadline."""
         deadline = self.core.queue.next_deadline()
         if deadline is not None and self._timer is None:
             seconds = max(deadline - self.context.clock.monotonic(), 0.01)
             self._timer = self.context.after(min(seconds, 1.0), _BackoffExpired())
 
-    def _report_bound(self, bind: BindInstruction, seconds: float) -> None:
+    def _report_pod_bound(self, bind: BindInstruction, seconds: float) -> None:
         metadata, profile = bind.pod.metadata, bind.framework.name
         self._metrics.observe_bound(bind.queued, profile, seconds, self.context.clock.monotonic())
         text = f"Successfully assigned {metadata.namespace}/{metadata.name} to {bind.node_name}"

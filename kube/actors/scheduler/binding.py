@@ -124,12 +124,12 @@ class BindingPool:
         framework, state, pod, node = bind.framework, bind.state, bind.pod, bind.node_name
         if bind.waits:
             began = self._context.clock.monotonic()
-            status = await self._wait_on_plugins(bind, bind.waits)
+            status = await self._wait_for_permit(bind, bind.waits)
             self._permitted(status.code, self._context.clock.monotonic() - began)
             if not status.is_success:
                 return status
         if framework.pre_bind and not bind.again:
-            status = await framework.run_pre_bind(state, pod, node, partial(self._wait_on_plugins, bind))
+            status = await framework.run_pre_bind(state, pod, node, partial(self._wait_for_permit, bind))
             if not status.is_success:
                 return status
         if self._core.extenders is not None and await self._core.extenders.bind(pod, node):
@@ -152,7 +152,7 @@ class BindingPool:
         self._core.pod_changed(None, pod, self._context.clock.monotonic())
         return SUCCESS if pod.spec.node_name == bind.node_name else Status(Code.ERROR, status.reasons), False
 
-    async def _wait_on_plugins(self, bind: BindInstruction, waits: Mapping[str, float]) -> Status:
+    async def _wait_for_permit(self, bind: BindInstruction, waits: Mapping[str, float]) -> Status:
         """Wait until these plugins allow the pod, one rejects it, or the timeout expires. Meanwhile, another pod
         can be bound.
         """

@@ -56,7 +56,7 @@ class Settings(Struct, frozen=True, kw_only=True, omit_defaults=True):
     service_cluster_ip_range: str | None = None
 
 
-class Contents(Struct, frozen=True, kw_only=True):
+class SnapshotContents(Struct, frozen=True, kw_only=True):
     """The data in a snapshot. New fields need a default, so that files from older releases remain readable."""
 
     revision: int
@@ -72,7 +72,7 @@ class Contents(Struct, frozen=True, kw_only=True):
     """The cluster's wall clock time when the snapshot was taken."""
 
 
-def encode(contents: Contents) -> bytes:
+def encode(contents: SnapshotContents) -> bytes:
     return b"%s%d\n%s" % (MAGIC, FORMAT, gzip.compress(serializer.encode(contents), 3, mtime=0))
 
 
@@ -108,7 +108,7 @@ def _physical_memory_bytes() -> float:
     return memory
 
 
-def decode(data: bytes, name: str) -> Contents:
+def decode(data: bytes, name: str) -> SnapshotContents:
     """Decodes a snapshot file's ``data``, which must begin with MAGIC. Raises ValueError, using ``name`` in
     the message.
     """
@@ -121,7 +121,9 @@ def decode(data: bytes, name: str) -> Contents:
         )
     try:
         return msgspec.json.decode(
-            _decompress(packed, name), type=serializer.ensure_decoder(Contents), dec_hook=serializer.dec_hook
+            _decompress(packed, name),
+            type=serializer.ensure_decoder(SnapshotContents),
+            dec_hook=serializer.dec_hook,
         )
     except MemoryError:
         raise ValueError(f"{name} unpacks to more than fits into the memory of this machine") from None

@@ -14,8 +14,8 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.actors.snapshots import nodes, stand_ins, workloads
-from kube.actors.snapshots.contents import PROCESS_LEASE_PREFIXES, Contents, Settings
-from kube.actors.snapshots.inventory import Inventory, namespaced_name
+from kube.actors.snapshots.contents import PROCESS_LEASE_PREFIXES, Settings, SnapshotContents
+from kube.actors.snapshots.inventory import DumpInventory, namespaced_name
 from kube.api.apiextensions.rows import is_served, served_resources
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.api.types.admissionregistration_v1 import (
@@ -51,20 +51,20 @@ _CRD_TYPE: Final = ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
 _EXAMPLE: Final = "kubectl get -A -o yaml all,nodes"
 
 
-def convert(data: bytes, name: str) -> tuple[Contents, list[str]]:
+def convert(data: bytes, name: str) -> tuple[SnapshotContents, list[str]]:
     """Returns the snapshot contents for a dump, and notes for the user. Raises ValueError, using ``name`` in
     the message.
     """
-    return convert_all(((name, data),), name)
+    return convert_dump_files(((name, data),), name)
 
 
-def convert_all(
+def convert_dump_files(
     files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
-) -> tuple[Contents, list[str]]:
+) -> tuple[SnapshotContents, list[str]]:
     """Like ``convert``, but for several (name, content) pairs. ``skipped`` names the files that were not
     read, and is only iterated after ``files``.
     """
-    items, inventory, is_cluster_info = list[sources.ManifestItem](), Inventory(), False
+    items, inventory, is_cluster_info = list[sources.ManifestItem](), DumpInventory(), False
     for file, data in files:
         items += _parse_items(data, file)
         is_cluster_info |= bool(_CLUSTER_INFO_MARKER.search(data))
@@ -105,7 +105,7 @@ def _parse_items(data: bytes, name: str) -> list[sources.ManifestItem]:
         raise ValueError(f"{name} is neither a snapshot nor the whole output of {_EXAMPLE}: {why}") from None
 
 
-def _load_items(inventory: Inventory, items: Iterable[sources.ManifestItem]) -> None:
+def _load_items(inventory: DumpInventory, items: Iterable[sources.ManifestItem]) -> None:
     for item in items:
         version, kind = _GRADUATED.get(item.type, item.type[0]), item.type[1]
         row, name = inventory.table.by_api_version(version, kind), _namespaced_name(item.tree)
@@ -133,7 +133,7 @@ def _namespaced_name(tree: Mapping[str, Any]) -> str:
     return "/".join(str(part) for part in parts if part) or "(no name)"
 
 
-def _register_crds(inventory: Inventory) -> None:
+def _register_crds(inventory: DumpInventory) -> None:
     """Registers the resources that the dump's CRDs define. A CRD with a conversion webhook loses the webhook,
     and uses the version that kubectl dumped as its storage version.
     """
@@ -159,7 +159,7 @@ def _register_crds(inventory: Inventory) -> None:
                     inventory.table.add(row)
 
 
-def _remove_external_endpoints(inventory: Inventory) -> None:
+def _remove_external_endpoints(inventory: DumpInventory) -> None:
     """Removes webhook configurations and aggregated APIServices, so that the copy doesn't call external servers."""
     for obj in inventory.all():
         is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
@@ -170,7 +170,7 @@ def _remove_external_endpoints(inventory: Inventory) -> None:
             )
 
 
-def _drop_dangling_owner_refs(inventory: Inventory) -> None:
+def _drop_dangling_owner_refs(inventory: DumpInventory) -> None:
     """Removes references to owners that the dump lacks, so that the garbage collector doesn't delete the dependents."""
     uids = {obj.metadata.uid for obj in inventory.all()}
     for obj in inventory.all():
@@ -186,7 +186,7 @@ def _drop_dangling_owner_refs(inventory: Inventory) -> None:
                 inventory.add_note(sentence, f"{obj.kind} {namespaced_name(obj)}")
 
 
-def _infer_service_cidr(inventory: Inventory) -> str | None:
+def _infer_service_cidr(inventory: DumpInventory) -> str | None:
     """Returns the range of the ``kubernetes`` ServiceCIDR, or else a network containing all cluster IPs.
     Returns None if the default range fits.
     """
@@ -210,7 +210,7 @@ def _infer_service_cidr(inventory: Inventory) -> str | None:
     return str(network)
 
 
-def _select_controllers(inventory: Inventory) -> tuple[str, ...] | None:
+def _select_controllers(inventory: DumpInventory) -> tuple[str, ...] | None:
     autoscalers = inventory.list_by_kind(HorizontalPodAutoscaler)
     for each in autoscalers:
         inventory.add_note(
@@ -220,7 +220,7 @@ def _select_controllers(inventory: Inventory) -> tuple[str, ...] | None:
     return ("*", "-horizontalpodautoscaling") if autoscalers else None
 
 
-def _build_contents(inventory: Inventory) -> Contents:
+def _build_contents(inventory: DumpInventory) -> SnapshotContents:
     """Builds the snapshot contents with new resourceVersions. Objects with a TTL get a lease whose ID equals
     that TTL.
     """
@@ -232,4 +232,4 @@ def _build_contents(inventory: Inventory) -> Contents:
         if not key.startswith(PROCESS_LEASE_PREFIXES)
     ]
     leases = tuple(LeaseSnapshot(ttl, ttl) for ttl in sorted({kv.lease for kv in keys} - {0}))
-    return Contents(revision=len(inventory.stored) + 2, keys=tuple(keys), leases=leases)
+    return SnapshotContents(revision=len(inventory.stored) + 2, keys=tuple(keys), leases=leases)

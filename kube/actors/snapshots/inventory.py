@@ -12,7 +12,7 @@ T = TypeVar("T")
 _SHOWN: Final = 10
 
 
-class Inventory:
+class DumpInventory:
     def __init__(self) -> None:
         self.table = builtin_table()
         self.stored: dict[bytes, tuple[Resource, Any]] = {}

@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from kube.actors.node.fake_nodes import config_from_node
-from kube.actors.snapshots.inventory import Inventory
+from kube.actors.snapshots.inventory import DumpInventory
 from kube.api.helpers.nodes import is_node_ready
 from kube.api.types.core_v1 import Node, NodeDaemonEndpoints
 from kube.controllers.nodeipam import CidrSet
@@ -11,7 +11,7 @@ from kube.kubelet.config import KubeletConfig
 
 
 def build_kubelet_configs(
-    inventory: Inventory,
+    inventory: DumpInventory,
 ) -> tuple[tuple[KubeletConfig, ...], tuple[KubeletConfig, ...]]:
     """Returns the kubelet configurations of the running nodes, and of the nodes that stay off because they
     are not Ready.

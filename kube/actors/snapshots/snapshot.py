@@ -8,7 +8,7 @@ from typing import Any, Self, cast
 
 from msgspec.structs import asdict
 
-from kube.actors.snapshots.contents import MAGIC, Contents, decode, encode
+from kube.actors.snapshots.contents import MAGIC, SnapshotContents, decode, encode
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.private_files import write_private
@@ -25,10 +25,10 @@ class Snapshot:
     """
 
     def __init__(
-        self, contents: Contents, *, unsaved: Mapping[str, Any] = EMPTY_MAP, notes: Sequence[str] = ()
+        self, contents: SnapshotContents, *, unsaved: Mapping[str, Any] = EMPTY_MAP, notes: Sequence[str] = ()
     ) -> None:
         """``unsaved`` holds additional ``Cluster`` arguments that copies inherit but that are not written to a file."""
-        if not isinstance(cast("object", contents), Contents):
+        if not isinstance(cast("object", contents), SnapshotContents):
             raise TypeError("a snapshot comes from await cluster.snapshot() or from Snapshot.load(path)")
         self.contents = contents
         self.time = contents.time
@@ -54,7 +54,7 @@ class Snapshot:
 
                 reader = archives.DumpReader(name)
                 texts = reader.read_directory(path) if file is None else reader.read_file(file, name, head)
-                contents, notes = dump.convert_all(texts, name, reader.skipped)
+                contents, notes = dump.convert_dump_files(texts, name, reader.skipped)
         except ValueError as error:
             raise SnapshotError(str(error)) from None
         return cls(contents, notes=notes)

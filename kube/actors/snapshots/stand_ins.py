@@ -8,7 +8,7 @@ from uuid import NAMESPACE_URL, uuid5
 
 from msgspec.structs import replace
 
-from kube.actors.snapshots.inventory import Inventory, namespaced_name
+from kube.actors.snapshots.inventory import DumpInventory, namespaced_name
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import (
@@ -39,7 +39,7 @@ _BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
 """The names of objects that every cluster creates itself, which need no placeholder."""
 
 
-def add_placeholders(inventory: Inventory) -> None:
+def add_placeholders(inventory: DumpInventory) -> None:
     """Adds placeholders for missing objects. If the dump has any object of a kind, no placeholder of that
     kind is added, because the missing object does not exist in the real cluster either.
     """
@@ -66,7 +66,7 @@ def add_placeholders(inventory: Inventory) -> None:
             )
 
 
-def with_uid_and_timestamp(obj: Any, inventory: Inventory) -> Any:
+def with_uid_and_timestamp(obj: Any, inventory: DumpInventory) -> Any:
     """Returns the object with a generated UID and a creation time borrowed from another object in the dump."""
     _, first = next(iter(inventory.stored.values()))
     uid = str(uuid5(NAMESPACE_URL, f"{obj.kind}/{namespaced_name(obj)}"))
@@ -75,13 +75,13 @@ def with_uid_and_timestamp(obj: Any, inventory: Inventory) -> Any:
     )
 
 
-def _placeholder_namespaces(inventory: Inventory) -> Iterator[Namespace]:
+def _placeholder_namespaces(inventory: DumpInventory) -> Iterator[Namespace]:
     for name in sorted({obj.metadata.namespace for obj in inventory.all()} - {""}):
         spec, status = NamespaceSpec(finalizers=("kubernetes",)), NamespaceStatus(phase="Active")
         yield Namespace(metadata=ObjectMeta(name=name), spec=spec, status=status)
 
 
-def _placeholder_nodes(inventory: Inventory) -> Iterator[Node]:
+def _placeholder_nodes(inventory: DumpInventory) -> Iterator[Node]:
     for pod in inventory.list_by_kind(Pod):
         if pod.spec.node_name:
             addresses = (
@@ -90,7 +90,7 @@ def _placeholder_nodes(inventory: Inventory) -> Iterator[Node]:
             yield Node(metadata=ObjectMeta(name=pod.spec.node_name), status=NodeStatus(addresses=addresses))
 
 
-def _pod_specs(inventory: Inventory) -> Iterator[tuple[str, PodSpec]]:
+def _pod_specs(inventory: DumpInventory) -> Iterator[tuple[str, PodSpec]]:
     """Yields the namespace and spec of all pods and pod templates. Pods come first, because admission has
     filled in their priority and overhead.
     """

@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.actors.snapshots.contents import PROCESS_LEASE_PREFIXES, Contents
+from kube.actors.snapshots.contents import PROCESS_LEASE_PREFIXES, SnapshotContents
 from kube.actors.snapshots.snapshot import SnapshotError
 from kube.api.resources import BUILTIN
 from kube.apimachinery.serializer import DecodeError
@@ -25,7 +25,7 @@ _ENCRYPTED: Final = b"k8s:enc:"
 _PAGE: Final = 1000
 
 
-async def read_contents(store: Store, others: Mapping[bytes, bytes]) -> Contents:
+async def read_contents(store: Store, others: Mapping[bytes, bytes]) -> SnapshotContents:
     """Returns all objects at the current revision, plus the extra keys in ``others``. Raises StoreError."""
     revision, start = await store.current_revision(), _OBJECTS
     keys = [KeyValue(key, value, revision, revision, 1, 0) for key, value in others.items()]
@@ -42,10 +42,12 @@ async def read_contents(store: Store, others: Mapping[bytes, bytes]) -> Contents
         with suppress(LeaseNotFoundError):  # the lease just expired, so its keys are dropped
             leases[lease] = LeaseSnapshot(lease, math.ceil((await store.time_to_live(lease)).ttl))
     alive = tuple(kv for kv in keys if not kv.lease or kv.lease in leases)
-    return Contents(revision=revision + 1, keys=alive, leases=tuple(leases.values()))
+    return SnapshotContents(revision=revision + 1, keys=alive, leases=tuple(leases.values()))
 
 
-def restore(front: StoreFrontend, contents: Contents, encryption: bytes, chance: SeededRandom) -> None:
+def restore(
+    front: StoreFrontend, contents: SnapshotContents, encryption: bytes, chance: SeededRandom
+) -> None:
     """Loads a snapshot into a new in-memory store before its members start. Raises SnapshotError if the
     EncryptionConfiguration ``encryption`` can't decrypt the values.
     """

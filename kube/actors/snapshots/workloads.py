@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.actors.snapshots.inventory import Inventory
+from kube.actors.snapshots.inventory import DumpInventory
 from kube.actors.snapshots.stand_ins import with_uid_and_timestamp
 from kube.api.helpers.pods import is_mirror_pod, is_phase_terminal
 from kube.api.types.apps_v1 import ControllerRevision, StatefulSet
@@ -16,7 +16,7 @@ from kube.apimachinery.meta.accessor import with_metadata
 from kube.controllers.framework.history import new_revision, template_patch
 from kube.controllers.statefulset.controller import REVISION_HASH
 from kube.cri.simulated.annotation_values import FOREVER
-from kube.cri.simulated.behaviour import PREFIX, default_behaviour, is_scripted
+from kube.cri.simulated.behaviour import PREFIX, default_behaviour, has_simulation_annotations
 from kube.kubelet.node.runtime_helper import simulated_env_vars
 from kube.kubelet.simulated.resumed_pods import containers_with_status
 
@@ -24,11 +24,15 @@ _LONGEST_KEY: Final = 63
 """The maximum length of the name part of an annotation key, after the slash."""
 
 
-def preserve_pod_states(inventory: Inventory) -> None:
+def preserve_pod_states(inventory: DumpInventory) -> None:
     _sync_statefulset_revisions(inventory)
     for pod in inventory.list_by_kind(Pod):
         annotations = pod.metadata.annotations
-        if is_phase_terminal(pod.status.phase) or is_mirror_pod(pod) or is_scripted(annotations):
+        if (
+            is_phase_terminal(pod.status.phase)
+            or is_mirror_pod(pod)
+            or has_simulation_annotations(annotations)
+        ):
             continue
         added = {
             PREFIX + (f"{key}.{name}" if 0 < len(name) < _LONGEST_KEY - len(key) else key): value
@@ -38,7 +42,7 @@ def preserve_pod_states(inventory: Inventory) -> None:
             inventory.put(with_metadata(pod, "annotations", {**annotations, **added}))
 
 
-def _sync_statefulset_revisions(inventory: Inventory) -> None:
+def _sync_statefulset_revisions(inventory: DumpInventory) -> None:
     """Updates or creates each StatefulSet's ControllerRevision to match the pod template exactly, so that the
     pods are not replaced. The dump may lack the revision, or the revision may lack defaults that this server
     applies.

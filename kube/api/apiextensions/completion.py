@@ -71,7 +71,7 @@ def _prune_and_default_object(
             completed = _ABSENT
         if completed is not item:
             changes[name] = completed
-    for name in schema.defaulted:
+    for name in schema.fields_with_defaults:
         if name not in value:
             changes[name] = _build_default(schema.child(name), room, name)
     if not changes:
@@ -118,9 +118,7 @@ def _prune_and_default_list(
 def unknown_fields(
     value: JsonTree, schema: Schema | None, path: str = "", *, lenient: bool = False
 ) -> Iterator[str]:
-    """Yields the paths of the fields that ``prune_and_default`` would prune because they are not in the
-    schema.
-    """
+    """Yields the paths of the fields that ``prune_and_default`` would prune because they are not in the schema."""
     if schema is not None:
         lenient = lenient or schema.preserves_unknown
     if type(value) is dict:

@@ -84,7 +84,7 @@ def deletion_failed_condition(error: str) -> Condition:
     return _deleting("InstanceDeletionFailed", f"could not issue all deletes: {error}")
 
 
-def overlaps_built_in(definition: CustomResourceDefinition) -> bool:
+def collides_with_builtin_resource(definition: CustomResourceDefinition) -> bool:
     """Returns whether the CRD's storage keys would collide with those of a built-in resource."""
     return definition.metadata.name in _BUILT_IN
 
@@ -105,7 +105,7 @@ def with_condition(
     return status if conditions is status.conditions else replace(status, conditions=conditions)
 
 
-def next_status(
+def compute_crd_status(
     definition: CustomResourceDefinition, group: Iterable[CustomResourceDefinition], now: float
 ) -> CustomResourceDefinitionStatus:
     """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing

@@ -17,7 +17,7 @@ from msgspec.structs import astuple
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import parse
 from kube.apimachinery.meta.accessor import with_metadata
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
@@ -49,7 +49,7 @@ class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_WIRE):
         return custom_object, (self.kind, self.api_version, self.metadata, body_of(self))
 
 
-add_hints((CustomObject,))
+install_attribute_hints((CustomObject,))
 
 
 def _attribute_name(name: str, position: int) -> str:
@@ -88,7 +88,7 @@ def _get_struct_class(names: tuple[str, ...]) -> type[CustomObject]:
         gc=False,
         rename=_WIRE | dict(zip(attributes, names, strict=True)),
     )
-    add_hints((made,))
+    install_attribute_hints((made,))
     return _STRUCTS.setdefault(names, made)
 
 

@@ -72,9 +72,7 @@ def _value_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
 
 
 def _rule_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
-    """Evaluates the CEL rules on a default value twice: as an unchanged value in an update, and as a new
-    value.
-    """
+    """Evaluates the CEL rules on a default value twice: as an unchanged value in an update, and as a new value."""
     from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # importing CEL takes 100 ms
 
     place, value = Field(field.name, field.parent), schema.own_default

@@ -14,7 +14,7 @@ _ESCAPE: Final = re.compile(r"\\(.)")
 _ESCAPED: Final = dict(zip("abfnrtv'\\", "\a\b\f\n\r\t\v'\\", strict=True))
 
 
-def resolve(
+def resolve_field_path(
     text: str, schema: JSONSchemaProps, *, brackets: bool = True
 ) -> tuple[Path, JSONSchemaProps | None]:
     """Returns the parsed path and the schema of its field. ``brackets`` allows the ``['name']`` syntax.

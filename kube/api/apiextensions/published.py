@@ -34,7 +34,7 @@ def _rewrite_for_openapi(schema: Schema, builder: SchemaBuilder) -> None:
     """Rewrites a schema and its nested schemas in place for publication, top-down."""
     _unfold_int_or_string(schema)
     if not builder.v3:
-        _to_v2(schema)
+        _strip_keywords_for_v2(schema)
     for part in schema.get("properties", {}).values():
         _rewrite_for_openapi(part, builder)
     for name in ("items", "additionalProperties"):
@@ -58,7 +58,7 @@ def _unfold_int_or_string(schema: Schema) -> None:
         schema["anyOf"] = _INT_OR_STRING
 
 
-def _to_v2(schema: Schema) -> None:
+def _strip_keywords_for_v2(schema: Schema) -> None:
     """Removes the schema keywords that OpenAPI v2 clients would misinterpret."""
     gone: list[str] = [name for name in _NOT_IN_V2 if name in schema]
     if schema.get("nullable"):

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from kube.api.apiextensions.columns import printer
-from kube.api.apiextensions.conditions import is_condition_true, overlaps_built_in
+from kube.api.apiextensions.conditions import collides_with_builtin_resource, is_condition_true
 from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.apiextensions.published import published_schema
 from kube.api.json_schema.builder import SchemaBuilder
@@ -98,7 +98,7 @@ def is_served(definition: CustomResourceDefinition) -> bool:
     is_accepted = is_condition_true(definition, "NamesAccepted") or is_condition_true(
         definition, "Established"
     )
-    return is_accepted and not overlaps_built_in(definition)
+    return is_accepted and not collides_with_builtin_resource(definition)
 
 
 def storage_version(definition: CustomResourceDefinition) -> CustomResourceDefinitionVersion:

@@ -10,7 +10,7 @@ import re
 from dataclasses import dataclass, replace
 from typing import Final
 
-from kube.api.apiextensions.field_path import resolve
+from kube.api.apiextensions.field_path import resolve_field_path
 from kube.api.apiextensions.rule_programs import Rule, RuleError, cel_self_type
 from kube.api.releases.features import unavailable_cel_functions
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
@@ -200,6 +200,6 @@ def _validate_path(path: str, schema: JSONSchemaProps, field: Field) -> None:
     if _LINE_BREAK.search(path):
         field.invalid(path, "must not contain line breaks")
     try:
-        resolve(path, schema)
+        resolve_field_path(path, schema)
     except ValueError:
         field.invalid(path, "must be a valid path")

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Self
 
 from kube.api.apiextensions.correlation import NEVER_RATCHETED, element_key, elements_by_key, is_unchanged
-from kube.api.apiextensions.field_path import resolve
+from kube.api.apiextensions.field_path import resolve_field_path
 from kube.api.apiextensions.rule_programs import Rule, RuleError, cel_self_type, has_rules
 from kube.api.apiextensions.schema import Schema
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
@@ -222,7 +222,7 @@ class _RuleEvaluator:
         source, at = rule.source, self.field
         if source.field_path:
             with suppress(ValueError):  # an earlier release may have accepted the path
-                at = self.place.field.child(str(resolve(source.field_path, self.node.schema)[0]))
+                at = self.place.field.child(str(resolve_field_path(source.field_path, self.node.schema)[0]))
         stopped = False
         try:
             detail = (

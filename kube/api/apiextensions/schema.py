@@ -82,13 +82,13 @@ class Schema:
         return msgspec.json.decode(self.source.default) if self.has_default else None
 
     @cached_property
-    def defaulted(self) -> tuple[str, ...]:
+    def fields_with_defaults(self) -> tuple[str, ...]:
         return tuple(name for name, field in self.source.properties.items() if field.default is not NO_RAW)
 
     # -- validation
 
     @cached_property
-    def is_composed(self) -> bool:
+    def has_composition_keywords(self) -> bool:
         source = self.source
         return bool(source.all_of or source.any_of or source.one_of or source.not_ is not None)
 
@@ -174,7 +174,7 @@ def walk_containers(
 class PruningSchema(Schema):
     """A schema for pruning a converted object without applying defaults."""
 
-    defaulted = ()
+    fields_with_defaults = ()
 
     @cached_property
     def keeps_null(self) -> bool:

@@ -75,16 +75,16 @@ def validate_schema(
         from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # importing CEL takes 100 ms
 
         validate_rules(schema, field, ruled, faulty if is_typed else ruled)
-    if not has_errors_since(start) and _uses_schema_keyword(schema):
+    if not has_errors_since(start) and _uses_dollar_schema(schema):
         field.invalid("", "OpenAPIV3Schema 'schema' is not supported")
         has_errors_since(start)
 
 
-def _uses_schema_keyword(schema: JSONSchemaProps) -> bool:
+def _uses_dollar_schema(schema: JSONSchemaProps) -> bool:
     """Whether ``$schema`` is set anywhere."""
     parts = (schema.items, schema.additional_properties, schema.not_, *schema.properties.values())
     return bool(schema.schema) or any(
-        _uses_schema_keyword(part)
+        _uses_dollar_schema(part)
         for part in (*parts, *schema.all_of, *schema.any_of, *schema.one_of)
         if isinstance(part, JSONSchemaProps)
     )

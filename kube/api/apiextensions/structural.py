@@ -127,13 +127,13 @@ def _validate_value_constraints(
     ``x-kubernetes-int-or-string``.
     """
     if schema.any_of and not (may_say_int_or_string and schema.any_of == _INT_OR_STRING):
-        field.child("anyOf").validate_each(schema.any_of, _validate_nested)
+        field.child("anyOf").validate_each(schema.any_of, _validate_composed_subschema)
     for i, (at, part) in enumerate(field.child("allOf").iter_items(schema.all_of)):
         says = may_say_int_or_string and i == 0 and part.any_of == _INT_OR_STRING
-        _validate_nested(part, at, may_say_int_or_string=says)
-    field.child("oneOf").validate_each(schema.one_of, _validate_nested)
+        _validate_composed_subschema(part, at, may_say_int_or_string=says)
+    field.child("oneOf").validate_each(schema.one_of, _validate_composed_subschema)
     if schema.not_ is not None:
-        _validate_nested(schema.not_, field.child("not"))
+        _validate_composed_subschema(schema.not_, field.child("not"))
     if schema.pattern:
         try:
             compile_regexp(schema.pattern)
@@ -142,13 +142,15 @@ def _validate_value_constraints(
             field.child("pattern").invalid(schema.pattern, detail)
 
 
-def _validate_nested(schema: JSONSchemaProps, field: Field, *, may_say_int_or_string: bool = False) -> None:
+def _validate_composed_subschema(
+    schema: JSONSchemaProps, field: Field, *, may_say_int_or_string: bool = False
+) -> None:
     """Validates a schema nested in allOf, anyOf, oneOf or not."""
     _validate_value_constraints(schema, field, may_say_int_or_string=may_say_int_or_string)
     if isinstance(schema.items, JSONSchemaProps):
-        _validate_nested(schema.items, field.child("items"))
+        _validate_composed_subschema(schema.items, field.child("items"))
     for name, part in schema.properties.items():
-        _validate_nested(part, field.child("properties").key(name))
+        _validate_composed_subschema(part, field.child("properties").key(name))
     for word, attributes in _NOT_WITHIN.items():
         for at, value in field.iter_members(schema, *attributes):
             if value and value is not NO_RAW:

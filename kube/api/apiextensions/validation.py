@@ -89,7 +89,7 @@ def validate(
         _check_enum(value, schema, path, errors)
         return abs(passed)
     passed += 5
-    if schema.is_composed:
+    if schema.has_composition_keywords:
         passed += _check_composition(value, schema, path, errors)
     if kind is str:
         passed += _check_string(value, schema, path, errors)
@@ -144,7 +144,7 @@ def _check_string(value: str, schema: Schema, path: str, errors: SchemaErrors) -
         errors.setdefault(f"{path} length", field.too_long(errors.field_path(path), source.max_length))
     elif source.min_length is not None and len(value) < source.min_length:
         errors.add(path, f"{path} in body should be at least {source.min_length} chars long", value)
-    elif source.pattern and (complaint := _failed_pattern(value, schema)):
+    elif source.pattern and (complaint := _find_unmatched_pattern(value, schema)):
         errors.add(path, f"{path} in body should match '{complaint}'", value)
     if schema.format_checker is None:
         return 1
@@ -153,7 +153,7 @@ def _check_string(value: str, schema: Schema, path: str, errors: SchemaErrors) -
     return 2
 
 
-def _failed_pattern(value: str, schema: Schema) -> str:
+def _find_unmatched_pattern(value: str, schema: Schema) -> str:
     """Returns the pattern to show in the error if the value does not match, or an empty string if it matches."""
     pattern = schema.pattern
     if isinstance(pattern, str):
@@ -169,9 +169,7 @@ def _check_number(value: float, schema: Schema, path: str, errors: SchemaErrors)
         errors.add_without_path(f"Checked value must be of type {schema.types[0]} {form} in {path}")
 
     def coerce_limit(limit: float) -> float:
-        """Returns the limit to compare the value with. For an integer value, the limit is truncated to an
-        integer.
-        """
+        """Returns the limit to compare the value with. For an integer value, the limit is truncated to an integer."""
         return int(limit) if is_integer else limit
 
     if source.multiple_of is not None:

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.apiextensions.field_path import resolve
+from kube.api.apiextensions.field_path import resolve_field_path
 from kube.api.apiextensions.schema_rules import validate_schema
 from kube.api.types.apiextensions_v1 import (
     CustomResourceColumnDefinition,
@@ -172,7 +172,7 @@ def _validate_selectable_fields(version: Version, field: Field, known: Versions)
 
 def _validate_selectable_field(text: str, schema: JSONSchemaProps, paths: set[str], field: Field) -> None:
     try:
-        path, part = resolve(text, schema, brackets=False)
+        path, part = resolve_field_path(text, schema, brackets=False)
     except ValueError as error:
         field.invalid(text, f"is an invalid path: {error}")
         return

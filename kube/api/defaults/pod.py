@@ -86,11 +86,11 @@ def default_pod_spec(spec: v1.PodSpec) -> v1.PodSpec:
     if spec.service_account != spec.service_account_name:
         account = spec.service_account_name or spec.service_account
         changes["service_account"] = changes["service_account_name"] = account
-    _default_lists(spec, changes)
+    _default_spec_list_fields(spec, changes)
     return replace(spec, **changes) if changes else spec
 
 
-def _default_lists(spec: v1.PodSpec, changes: dict[str, Any]) -> None:
+def _default_spec_list_fields(spec: v1.PodSpec, changes: dict[str, Any]) -> None:
     if (containers := default_each(spec.containers, default_container)) is not spec.containers:
         changes["containers"] = containers
     if spec.init_containers:

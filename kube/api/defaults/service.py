@@ -26,7 +26,9 @@ def default_service(service: v1.Service) -> v1.Service:
     changes: dict[str, Any] = {}
     if spec.session_affinity == "None" and spec.session_affinity_config is not None:
         changes["session_affinity_config"] = None
-    if spec.session_affinity == "ClientIP" and not _has_timeout(spec.session_affinity_config):
+    if spec.session_affinity == "ClientIP" and not _has_session_affinity_timeout(
+        spec.session_affinity_config
+    ):
         changes["session_affinity_config"] = _AFFINITY
     if spec.internal_traffic_policy is None and spec.type in (CLUSTER_IP, NODE_PORT, LOAD_BALANCER):
         changes["internal_traffic_policy"] = "Cluster"
@@ -37,7 +39,7 @@ def default_service(service: v1.Service) -> v1.Service:
     return replace(service, spec=replace(service.spec, **changes)) if changes else service
 
 
-def _has_timeout(config: v1.SessionAffinityConfig | None) -> bool:
+def _has_session_affinity_timeout(config: v1.SessionAffinityConfig | None) -> bool:
     return (
         config is not None and config.client_ip is not None and config.client_ip.timeout_seconds is not None
     )

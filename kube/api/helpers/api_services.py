@@ -9,8 +9,6 @@ def is_available(service: APIService) -> bool:
 
 
 def has_only_simulated_backend(service: APIService) -> bool:
-    """Returns whether the extension server's pods are simulated and run no program. Such a server has no
-    objects.
-    """
+    """Returns whether the extension server's pods are simulated and run no program. Such a server has no objects."""
     found = find_condition(service.status.conditions, "Available")
     return found is not None and "no program answers" in found.message

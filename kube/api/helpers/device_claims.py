@@ -39,7 +39,7 @@ def claim_name(user: Pod | PodGroup, claim: PodResourceClaim | PodGroupResourceC
     raise NoClaimError(f"{which}: ResourceClaim not created yet")
 
 
-def check_owner(user: Pod | PodGroup, claim: ResourceClaim) -> None:
+def require_claim_owner(user: Pod | PodGroup, claim: ResourceClaim) -> None:
     """Raises NoClaimError unless the ResourceClaim is owned by ``user`` or by the pod's PodGroup."""
     if is_controlled_by(claim, user) or (isinstance(user, Pod) and _is_owned_by_pod_group(user, claim)):
         return

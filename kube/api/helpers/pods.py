@@ -81,9 +81,7 @@ def is_pod_active(pod: v1.Pod) -> bool:
 
 
 def active_pods(pods: Iterable[v1.Pod]) -> list[v1.Pod]:
-    """Returns the active pods. ``is_pod_active`` is inlined for speed, because there may be thousands of
-    pods.
-    """
+    """Returns the active pods. ``is_pod_active`` is inlined for speed, because there may be thousands of pods."""
     return [
         pod
         for pod in pods

@@ -29,9 +29,9 @@ def pod_qos(pod: Pod) -> str:
 @memoize_recent_calls
 def compute_pod_qos(spec: PodSpec) -> str:
     if spec.resources is not None and is_pod_level_resources_set(spec):
-        return _classify((_cpu_and_memory(spec.resources),))
+        return _classify_qos((_cpu_and_memory(spec.resources),))
     spend(_COST_PER_CONTAINER * (len(spec.containers) + len(spec.init_containers)))
-    return _classify(
+    return _classify_qos(
         tuple(_cpu_and_memory(container.resources) for container in (*spec.containers, *spec.init_containers))
     )
 
@@ -47,7 +47,7 @@ def _cpu_and_memory(requirements: ResourceRequirements) -> tuple[_Compute, _Comp
 
 
 @memoize(4096)
-def _classify(requirements: tuple[tuple[_Compute, _Compute], ...]) -> str:
+def _classify_qos(requirements: tuple[tuple[_Compute, _Compute], ...]) -> str:
     requests: dict[int, int] = {}
     limits: dict[int, int] = {}
     guaranteed = True

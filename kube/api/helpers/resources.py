@@ -113,7 +113,7 @@ def is_pod_level_resources_set(spec: v1.PodSpec) -> bool:
     return is_pod_level_requests_set(spec) or is_pod_level_limits_set(spec)
 
 
-def _apply_pod_level(total: Amounts, stated: Mapping[str, int]) -> None:
+def _apply_pod_level_resources(total: Amounts, stated: Mapping[str, int]) -> None:
     for name, value in stated.items():
         if is_pod_level(name):
             total[name] = value
@@ -132,7 +132,7 @@ def pod_requests(
     if pod.status.node_allocatable_resource_claim_statuses:
         add_amounts(total, _resource_claim_usage(pod.status.node_allocatable_resource_claim_statuses))
     if pod.spec.resources is not None and is_pod_level_requests_set(pod.spec):
-        _apply_pod_level(total, to_amounts(pod.spec.resources.requests))
+        _apply_pod_level_resources(total, to_amounts(pod.spec.resources.requests))
     if pod.spec.overhead:
         add_amounts(total, to_amounts(pod.spec.overhead))
     return total
@@ -191,7 +191,7 @@ def pod_limits(pod: v1.Pod) -> Amounts:
     total = {} if infeasible else container_limits(spec)
     max_amounts(total, aggregate_containers(spec, actuated_limits))
     if spec.resources is not None and is_pod_level_resources_set(spec):
-        _apply_pod_level(total, to_amounts(spec.resources.limits))
+        _apply_pod_level_resources(total, to_amounts(spec.resources.limits))
     if spec.overhead:
         for name, value in to_amounts(spec.overhead).items():
             if total.get(name):
@@ -232,7 +232,7 @@ def all_containers_have_limit(spec: v1.PodSpec, name: str) -> bool:
     return all(name in container.resources.limits for container in (*spec.containers, *spec.init_containers))
 
 
-def missing_pod_limits(spec: v1.PodSpec) -> Amounts:
+def derive_missing_pod_limits(spec: v1.PodSpec) -> Amounts:
     """Returns the pod-level limits that can be derived from the containers' limits (KEP-2837)."""
     return {
         name: value

@@ -23,9 +23,7 @@ RANGE_FINALIZER: Final = "networking.k8s.io/service-cidr-finalizer"
 
 NO_LOAD_BALANCER: Final = "NoLoadBalancer"
 LOAD_BALANCER_FAILED: Final = "SyncLoadBalancerFailed"
-"""This and ``NO_LOAD_BALANCER`` are the reasons of the Events that explain why a load balancer has no
-address.
-"""
+"""This and ``NO_LOAD_BALANCER`` are the reasons of the Events that explain why a load balancer has no address."""
 
 
 def is_headless(service: Service) -> bool:

@@ -93,7 +93,7 @@ def has_same_volume_mode(volume: PersistentVolume, claim: PersistentVolumeClaim)
     return (volume.spec.volume_mode or "Filesystem") == (claim.spec.volume_mode or "Filesystem")
 
 
-def _has_same_attributes(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
+def _has_same_attributes_class(volume: PersistentVolume, claim: PersistentVolumeClaim) -> bool:
     wanted, found = claim.spec.volume_attributes_class_name, volume.spec.volume_attributes_class_name
     return (wanted or "") == (found or "")
 
@@ -106,7 +106,7 @@ def get_mismatch_reason(volume: PersistentVolume, claim: PersistentVolumeClaim) 
         return "requested PV is too small"
     if pv_storage_class(volume) != pvc_storage_class(claim):
         return "storageClassName does not match"
-    if not _has_same_attributes(volume, claim):
+    if not _has_same_attributes_class(volume, claim):
         return "volumeAttributesClassName does not match"
     if not has_same_volume_mode(volume, claim):
         return "incompatible volumeMode"
@@ -124,7 +124,7 @@ def is_binding_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim)
             volume.metadata.deletion_timestamp is None
             and storage_capacity(volume) >= requested_storage(claim)
             and has_same_volume_mode(volume, claim)
-            and _has_same_attributes(volume, claim)
+            and _has_same_attributes_class(volume, claim)
         )
     return (
         volume.spec.claim_ref is None
@@ -138,9 +138,7 @@ def is_binding_candidate(volume: PersistentVolume, claim: PersistentVolumeClaim)
 
 
 def with_claim_ref(volume: PersistentVolume, claim: PersistentVolumeClaim) -> PersistentVolume:
-    """Returns the volume with its claimRef set to the PVC, or the same object if the claimRef is already
-    set.
-    """
+    """Returns the volume with its claimRef set to the PVC, or the same object if the claimRef is already set."""
     held, metadata = volume.spec.claim_ref, volume.metadata
     is_chosen = is_bound_to(volume, claim)
     if is_chosen and held is not None and held.uid:

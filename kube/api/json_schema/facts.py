@@ -103,9 +103,7 @@ ALSO_REQUIRED: Final = {
     "storage/v1.CSINode": "spec",
     "storagemigration/v1.StorageVersionMigrationSpec": "resource",
 }
-"""The fields that are required although Go omits them when empty, or although they are non-pointer
-structs.
-"""
+"""The fields that are required although Go omits them when empty, or although they are non-pointer structs."""
 
 NOT_REQUIRED: Final = {
     "core/v1.TypedObjectReference": "apiGroup",

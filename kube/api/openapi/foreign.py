@@ -12,7 +12,7 @@ import msgspec
 from kube.api.openapi import gnostic
 from kube.api.openapi.v2_conversion import convert_to_v3
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.json.body_limits import check_content
+from kube.apimachinery.json.body_limits import enforce_body_limits
 from kube.apimachinery.serializer import ensure_decoder
 
 _MACHINERY: Final = "io.k8s.apimachinery."
@@ -56,7 +56,7 @@ def extract_group_versions(
     found = {}
     for document in documents:
         try:
-            check_content(document.body)
+            enforce_body_limits(document.body)
             whole = msgspec.json.decode(document.body, type=ensure_decoder(_Swagger))
             part = _extract_paths(whole, f"/apis/{document.group}/{document.version}/")
             gnostic.encode(part)  # check that it can be encoded for older clients
@@ -119,9 +119,7 @@ def _iter_refs(tree: Any) -> Iterator[str]:
 
 
 def merge_into_document(document: dict[str, Any], part: Mapping[str, Any]) -> None:
-    """Merges a result of ``extract_group_versions`` into a document. Definitions whose names conflict are
-    renamed.
-    """
+    """Merges a result of ``extract_group_versions`` into a document. Definitions whose names conflict are renamed."""
     definitions, names = document["definitions"], {}
     for name, definition in part["definitions"].items():
         if name in definitions and not name.startswith(_MACHINERY) and definitions[name] != definition:

@@ -275,7 +275,9 @@ class _ResourcePathBuilder:
             return
         if subresource.options:
             yield PathItem(
-                path, self._path_parameters(self._name), (self._get_with_options_operation(subresource),)
+                path,
+                self._path_parameters(self._name),
+                (self._build_get_operation_with_options(subresource),),
             )
             return
         package = package_of(subresource.module)
@@ -300,7 +302,7 @@ class _ResourcePathBuilder:
     def _operation_id_suffix(self, subresource: Subresource) -> str:
         return f"{self._scope}{self._row.kind}{upper_first(subresource.name)}"
 
-    def _get_with_options_operation(self, subresource: Subresource) -> Operation:
+    def _build_get_operation_with_options(self, subresource: Subresource) -> Operation:
         package = package_of(subresource.module)
         return Operation(
             method="get",
@@ -346,7 +348,7 @@ def resource_paths(row: Resource) -> tuple[PathItem, ...]:
     return tuple(_ResourcePathBuilder(row).build_paths())
 
 
-def _get_only_path_item(
+def _build_read_only_path_item(
     path: str, operation_id: str, tag_: str, description: str, key: SchemaKey
 ) -> PathItem:
     operation = Operation(
@@ -363,7 +365,7 @@ def _get_only_path_item(
 def group_version_path(group: str, version: str) -> PathItem:
     """Returns the OpenAPI path item for a group version's discovery endpoint."""
     path = f"/apis/{group}/{version}/" if group else f"/api/{version}/"
-    return _get_only_path_item(
+    return _build_read_only_path_item(
         path,
         f"get{operation_id_group(group, version)}APIResources",
         operation_tag(group, version),
@@ -375,10 +377,10 @@ def group_version_path(group: str, version: str) -> PathItem:
 def group_path(group: GroupInfo) -> PathItem:
     """Returns the OpenAPI path item for a group's discovery endpoint, which is ``/api/`` for the core group."""
     if not group.name:
-        return _get_only_path_item(
+        return _build_read_only_path_item(
             "/api/", "getCoreAPIVersions", "core", "Get the core versions.", ("meta/v1", "APIVersions")
         )
-    return _get_only_path_item(
+    return _build_read_only_path_item(
         f"/apis/{group.name}/",
         f"get{operation_id_group(group.name, '')}APIGroup",
         operation_tag(group.name, ""),
@@ -388,12 +390,12 @@ def group_path(group: GroupInfo) -> PathItem:
 
 
 def groups_path() -> PathItem:
-    return _get_only_path_item(
+    return _build_read_only_path_item(
         "/apis/", "getAPIVersions", "apis", "Get the groups.", ("meta/v1", "APIGroupList")
     )
 
 
 def version_path() -> PathItem:
-    return _get_only_path_item(
+    return _build_read_only_path_item(
         "/version/", "getCodeVersion", "version", "Get the version of the server.", VERSION_INFO
     )

@@ -135,7 +135,7 @@ PLAIN_NAME: Final = column("Name", _NAME, "metadata.name")
 """A Name column without the usual ``name`` format."""
 
 
-def name_column_marking_default(*annotations: str) -> Column:
+def name_column_with_default_marker(*annotations: str) -> Column:
     """Returns a Name column that appends "(default)" if one of the annotations is "true"."""
 
     def format_cell(obj: HasMetadata) -> str:

@@ -13,7 +13,7 @@ from kube.api.printers.columns import (
     format_labels,
     format_truncated_list,
     make_printer,
-    name_column_marking_default,
+    name_column_with_default_marker,
     optional_field,
     printer_with_name_and_age,
 )
@@ -152,7 +152,7 @@ PRINTERS: Final[Printers] = {
         column("Ports", "Ports that are open.", lambda obj: "80, 443" if obj.spec.tls else "80"),
     ),
     ("networking.k8s.io", "IngressClass"): make_printer(
-        name_column_marking_default(*DEFAULT_INGRESS_CLASS),
+        name_column_with_default_marker(*DEFAULT_INGRESS_CLASS),
         column("Controller", "Who implements ingresses of the class.", "spec.controller"),
         column("Parameters", "The object with its further settings.", _format_class_parameters),
         AGE,

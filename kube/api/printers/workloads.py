@@ -61,7 +61,7 @@ def _deployment_selector(obj: apps_v1.Deployment) -> str:
         return "<invalid>"
 
 
-def _revision_controller(obj: apps_v1.ControllerRevision) -> str:
+def _format_revision_owner(obj: apps_v1.ControllerRevision) -> str:
     owner = controller_of(obj.metadata)
     if owner is None:
         return NONE
@@ -206,7 +206,7 @@ PRINTERS: Final[Printers] = {
     ),
     ("apps", "StatefulSet"): make_printer(NAME, _READY, AGE, *_CONTAINERS),
     ("apps", "ControllerRevision"): printer_with_name_and_age(
-        column("Controller", "The owner of the revision.", _revision_controller),
+        column("Controller", "The owner of the revision.", _format_revision_owner),
         column("Revision", "Its number in the history.", "revision"),
     ),
     ("batch", "Job"): make_printer(

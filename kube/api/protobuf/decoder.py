@@ -93,7 +93,7 @@ def _decode_message(data: bytes, package: str, name: str, walk: _DecodeState) ->
         raise DecodeError("exceeded max depth")
     walk.depth += 1
     walk.held += size
-    known = _field_setters(package, name)
+    known = _build_field_setters(package, name)
     found: dict[str, Any] = {}
     for number, value in iter_fields(data):
         walk.room -= 1
@@ -108,7 +108,7 @@ def _decode_message(data: bytes, package: str, name: str, walk: _DecodeState) ->
 
 
 @cache
-def _field_setters(package: str, name: str) -> dict[int, _FieldSetter]:
+def _build_field_setters(package: str, name: str) -> dict[int, _FieldSetter]:
     return {field.proto: _make_field_setter(field) for field in protobuf_fields(package, name) if field.proto}
 
 

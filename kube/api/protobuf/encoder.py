@@ -12,7 +12,7 @@ from kube.api.protobuf.messages import MAGIC, struct_class_for_kind
 from kube.apimachinery.json.text import parse
 from kube.apimachinery.serializer import decode
 from kube.base.cache import memoize
-from kube.base.wire.protowire import BYTES, bytes_field, encode_varint, field_tag, string_field
+from kube.base.wire.protowire import BYTES, encode_bytes_field, encode_string_field, encode_varint, field_tag
 
 _NO_CONTENT: Final = b"\x1a\x00\x22\x00"
 """The end of a `runtime.Unknown`: its empty contentEncoding and contentType."""
@@ -56,13 +56,13 @@ def encode_watch_event(type_: str, obj: bytes) -> bytes:
 
 @memoize(1024)
 def _envelope_prefix(api_version: str, kind: str) -> bytes:
-    names = string_field(1, api_version) + string_field(2, kind)
-    return MAGIC + bytes_field(1, names) + field_tag(2, BYTES)
+    names = encode_string_field(1, api_version) + encode_string_field(2, kind)
+    return MAGIC + encode_bytes_field(1, names) + field_tag(2, BYTES)
 
 
 @memoize(8)
 def _watch_event_prefix(type_: str) -> bytes:
-    return string_field(1, type_) + field_tag(2, BYTES)
+    return encode_string_field(1, type_) + field_tag(2, BYTES)
 
 
 def _json_to_message(data: bytes) -> tuple[str, str, bytes]:

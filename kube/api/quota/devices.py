@@ -23,9 +23,7 @@ if TYPE_CHECKING:
 
 DEVICES: Final = ".deviceclass.resource.k8s.io/devices"
 _MAX_DEVICES_PER_CLAIM: Final = 32
-"""The maximum number of devices per ResourceClaim. A request with allocationMode All is charged this many
-devices.
-"""
+"""The maximum number of devices per ResourceClaim. A request with allocationMode All is charged this many devices."""
 _ONE: Final = 10**9
 
 
@@ -50,7 +48,7 @@ def _quota_names(device_class: str, resource: str) -> tuple[str, ...]:
     return (own, REQUESTS_PREFIX + resource) if resource else (own,)
 
 
-def extended_resources(classes: Iterable["DeviceClass"]) -> dict[str, str]:
+def extended_resources_by_class(classes: Iterable["DeviceClass"]) -> dict[str, str]:
     return {each.metadata.name: each.spec.extended_resource_name or "" for each in classes}
 
 

@@ -27,7 +27,7 @@ def _matches_scope_selector(selector: v1.ScopedResourceSelectorRequirement, obj:
     if not isinstance(obj, v1.Pod):
         return False
     if scope in ("Terminating", "NotTerminating"):
-        return is_terminating(obj) == (scope == "Terminating")
+        return is_in_terminating_scope(obj) == (scope == "Terminating")
     if scope in ("BestEffort", "NotBestEffort"):
         return (pod_qos(obj) == BEST_EFFORT) == (scope == "BestEffort")
     if scope == "PriorityClass":
@@ -35,7 +35,7 @@ def _matches_scope_selector(selector: v1.ScopedResourceSelectorRequirement, obj:
     return scope == "CrossNamespacePodAffinity" and _has_cross_namespace_affinity(obj)
 
 
-def is_terminating(pod: v1.Pod) -> bool:
+def is_in_terminating_scope(pod: v1.Pod) -> bool:
     """Returns whether the pod sets activeDeadlineSeconds, which puts it in the Terminating quota scope."""
     deadline = pod.spec.active_deadline_seconds
     return deadline is not None and deadline >= 0

@@ -199,7 +199,7 @@ def matching_quota_names(
 # Requests and limits that a quota makes mandatory
 
 
-def check_required_resources(pod: v1.Pod, restricted: Iterable[str]) -> str:
+def describe_missing_resources(pod: v1.Pod, restricted: Iterable[str]) -> str:
     """Returns an error naming the containers that lack a request or limit required by the quota, or an empty
     string. Pod-level resources satisfy the requirement.
     """

@@ -94,7 +94,7 @@ def resolve_features(
     """
     defaults, chosen = _default_features(version or LATEST.version), dict(gates or {})
     for name, is_on in chosen.items():
-        _check_gate(name, defaults.version, is_on=is_on)
+        _validate_gate_setting(name, defaults.version, is_on=is_on)
     gangs = {chosen[name] for name in GANG_GATES if name in chosen}
     if runtime_config and GANG_VERSION in runtime_config:
         gangs.add(runtime_config[GANG_VERSION])
@@ -117,7 +117,7 @@ def resolve_features(
     return defaults if found == defaults else found
 
 
-def _check_gate(name: str, version: str, *, is_on: bool) -> None:
+def _validate_gate_setting(name: str, version: str, *, is_on: bool) -> None:
     gate = CHANGES.get(name)
     if gate is None or gate.effect == "release":
         from difflib import get_close_matches  # noqa: PLC0415  # only for this message

@@ -86,9 +86,7 @@ def _types_module_name(group: str, version: str) -> str:
 
 
 class _SubresourceTemplate(Struct, frozen=True, kw_only=True):
-    """Describes a subresource that is not yet attached to a resource. An empty ``kind`` means the parent's
-    kind.
-    """
+    """Describes a subresource that is not yet attached to a resource. An empty ``kind`` means the parent's kind."""
 
     name: str
     verbs: tuple[str, ...] = READ_WRITE

@@ -13,9 +13,7 @@ from kube.api.resources.record import Resource
 from kube.apimachinery.version import version_priority
 
 CUSTOM_GROUP_PRIORITY = 1000
-"""The discovery priority of custom API groups. Discovery lists them after all built-in groups, sorted by
-name.
-"""
+"""The discovery priority of custom API groups. Discovery lists them after all built-in groups, sorted by name."""
 CUSTOM_VERSION_PRIORITY = 100
 
 
@@ -222,7 +220,7 @@ def builtin_table(runtime_config: Mapping[str, bool] | None = None) -> ResourceT
     ``runtime_config`` switches group versions on and off as kube-apiserver's flag of that name does:
     ``{"scheduling.k8s.io/v1beta1": True}``, and ``api/all`` for all. Beta versions are off by default.
     """
-    return _table_for(tuple((runtime_config or {}).items())).copy()
+    return _table_for_runtime_config(tuple((runtime_config or {}).items())).copy()
 
 
 def stored_resources_table(features: Features) -> ResourceTable:
@@ -252,7 +250,7 @@ def runtime_config_keys() -> set[str]:
 
 
 @cache
-def _table_for(runtime_config: tuple[tuple[str, bool], ...]) -> ResourceTable:
+def _table_for_runtime_config(runtime_config: tuple[tuple[str, bool], ...]) -> ResourceTable:
     config = dict(runtime_config)
     off = {(group.name, version) for group in GROUPS for version in group.off_by_default}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from msgspec import Raw
 from msgspec.structs import force_setattr
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, NULL_RAW, ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 from kube.api.types import authentication_v1 as authentication_v1
@@ -50,4 +50,4 @@ class AdmissionResponse(ApiStruct, frozen=True, kw_only=True, rename={"patch_typ
             force_setattr(self, "audit_annotations", EMPTY_MAP)
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

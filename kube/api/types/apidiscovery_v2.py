@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 
@@ -45,4 +45,4 @@ class APISubresourceDiscovery(ApiStruct, frozen=True, kw_only=True, rename={"res
     verbs: tuple[str, ...] = always(())
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

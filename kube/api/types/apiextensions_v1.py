@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from msgspec import Raw
 from msgspec.structs import force_setattr
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, NO_RAW, NULL_RAW, ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.time import Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -221,4 +221,4 @@ class CustomResourceSubresourceStatus(ApiStruct, frozen=True, kw_only=True):
     pass
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from msgspec import Raw
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import NULL_RAW, ApiStruct, Int32, Int64, IntOrString, always, shared
 from kube.apimachinery.time import Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -245,4 +245,4 @@ class ControllerRevisionList(ApiStruct, frozen=True, kw_only=True, rename={"api_
     items: tuple[ControllerRevision, ...] = always(())
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from msgspec.structs import force_setattr
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 
@@ -116,4 +116,4 @@ class NonResourceRule(ApiStruct, frozen=True, kw_only=True, rename={"non_resourc
     non_resource_urls: tuple[str, ...] = ()
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

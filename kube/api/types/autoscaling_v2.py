@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import NOT_GIVEN, ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
@@ -164,4 +164,4 @@ class HorizontalPodAutoscalerList(ApiStruct, frozen=True, kw_only=True, rename={
     items: tuple[HorizontalPodAutoscaler, ...] = always(())
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

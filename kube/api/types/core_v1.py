@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from msgspec.structs import force_setattr
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, IntOrString, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import MicroTime, Time
@@ -2046,4 +2046,4 @@ class NodeAllocatableOverheadResources(ApiStruct, frozen=True, kw_only=True, ren
     per_container: Quantity | None = None
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
@@ -32,4 +32,4 @@ class MetricValue(ApiStruct, frozen=True, kw_only=True, rename={"described_objec
     value: Quantity = always(Quantity("0"))
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

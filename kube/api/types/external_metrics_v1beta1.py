@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
@@ -27,4 +27,4 @@ class ExternalMetricValue(ApiStruct, frozen=True, kw_only=True, rename={"metric_
     value: Quantity = always(Quantity("0"))
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Duration, Time
@@ -47,4 +47,4 @@ class ContainerMetrics(ApiStruct, frozen=True, kw_only=True):
     usage: Mapping[str, Quantity] = always({})
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, IntOrString, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 from kube.api.types import core_v1 as core_v1
@@ -212,4 +212,4 @@ class ServiceCIDRList(ApiStruct, frozen=True, kw_only=True, rename={"api_version
     items: tuple[ServiceCIDR, ...] = always(())
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

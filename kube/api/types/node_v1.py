@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from msgspec.structs import force_setattr
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.meta import v1 as meta_v1
@@ -44,4 +44,4 @@ class RuntimeClassList(ApiStruct, frozen=True, kw_only=True, rename={"api_versio
     items: tuple[RuntimeClass, ...] = always(())
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from msgspec.structs import force_setattr
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, ApiStruct, Int32, Int64, IntOrString, always, shared
 from kube.apimachinery.time import Time
 from kube.apimachinery.meta import v1 as meta_v1
@@ -53,4 +53,4 @@ class Eviction(ApiStruct, frozen=True, kw_only=True, rename={"delete_options": "
     delete_options: meta_v1.DeleteOptions | None = None
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

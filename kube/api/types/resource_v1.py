@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from msgspec import Raw
 from msgspec.structs import force_setattr
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, NO_RAW, NULL_RAW, ApiStruct, Int64, always, shared
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Time
@@ -379,4 +379,4 @@ class NetworkDeviceData(ApiStruct, frozen=True, kw_only=True, rename={"interface
     hardware_address: str = ""
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

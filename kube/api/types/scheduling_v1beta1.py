@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, Int32, always, shared
 from kube.apimachinery.meta import v1 as meta_v1
 
@@ -185,4 +185,4 @@ class AllCompositeDisruptionMode(ApiStruct, frozen=True, kw_only=True):
     pass
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

@@ -7,7 +7,7 @@ from typing import Final
 
 from kube.api.types import admissionregistration_v1 as admission
 from kube.api.validation import admission_policy, mutating_policy, webhooks
-from kube.api.validation.rules import Rules, validate_update_as_create
+from kube.api.validation.rules import Rules, make_update_validator_from_create
 
 RULES: Final[Mapping[type, Rules]] = {
     admission.MutatingAdmissionPolicy: Rules(
@@ -15,7 +15,7 @@ RULES: Final[Mapping[type, Rules]] = {
     ),
     admission.MutatingAdmissionPolicyBinding: Rules(
         mutating_policy.validate_binding,
-        validate_update_as_create(mutating_policy.validate_binding, any_finalizer=True),
+        make_update_validator_from_create(mutating_policy.validate_binding, any_finalizer=True),
     ),
     admission.MutatingWebhookConfiguration: Rules(
         webhooks.validate_configuration, webhooks.validate_configuration_update
@@ -27,7 +27,7 @@ RULES: Final[Mapping[type, Rules]] = {
     ),
     admission.ValidatingAdmissionPolicyBinding: Rules(
         admission_policy.validate_binding,
-        validate_update_as_create(admission_policy.validate_binding, any_finalizer=True),
+        make_update_validator_from_create(admission_policy.validate_binding, any_finalizer=True),
     ),
     admission.ValidatingWebhookConfiguration: Rules(
         webhooks.validate_configuration, webhooks.validate_configuration_update

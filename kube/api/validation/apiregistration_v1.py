@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
-from kube.api.validation.rules import Rules, validate_update_as_create
+from kube.api.validation.rules import Rules, make_update_validator_from_create
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -76,7 +76,7 @@ def validate_api_service_status_update(new: APIService, old: APIService, field: 
 RULES: Final[Mapping[type, Rules]] = {
     APIService: Rules(
         validate_api_service,
-        validate_update_as_create(validate_api_service, any_finalizer=True),
+        make_update_validator_from_create(validate_api_service, any_finalizer=True),
         {"status": validate_api_service_status_update},
     ),
 }

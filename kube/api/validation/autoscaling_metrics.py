@@ -28,7 +28,7 @@ def validate_reference(reference: autoscaling_v2.CrossVersionObjectReference, fi
         at.check_required(value, names.check_path_segment_name)
 
 
-def _validate_object(source: autoscaling_v2.ObjectMetricSource, field: Field) -> None:
+def _validate_object_metric(source: autoscaling_v2.ObjectMetricSource, field: Field) -> None:
     validate_reference(source.described_object, field.child("describedObject"))
     _validate_identifier(source.metric, field.child("metric"))
     _validate_target(source.target, field.child("target"))
@@ -36,7 +36,7 @@ def _validate_object(source: autoscaling_v2.ObjectMetricSource, field: Field) ->
         field.child("target", "averageValue").required("must set either a target value or averageValue")
 
 
-def _validate_external(source: autoscaling_v2.ExternalMetricSource, field: Field) -> None:
+def _validate_external_metric(source: autoscaling_v2.ExternalMetricSource, field: Field) -> None:
     _validate_identifier(source.metric, field.child("metric"))
     _validate_target(source.target, field.child("target"))
     value, average = source.target.value, source.target.average_value
@@ -48,14 +48,14 @@ def _validate_external(source: autoscaling_v2.ExternalMetricSource, field: Field
         field.child("target", "value").forbidden(detail)
 
 
-def _validate_pods(source: autoscaling_v2.PodsMetricSource, field: Field) -> None:
+def _validate_pods_metric(source: autoscaling_v2.PodsMetricSource, field: Field) -> None:
     _validate_identifier(source.metric, field.child("metric"))
     _validate_target(source.target, field.child("target"))
     if source.target.average_value is None:
         field.child("target", "averageValue").required("must specify a positive target averageValue")
 
 
-def _validate_resource(source: autoscaling_v2.ResourceMetricSource, field: Field) -> None:
+def _validate_resource_metric(source: autoscaling_v2.ResourceMetricSource, field: Field) -> None:
     if not source.name:
         field.child("name").required("must specify a resource name")
     _validate_resource_target(source.target, field.child("target"))
@@ -103,10 +103,10 @@ def _validate_target(target: autoscaling_v2.MetricTarget, field: Field) -> None:
 
 
 _SOURCES: Final[Mapping[str, tuple[str, Validator]]] = {
-    "Object": ("object", _validate_object),
-    "External": ("external", _validate_external),
-    "Pods": ("pods", _validate_pods),
-    "Resource": ("resource", _validate_resource),
+    "Object": ("object", _validate_object_metric),
+    "External": ("external", _validate_external_metric),
+    "Pods": ("pods", _validate_pods_metric),
+    "Resource": ("resource", _validate_resource_metric),
     "ContainerResource": ("container_resource", _validate_container_resource),
 }
 """Maps each metric type to its source attribute and validator, in upstream's order."""

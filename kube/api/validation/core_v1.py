@@ -25,8 +25,8 @@ from kube.api.validation import (
 from kube.api.validation.rules import (
     Rules,
     chain_create_and_update,
+    make_update_validator_from_create,
     validate_metadata_only,
-    validate_update_as_create,
 )
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta
@@ -41,11 +41,11 @@ RULES: Final[Mapping[type, Rules]] = {
     core_v1.Binding: Rules(pod.validate_binding),
     core_v1.ConfigMap: Rules(config.validate_config_map, config.validate_config_map_update),
     core_v1.Endpoints: Rules(
-        endpoints.validate_endpoints, validate_update_as_create(endpoints.validate_endpoints)
+        endpoints.validate_endpoints, make_update_validator_from_create(endpoints.validate_endpoints)
     ),
     core_v1.Event: Rules(event.validate_event, event.validate_event_update),
     core_v1.LimitRange: Rules(
-        limit_range.validate_limit_range, validate_update_as_create(limit_range.validate_limit_range)
+        limit_range.validate_limit_range, make_update_validator_from_create(limit_range.validate_limit_range)
     ),
     core_v1.Namespace: Rules(
         namespace.validate_namespace,
@@ -100,6 +100,6 @@ RULES: Final[Mapping[type, Rules]] = {
         {"status": service.validate_service_status_update},
     ),
     core_v1.ServiceAccount: Rules(
-        validate_service_account, validate_update_as_create(validate_service_account)
+        validate_service_account, make_update_validator_from_create(validate_service_account)
     ),
 }

@@ -96,7 +96,7 @@ def _validate_identifier(name: str, field: Field) -> None:
         field.invalid(name, _IDENTIFIER_ERROR)
 
 
-def validate_configuration(opaque: OpaqueDeviceConfiguration | None, field: Field) -> None:
+def validate_opaque_configuration(opaque: OpaqueDeviceConfiguration | None, field: Field) -> None:
     at = field.child("opaque")
     if opaque is None:
         at.required()
@@ -115,7 +115,7 @@ def validate_json_object(raw: msgspec.Raw, field: Field) -> None:
         field.invalid("<value omitted>", "must be a valid JSON object")
 
 
-def validate_effect(effect: str, field: Field) -> None:
+def validate_taint_effect(effect: str, field: Field) -> None:
     field.check_enum(effect or None, EFFECTS)
 
 

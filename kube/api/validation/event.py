@@ -23,12 +23,12 @@ _UNMATCHED: Final = "does not match event.namespace"
 
 def validate_event(event: Event, field: Field) -> None:
     """Validates an Event created through core/v1, where any valid path segment is allowed as the name."""
-    _validate_content(event, _COMPONENT, field)
+    _validate_common_event_fields(event, _COMPONENT, field)
     if not field.errors:
         validate_object_meta(event.metadata, True, names.check_path_segment_name, field, any_finalizer=True)
 
 
-def _validate_content(event: Event, reporter: str, field: Field) -> None:
+def _validate_common_event_fields(event: Event, reporter: str, field: Field) -> None:
     """Runs the checks common to both Event APIs. ``reporter`` is the name of the reporting component's field."""
     about, namespace = event.involved_object.namespace, event.metadata.namespace
     if event.event_time is None:
@@ -57,7 +57,7 @@ def _validate_reporting_fields(event: Event, reporter: str, field: Field) -> Non
 
 
 def validate_event_update(new: Event, old: Event, field: Field) -> None:
-    _validate_content(new, _COMPONENT, field)
+    _validate_common_event_fields(new, _COMPONENT, field)
     if not field.errors:
         validate_object_meta(new.metadata, True, names.check_path_segment_name, field, any_finalizer=True)
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
@@ -65,7 +65,7 @@ def validate_event_update(new: Event, old: Event, field: Field) -> None:
 
 def validate_events_v1_event(event: Event, field: Field) -> None:
     """Validates an Event created through events.k8s.io/v1."""
-    _validate_content(event, _CONTROLLER, field)
+    _validate_common_event_fields(event, _CONTROLLER, field)
     validate_object_meta(event.metadata, True, names.name_is_dns_subdomain, field)
     _validate_series(event, field)
     if event.event_time is None:
@@ -108,7 +108,7 @@ _IMMUTABLE: Final = (
 
 def validate_events_v1_update(new: Event, old: Event, field: Field) -> None:
     """Validates an Event update through events.k8s.io/v1. Only the series may change."""
-    _validate_content(new, _CONTROLLER, field)
+    _validate_common_event_fields(new, _CONTROLLER, field)
     validate_object_meta_update(new.metadata, old.metadata, field)
     if new.series != old.series:
         _validate_series(new, field)

@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from kube.api.types import flowcontrol_v1
-from kube.api.validation.rules import Rules, validate_update_as_create
+from kube.api.validation.rules import Rules, make_update_validator_from_create
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -253,12 +253,12 @@ def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field
 RULES: Final[Mapping[type, Rules]] = {
     flowcontrol_v1.FlowSchema: Rules(
         validate_flow_schema,
-        validate_update_as_create(validate_flow_schema),
+        make_update_validator_from_create(validate_flow_schema),
         {"status": validate_status_update},
     ),
     flowcontrol_v1.PriorityLevelConfiguration: Rules(
         validate_priority_level,
-        validate_update_as_create(validate_priority_level),
+        make_update_validator_from_create(validate_priority_level),
         {"status": validate_status_update},
     ),
 }

@@ -57,14 +57,14 @@ def _validate_rule(
     if codes is not None:
         _validate_exit_codes(codes, containers, field.child("onExitCodes"))
     if patterns:
-        _validate_patterns(patterns, field.child("onPodConditions"))
+        _validate_pod_condition_patterns(patterns, field.child("onPodConditions"))
     if codes is not None and patterns:
         field.invalid(OMITTED, "specifying both OnExitCodes and OnPodConditions is not supported")
     if codes is None and not patterns:
         field.invalid(OMITTED, "specifying one of OnExitCodes and OnPodConditions is required")
 
 
-def _validate_patterns(
+def _validate_pod_condition_patterns(
     patterns: Sequence[batch_v1.PodFailurePolicyOnPodConditionsPattern], field: Field
 ) -> None:
     field.check_max_items(patterns, MAX_CONDITION_PATTERNS)

@@ -62,7 +62,7 @@ def validate_job_status_update(new: Job, old: Job, field: Field) -> None:
     if status.uncounted_terminated_pods is not None:
         at = field.child("status", "uncountedTerminatedPods")
         _validate_uncounted_pods(status.uncounted_terminated_pods, at)
-    _validate_outcome(new, changed, field.child("status"))
+    _validate_completion_conditions(new, changed, field.child("status"))
     _validate_finished_job(new, changed, field.child("status"))
     _validate_indexes(new, changed, field.child("status"))
     if changed & {"finished", "terminating"} and status.terminating and is_finished(status):
@@ -89,7 +89,7 @@ def _report_invalid(detail: str, field: Field) -> None:
     field.invalid(OMITTED, detail)
 
 
-def _validate_outcome(job: Job, changed: set[str], field: Field) -> None:
+def _validate_completion_conditions(job: Job, changed: set[str], field: Field) -> None:
     status = job.status
     complete, failed = is_condition_true(status, _COMPLETE), is_condition_true(status, _FAILED)
     at = field.child("conditions")

@@ -38,7 +38,7 @@ def _validate_type(name: str, field: Field) -> None:
         field.invalid(name, "must be a standard limit type or fully qualified")
 
 
-def _validate_names(item: LimitRangeItem, quantities: Mapping[str, Quantity], field: Field) -> None:
+def _validate_resource_names(item: LimitRangeItem, quantities: Mapping[str, Quantity], field: Field) -> None:
     for name in quantities:
         if item.type in ("Pod", "Container"):
             resources.validate_container_resource_name(name, field.key(name))
@@ -48,25 +48,25 @@ def _validate_names(item: LimitRangeItem, quantities: Mapping[str, Quantity], fi
 
 def _validate_item(item: LimitRangeItem, field: Field) -> None:
     default, default_request = item.default, item.default_request
-    _validate_names(item, item.max, field.child("max"))
-    _validate_names(item, item.min, field.child("min"))
+    _validate_resource_names(item, item.max, field.child("max"))
+    _validate_resource_names(item, item.min, field.child("min"))
     if item.type == "Pod":
         for name, given in (("default", default), ("defaultRequest", default_request)):
             if given:
                 field.child(name).forbidden(_NOT_FOR_PODS)
         default = default_request = {}
     else:
-        _validate_names(item, default, field.child("default"))
-        _validate_names(item, default_request, field.child("defaultRequest"))
+        _validate_resource_names(item, default, field.child("default"))
+        _validate_resource_names(item, default_request, field.child("defaultRequest"))
     if item.type == "PersistentVolumeClaim" and STORAGE not in item.min and STORAGE not in item.max:
         detail = "either minimum or maximum storage value is required, but neither was provided"
         field.child("limits").required(detail)
     ratios = item.max_limit_request_ratio
-    _validate_names(item, ratios, field.child("maxLimitRequestRatio"))
+    _validate_resource_names(item, ratios, field.child("maxLimitRequestRatio"))
     for name in dict.fromkeys((*item.max, *item.min, *default, *default_request, *ratios)):
         _validate_limit_order(item, name, field, default.get(name), default_request.get(name))
         if (ratio := ratios.get(name)) is not None:
-            _validate_ratio(item, name, ratio, field.child("maxLimitRequestRatio").key(name))
+            _validate_limit_request_ratio(item, name, ratio, field.child("maxLimitRequestRatio").key(name))
         limit, request = default.get(name), default_request.get(name)
         if limit is None or request is None or is_overcommit_allowed(name):
             continue
@@ -94,7 +94,7 @@ def _validate_limit_order(
             field.child(wire).key(name).invalid(bad, f"{low_name} {low} is greater than {high_name} {high}")
 
 
-def _validate_ratio(item: LimitRangeItem, name: str, ratio: Quantity, field: Field) -> None:
+def _validate_limit_request_ratio(item: LimitRangeItem, name: str, ratio: Quantity, field: Field) -> None:
     amount = parse_quantity(ratio)
     if amount < NANO:
         field.invalid(ratio, f"ratio {ratio} is less than 1")

@@ -113,7 +113,7 @@ def validate_claim_update(new: v1.PersistentVolumeClaim, old: v1.PersistentVolum
         changed = _mask_mutable_when_bound(changed, before)
     if not semantic_equal(changed, before):
         field.child("spec").forbidden(_IMMUTABLE_SPEC + diff(before, changed))
-    _validate_size(new, old, field.child("spec", "resources", "requests", "storage"))
+    _validate_requested_size_change(new, old, field.child("spec", "resources", "requests", "storage"))
     field.check_immutable(new.spec, old.spec, "volume_mode")
     given, was = new.spec.volume_attributes_class_name, old.spec.volume_attributes_class_name
     if given != was and not given and old.status.current_volume_attributes_class_name is not None:
@@ -156,7 +156,9 @@ def _mask_mutable_when_bound(
     return replace(changed, volume_attributes_class_name=before.volume_attributes_class_name)
 
 
-def _validate_size(new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim, field: Field) -> None:
+def _validate_requested_size_change(
+    new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim, field: Field
+) -> None:
     """Validates a change of the requested size. After a failed expansion the request may shrink again, but
     not below the size of the volume.
     """

@@ -105,7 +105,7 @@ def validate_pod_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         and _validate_images(
             new.spec.init_containers, old.spec.init_containers, field.child("spec", "initContainers")
         )
-        and _validate_deadline(new.spec, old.spec, field.child("spec", "activeDeadlineSeconds"))
+        and _validate_active_deadline_update(new.spec, old.spec, field.child("spec", "activeDeadlineSeconds"))
     ):
         return
     at = field.child("spec", "tolerations")
@@ -135,7 +135,7 @@ def _validate_images(new: Sequence[v1.Container], old: Sequence[v1.Container], f
     return True
 
 
-def _validate_deadline(new: v1.PodSpec, old: v1.PodSpec, field: Field) -> bool:
+def _validate_active_deadline_update(new: v1.PodSpec, old: v1.PodSpec, field: Field) -> bool:
     """Validates a change of activeDeadlineSeconds, which may be set once and then only be shortened."""
     given, was = new.active_deadline_seconds, old.active_deadline_seconds
     if given is None:

@@ -32,7 +32,7 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         field.forbidden(refusal)
         return
     if "InPlacePodLevelResourcesVerticalScaling" not in field.features and (
-        _has_resources(old.spec) or _has_resources(new.spec)
+        _has_pod_level_resources(old.spec) or _has_pod_level_resources(new.spec)
     ):
         field.forbidden(
             _POD_LEVEL if "1.35" in field.features else "pods with pod-level resources cannot be resized"
@@ -47,7 +47,7 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         field.child("spec").forbidden("Pod running on node without support for resize")
     after, before = new.spec, old.spec
     resources = after.resources
-    if _has_resources(before) or _has_resources(after):
+    if _has_pod_level_resources(before) or _has_pod_level_resources(after):
         resources = _mask_pod_level_resources(after.resources, before.resources, field.child("spec"))
     known = len(field.errors)
     _validate_container_order("containers", after.containers, before.containers, field.child("spec"))
@@ -59,8 +59,10 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     masked = replace(
         after,
         resources=resources,
-        containers=tuple(map(_mask_container, after.containers, before.containers)),
-        init_containers=tuple(map(_mask_container, after.init_containers, before.init_containers)),
+        containers=tuple(map(_reset_container_cpu_and_memory, after.containers, before.containers)),
+        init_containers=tuple(
+            map(_reset_container_cpu_and_memory, after.init_containers, before.init_containers)
+        ),
     )
     _validate_containers(after, before, masked, field.child("spec"))
     if not field.errors and not semantic_equal(masked, before):
@@ -85,7 +87,7 @@ def _node_supports_resize(pod: v1.Pod) -> bool:
     return True
 
 
-def _has_resources(spec: v1.PodSpec) -> bool:
+def _has_pod_level_resources(spec: v1.PodSpec) -> bool:
     return spec.resources is not None and bool(spec.resources.requests or spec.resources.limits)
 
 
@@ -149,7 +151,7 @@ def _mask_pod_level_resources(
         return None
     if old is not None:
         _forbid_resource_removal(new, old, "pod-level resource", at)
-    masked = _mask_requirements(new, old or v1.ResourceRequirements())
+    masked = _reset_requirements_cpu_memory(new, old or v1.ResourceRequirements())
     if old is None and not (masked.requests or masked.limits or masked.claims):
         return None
     if not semantic_equal(masked, old):
@@ -157,19 +159,21 @@ def _mask_pod_level_resources(
     return masked
 
 
-def _mask_container(new: v1.Container, old: v1.Container) -> v1.Container:
-    return replace(new, resources=_mask_requirements(new.resources, old.resources))
+def _reset_container_cpu_and_memory(new: v1.Container, old: v1.Container) -> v1.Container:
+    return replace(new, resources=_reset_requirements_cpu_memory(new.resources, old.resources))
 
 
-def _mask_requirements(new: v1.ResourceRequirements, old: v1.ResourceRequirements) -> v1.ResourceRequirements:
+def _reset_requirements_cpu_memory(
+    new: v1.ResourceRequirements, old: v1.ResourceRequirements
+) -> v1.ResourceRequirements:
     return v1.ResourceRequirements(
-        limits=_mask_resource_list(new.limits, old.limits),
-        requests=_mask_resource_list(new.requests, old.requests),
+        limits=_reset_cpu_and_memory(new.limits, old.limits),
+        requests=_reset_cpu_and_memory(new.requests, old.requests),
         claims=new.claims,
     )
 
 
-def _mask_resource_list(new: Mapping[str, Quantity], old: Mapping[str, Quantity]) -> Mapping[str, Quantity]:
+def _reset_cpu_and_memory(new: Mapping[str, Quantity], old: Mapping[str, Quantity]) -> Mapping[str, Quantity]:
     """Returns the new resource list with CPU and memory reset to the old values."""
     kept = {name: quantity for name, quantity in new.items() if name not in _RESIZABLE}
     return {**kept, **{name: old[name] for name in _RESIZABLE if name in old}}

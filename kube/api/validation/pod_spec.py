@@ -84,7 +84,7 @@ def validate_pod_spec(spec: v1.PodSpec, meta: ObjectMeta | None, field: Field) -
     if spec.security_context is not None:
         validate_pod_security_context(spec.security_context, spec, field.child("securityContext"))
     _validate_placement(spec, field)
-    _validate_names(spec, field)
+    _validate_names_and_deadline(spec, field)
     _validate_remaining_fields(spec, field)
 
 
@@ -115,7 +115,7 @@ def _validate_placement(spec: v1.PodSpec, field: Field) -> None:
                 field.child(name).forbidden("when `hostUsers` is false")
 
 
-def _validate_names(spec: v1.PodSpec, field: Field) -> None:
+def _validate_names_and_deadline(spec: v1.PodSpec, field: Field) -> None:
     if spec.service_account_name:
         field.child("serviceAccountName").check(spec.service_account_name, names.name_is_dns_subdomain)
     if spec.node_name:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from kube.api.helpers.restarts import could_restart_all, should_restart
+from kube.api.helpers.restarts import has_restart_all_rule, should_restart
 from kube.api.types import core_v1 as v1
 from kube.api.validation import checks, container_statuses
 from kube.api.validation.pod_annotations import validate_pod_annotations_update
@@ -39,7 +39,7 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         field.child("status", "observedGeneration").invalid(status.observed_generation, _NEGATIVE)
     if before.qos_class:  # A pod restored from a dump may lack qosClass, so allow setting it.
         field.child("status", "qosClass").check_immutable(status.qos_class, before.qos_class)
-    _validate_transitions(new, old, field.child("status"))
+    _validate_container_transitions(new, old, field.child("status"))
     if status.resource_claim_statuses:
         at = field.child("status", "resourceClaimStatuses")
         container_statuses.validate_claim_statuses(status.resource_claim_statuses, new.spec, at)
@@ -71,7 +71,7 @@ def _are_conditions_valid(conditions: Sequence[v1.PodCondition]) -> bool:
     return passes_validation(_validate_conditions, conditions)
 
 
-def _validate_transitions(new: v1.Pod, old: v1.Pod, field: Field) -> None:
+def _validate_container_transitions(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     """Rejects a status that restarts a terminated container against its restart policy."""
     spec, after, before = old.spec, new.status, old.status
     if not (
@@ -114,7 +114,7 @@ def _is_transition_allowed(
     found = next((each for each in now if each.name == status.name), None)
     if found is None or found.state.terminated is not None:
         return True
-    if containers and could_restart_all(spec):
+    if containers and has_restart_all_rule(spec):
         return True
     terminated = status.state.terminated
     container = next((each for each in containers if each.name == status.name), None)

@@ -147,7 +147,7 @@ def _validate_trust_bundle(bundle: v1.ClusterTrustBundleProjection, field: Field
     elif name is not None:
         if not name:
             field.child("name").required("must be a valid object name")
-        for complaint in signers.trust_bundle_name_errors(name, signers.signer_of_bundle(name)):
+        for complaint in signers.trust_bundle_name_errors(name, signers.parse_signer_from_bundle_name(name)):
             field.child("name").invalid(name, f"not a valid clustertrustbundlename: {complaint}")
         if bundle.label_selector is not None:
             detail = "labelSelector must be unset if name is specified"

@@ -14,7 +14,7 @@ from kube.apimachinery import names
 
 
 def validate_replication_controller(controller: v1.ReplicationController, field: Field) -> None:
-    validate_object_meta(controller.metadata, True, names.check_long_name, field)
+    validate_object_meta(controller.metadata, True, names.check_subdomain_any_prefix, field)
     _validate_spec(controller.spec, field.child("spec"))
 
 

@@ -18,13 +18,13 @@ from kube.api.validation.conditions import validate_conditions
 from kube.api.validation.device_fields import (
     MAX_CONFIGURATIONS,
     validate_binding_conditions,
-    validate_configuration,
     validate_driver,
-    validate_effect,
     validate_fully_qualified_name,
     validate_json_object,
     validate_list,
+    validate_opaque_configuration,
     validate_pool_name,
+    validate_taint_effect,
 )
 from kube.api.validation.device_selectors import MAX_SELECTORS, validate_selector
 from kube.api.validation.selectors import validate_node_selector
@@ -51,9 +51,7 @@ _OPERATORS: Final = ("Equal", "Exists")
 _SOURCES: Final = ("FromClaim", "FromClass")
 _UID: Final = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _UID_LENGTHS: Final = (36, 32, 38, 45)
-"""The lengths of the UUID formats that Go's parser accepts: standard, without dashes, in braces, and as a
-URN.
-"""
+"""The lengths of the UUID formats that Go's parser accepts: standard, without dashes, in braces, and as a URN."""
 _NO_REQUEST: Final = (
     "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
 )
@@ -100,7 +98,7 @@ def _validate_devices(claim: v1.DeviceClaim, field: Field) -> None:
 
     def validate_config(value: v1.DeviceClaimConfiguration, at: Field) -> None:
         _validate_references(value.requests, requests, at)
-        validate_configuration(value.opaque, at)
+        validate_opaque_configuration(value.opaque, at)
 
     validate_list(
         claim.requests,
@@ -176,7 +174,7 @@ def _validate_toleration(toleration: v1.DeviceToleration, field: Field) -> None:
         field.child("value").check(toleration.value, names.check_label_value)
     elif toleration.operator == "Exists" and toleration.value:
         field.child("value").invalid(toleration.value, "must be empty for operator `Exists`")
-    validate_effect(toleration.effect, field.child("effect"))
+    validate_taint_effect(toleration.effect, field.child("effect"))
 
 
 # -- Status validation
@@ -234,7 +232,7 @@ def _validate_allocation(allocation: v1.AllocationResult, requests: Requests, fi
     def validate_config(value: v1.DeviceAllocationConfiguration, at: Field) -> None:
         at.child("source").require_one_of(value.source, _SOURCES)
         _validate_references(value.requests, requests, at)
-        validate_configuration(value.opaque, at)
+        validate_opaque_configuration(value.opaque, at)
 
     devices, at = allocation.devices, field.child("devices")
     validate_list(devices.results, at.child("results"), validate_result, most=_MAX_ITEMS)

@@ -80,14 +80,14 @@ def _validate_spec(spec: v1.ResourceQuotaSpec, field: Field, stored: int = 0) ->
         if scope not in _VALID_FOR:
             at.invalid(spec.scopes, "unsupported scope")
         _validate_scope(scope, spec, at, spec.scopes)
-    _validate_conflicts(spec.scopes, spec, at)
+    _reject_conflicting_scopes(spec.scopes, spec, at)
     if spec.scope_selector is None:
         return
     at = field.child("scopeSelector", "matchExpressions")
     for requirement in spec.scope_selector.match_expressions:
         _validate_requirement(requirement, spec, at)
     scopes = [requirement.scope_name for requirement in spec.scope_selector.match_expressions]
-    _validate_conflicts(scopes, spec, at)
+    _reject_conflicting_scopes(scopes, spec, at)
 
 
 def _validate_scope(scope: str, spec: v1.ResourceQuotaSpec, field: Field, shown: object) -> None:
@@ -99,7 +99,7 @@ def _validate_scope(scope: str, spec: v1.ResourceQuotaSpec, field: Field, shown:
             field.invalid(shown, "unsupported scope applied to resource")
 
 
-def _validate_conflicts(scopes: Sequence[str], spec: v1.ResourceQuotaSpec, field: Field) -> None:
+def _reject_conflicting_scopes(scopes: Sequence[str], spec: v1.ResourceQuotaSpec, field: Field) -> None:
     for pair in _CONFLICTS:
         if all(scope in scopes for scope in pair):
             field.invalid(spec.scopes, "conflicting scopes")

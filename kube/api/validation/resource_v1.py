@@ -10,7 +10,7 @@ from kube.api.types import resource_v1
 from kube.api.validation import device_fields, resource_claim, resource_slice
 from kube.api.validation.conditions import validate_conditions
 from kube.api.validation.device_selectors import MAX_SELECTORS, validate_selector
-from kube.api.validation.rules import Rules, validate_update_as_create
+from kube.api.validation.rules import Rules, make_update_validator_from_create
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -19,11 +19,11 @@ _MAX_CONDITIONS: Final = 8
 
 
 def validate_device_class(device_class: resource_v1.DeviceClass, field: Field) -> None:
-    validate_object_meta(device_class.metadata, False, names.check_long_name, field)
+    validate_object_meta(device_class.metadata, False, names.check_subdomain_any_prefix, field)
     spec, at = device_class.spec, field.child("spec")
 
     def validate_config(value: resource_v1.DeviceClassConfiguration, place: Field) -> None:
-        device_fields.validate_configuration(value.opaque, place)
+        device_fields.validate_opaque_configuration(value.opaque, place)
 
     device_fields.validate_list(spec.selectors, at.child("selectors"), validate_selector, most=MAX_SELECTORS)
     device_fields.validate_list(
@@ -57,10 +57,12 @@ def validate_taint_rule_status(
 
 
 RULES: Final[Mapping[type, Rules]] = {
-    resource_v1.DeviceClass: Rules(validate_device_class, validate_update_as_create(validate_device_class)),
+    resource_v1.DeviceClass: Rules(
+        validate_device_class, make_update_validator_from_create(validate_device_class)
+    ),
     resource_v1.DeviceTaintRule: Rules(
         validate_taint_rule,
-        validate_update_as_create(validate_taint_rule),
+        make_update_validator_from_create(validate_taint_rule),
         {"status": validate_taint_rule_status},
     ),
     resource_v1.ResourceClaim: Rules(

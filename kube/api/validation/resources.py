@@ -118,7 +118,7 @@ def _validate_requirements(
         name_rule(name, requests_path.key(name))
         validate_resource_quantity(name, quantity, requests_path.key(name))
         if name in limits:
-            _validate_against_limit(name, quantity, limits[name], requests_path)
+            _validate_request_against_limit(name, quantity, limits[name], requests_path)
         _validate_huge_pages(name, quantity, requests_path)
         if name not in limits and not resource_names.is_overcommit_allowed(name):
             limits_path.required("Limit must be set for non overcommitable resources")
@@ -133,7 +133,7 @@ def _validate_huge_pages(name: str, quantity: Quantity, field: Field) -> None:
         field.key(name).invalid(quantity, f"{quantity} is not positive integer multiple of {name}")
 
 
-def _validate_against_limit(name: str, quantity: Quantity, limit: Quantity, field: Field) -> None:
+def _validate_request_against_limit(name: str, quantity: Quantity, limit: Quantity, field: Field) -> None:
     amount, most = parse_quantity(quantity), parse_quantity(limit)
     if amount == most:
         return
@@ -188,8 +188,8 @@ def validate_pod_level_resources(spec: PodSpec, claim_names: Collection[str], fi
     pages = {
         name: amount for name, amount in container_limits(spec).items() if resource_names.is_huge_page(name)
     }
-    _validate_aggregate(spec, "requests", container_requests(spec), field.child("requests"))
-    _validate_aggregate(spec, "limits", pages, field.child("limits"))
+    _validate_container_totals(spec, "requests", container_requests(spec), field.child("requests"))
+    _validate_container_totals(spec, "limits", pages, field.child("limits"))
     for container_field, container in field.child("containers").iter_items(spec.containers):
         for name, limit in container.resources.limits.items():
             most = stated.limits.get(name)
@@ -198,7 +198,7 @@ def validate_pod_level_resources(spec: PodSpec, claim_names: Collection[str], fi
                 at.invalid(limit, f"must be less than or equal to pod limits of {most}")
 
 
-def _validate_aggregate(spec: PodSpec, what: str, amounts: Mapping[str, int], field: Field) -> None:
+def _validate_container_totals(spec: PodSpec, what: str, amounts: Mapping[str, int], field: Field) -> None:
     """``amounts`` are the sums of the containers' ``requests`` or ``limits``."""
     stated: Mapping[str, Quantity] = getattr(spec.resources, what)
     containers = (*spec.containers, *spec.init_containers)

@@ -14,7 +14,7 @@ Create = Callable[[Any, Field], None]
 Update = Callable[[Any, Any, Field], None]
 
 
-def validate_update_as_create(create: Create, *, any_finalizer: bool = False) -> Update:
+def make_update_validator_from_create(create: Create, *, any_finalizer: bool = False) -> Update:
     """Returns an update validator that checks the metadata changes and then validates the object as on create."""
 
     def validate_update(new: Any, old: Any, field: Field) -> None:

@@ -173,14 +173,14 @@ def validate_only_added_tolerations(
     """Tolerations may be added. Existing ones may only change their ``tolerationSeconds``."""
     if new is old:
         return
-    kept = {_without_seconds(toleration) for toleration in new}
-    if any(_without_seconds(toleration) not in kept for toleration in old):
+    kept = {_without_toleration_seconds(toleration) for toleration in new}
+    if any(_without_toleration_seconds(toleration) not in kept for toleration in old):
         field.forbidden("existing toleration can not be modified except its tolerationSeconds")
         return
     validate_tolerations(new, field)
 
 
-def _without_seconds(toleration: v1.Toleration) -> v1.Toleration:
+def _without_toleration_seconds(toleration: v1.Toleration) -> v1.Toleration:
     return replace(toleration, toleration_seconds=None)
 
 

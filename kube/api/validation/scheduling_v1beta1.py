@@ -24,7 +24,7 @@ _SET: Final = "field cannot be set once created"
 _UNSET: Final = "field cannot be cleared once set"
 
 
-def _check_union(field: Field, **members: object) -> None:
+def _require_exactly_one_member(field: Field, **members: object) -> None:
     """Requires that exactly one of the members is set."""
     choices, given = ", ".join(f"`{name}`" for name in members), [name for name in members if members[name]]
     if not given:
@@ -34,7 +34,7 @@ def _check_union(field: Field, **members: object) -> None:
 
 
 def _validate_policy(policy: v1beta1.PodGroupSchedulingPolicy, field: Field) -> None:
-    _check_union(field, basic=policy.basic is not None, gang=policy.gang is not None)
+    _require_exactly_one_member(field, basic=policy.basic is not None, gang=policy.gang is not None)
     if policy.gang is not None:
         at, count = field.child("gang", "minCount"), policy.gang.min_count
         if not count:
@@ -53,7 +53,7 @@ def _validate_claims(claims: Sequence[v1beta1.PodGroupResourceClaim], field: Fie
             "resourceClaimName": claim.resource_claim_name,
             "resourceClaimTemplateName": claim.resource_claim_template_name,
         }
-        _check_union(at, **{key: name is not None for key, name in sources.items()})
+        _require_exactly_one_member(at, **{key: name is not None for key, name in sources.items()})
         for key, name in sources.items():
             if name is not None:
                 at.child(key).check(name, names.check_dns1123_subdomain)
@@ -65,7 +65,9 @@ def _validate_group(group: v1beta1.PodGroupSpec | v1beta1.PodGroupTemplate, fiel
     _validate_claims(group.resource_claims, field.child("resourceClaims"))
     mode = group.disruption_mode
     if mode is not None:
-        _check_union(field.child("disruptionMode"), single=mode.single is not None, all=mode.all is not None)
+        _require_exactly_one_member(
+            field.child("disruptionMode"), single=mode.single is not None, all=mode.all is not None
+        )
     if group.priority_class_name:
         field.child("priorityClassName").check(group.priority_class_name, names.check_dns1123_subdomain)
     if group.priority is not None and group.priority > HIGHEST_USER_PRIORITY:

@@ -101,12 +101,12 @@ def validate_security_context(context: v1.SecurityContext, host_users: bool, fie
         field.child("procMount").invalid(mount, "`hostUsers` must be false to use `Unmasked`")
     _validate_seccomp(context.seccomp_profile, field.child("seccompProfile"))
     if context.allow_privilege_escalation is False:
-        _validate_no_escalation(context, field)
+        _validate_no_privilege_escalation(context, field)
     validate_windows_options(context.windows_options, field.child("windowsOptions"))
     _validate_apparmor(context.app_armor_profile, field.child("appArmorProfile"))
 
 
-def _validate_no_escalation(context: v1.SecurityContext, field: Field) -> None:
+def _validate_no_privilege_escalation(context: v1.SecurityContext, field: Field) -> None:
     if context.privileged:
         field.invalid(context, "cannot set `allowPrivilegeEscalation` to false and `privileged` to true")
     for capability in context.capabilities.add if context.capabilities is not None else ():

@@ -51,10 +51,10 @@ class _PortKey(msgspec.Struct, frozen=True, rename="pascal"):
 
 def validate_service(service: v1.Service, field: Field) -> None:
     metadata.validate_object_meta(service.metadata, True, checks.service_name_validator(field), field)
-    _validate_content(service, field)
+    _validate_service_fields(service, field)
 
 
-def _validate_content(service: v1.Service, field: Field) -> None:
+def _validate_service_fields(service: v1.Service, field: Field) -> None:
     spec = service.spec
     _validate_topology_annotations(service, field.child("metadata", "annotations"))
     headless = service_ips.is_headless(spec)
@@ -69,7 +69,7 @@ def _validate_content(service: v1.Service, field: Field) -> None:
     for at, port in field.child("spec", "ports").iter_items(spec.ports):
         _validate_port(port, len(spec.ports) > 1, seen, at)
     metadata.validate_labels(spec.selector, field.child("spec", "selector"))
-    _validate_affinity(spec, field.child("spec"))
+    _validate_session_affinity(spec, field.child("spec"))
     service_ips.validate_cluster_ips(spec, field.child("spec"))
     for at, ip in field.child("spec", "externalIPs").iter_items(spec.external_ips):
         before = len(field.errors)
@@ -112,7 +112,7 @@ def _validate_port(port: v1.ServicePort, require_name: bool, seen: set[str], fie
     field.check_members(port, app_protocol=names.check_label_key)
 
 
-def _validate_affinity(spec: v1.ServiceSpec, field: Field) -> None:
+def _validate_session_affinity(spec: v1.ServiceSpec, field: Field) -> None:
     affinity, at = spec.session_affinity, field.child("sessionAffinityConfig")
     field.child("sessionAffinity").require_one_of(affinity, _AFFINITIES)
     if affinity == "ClientIP":
@@ -222,7 +222,7 @@ def validate_service_update(new: v1.Service, old: v1.Service, field: Field) -> N
     port_changed = new.spec.health_check_node_port != old.spec.health_check_node_port
     if port_changed and needs_health_check(old) and needs_health_check(new):
         field.child("spec", "healthCheckNodePort").forbidden(IMMUTABLE)
-    _validate_content(new, field)
+    _validate_service_fields(new, field)
 
 
 def validate_service_status_update(new: v1.Service, old: v1.Service, field: Field) -> None:

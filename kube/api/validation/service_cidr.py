@@ -26,9 +26,7 @@ def _ip_address_name_errors(name: str, prefix: bool) -> Complaints:  # noqa: ARG
 
 
 def _validate_parent(parent: ParentReference, field: Field) -> None:
-    """Validates an IPAddress's parent reference. Its group may be empty, because Services belong to the core
-    group.
-    """
+    """Validates an IPAddress's parent reference. Its group may be empty, because Services belong to the core group."""
     field.check_members(parent, group=names.check_dns1123_subdomain)
     for at, value in field.iter_members(parent, "resource", "name"):
         at.check_required(value, names.check_path_segment_name)

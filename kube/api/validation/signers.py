@@ -45,7 +45,7 @@ def _report_label_errors(field: Field, value: str, label: str, complaints: tuple
         field.invalid(value, f"validating label {quote(label)}: {complaint}")
 
 
-def signer_of_bundle(name: str) -> str:
+def parse_signer_from_bundle_name(name: str) -> str:
     """Returns the signer encoded in a ClusterTrustBundle's name, or an empty string."""
     return name.rpartition(":")[0].replace(":", "/")
 

@@ -133,10 +133,10 @@ def validate_os(spec: v1.PodSpec, field: Field) -> None:
             if inner is not None and inner.windows_options is not None:
                 field.child(wire).index(i).child("securityContext", "windowsOptions").forbidden(_LINUX)
     else:
-        _validate_windows(spec, field)
+        _reject_linux_only_fields(spec, field)
 
 
-def _validate_windows(spec: v1.PodSpec, field: Field) -> None:
+def _reject_linux_only_fields(spec: v1.PodSpec, field: Field) -> None:
     context, context_field = spec.security_context, field.child("securityContext")
     if context is not None:
         _forbid_on_windows(context, context_field, "app_armor_profile", "se_linux_options", "seccomp_profile")

@@ -1,3 +1,1 @@
-"""Validation code shared by built-in kinds and custom resources: field paths, semantic equality and object
-metadata.
-"""
+"""Validation code shared by built-in kinds and custom resources: field paths, semantic equality and object metadata."""

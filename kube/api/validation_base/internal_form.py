@@ -90,7 +90,7 @@ def _host_namespace_fields(spec: PodSpec) -> dict[str, Any]:
 def _internal_field_names(of: type[ApiStruct], package: str) -> tuple[tuple[str, str], ...]:
     """Returns the Go name and the Python attribute of each field, in upstream's order."""
     attributes = {field.encode_name: field.name for field in msgspec.structs.fields(of)}
-    listed = _load_field_table().get((package, of.__name__))
+    listed = _load_internal_field_names().get((package, of.__name__))
     if listed is None:
         return tuple((f"{name[:1].upper()}{name[1:]}", attribute) for name, attribute in attributes.items())
     lower = {name.lower(): attribute for name, attribute in attributes.items()}
@@ -102,6 +102,6 @@ def _internal_field_names(of: type[ApiStruct], package: str) -> tuple[tuple[str,
 
 
 @cache
-def _load_field_table() -> dict[tuple[str, str], str]:
+def _load_internal_field_names() -> dict[tuple[str, str], str]:
     rows = (line.split("\t") for line in _TABLE.read_text(encoding="utf-8").splitlines()[1:])
     return {(package, name): fields for package, name, fields in rows}

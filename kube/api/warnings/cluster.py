@@ -19,7 +19,7 @@ from kube.apimachinery.quantity import compare
 _MOUNTABLE: Final = "kubernetes.io/enforce-mountable-secrets"
 
 
-def _check_node(obj: v1.Node, field: Field) -> None:
+def _warn_about_node(obj: v1.Node, field: Field) -> None:
     spec = field.child("spec")
     if obj.spec.config_source is not None:
         spec.child("configSource").warn("the feature is removed")
@@ -29,7 +29,7 @@ def _check_node(obj: v1.Node, field: Field) -> None:
         warn_about_cidr(cidr, at)
 
 
-def _check_quota(obj: v1.ResourceQuota, field: Field) -> None:
+def _warn_about_quota(obj: v1.ResourceQuota, field: Field) -> None:
     """Warns if a ResourceQuota's limit for a resource is below its request."""
     hard = obj.spec.hard
     for name in ("cpu", "memory", "storage", "ephemeral-storage"):
@@ -41,31 +41,31 @@ def _check_quota(obj: v1.ResourceQuota, field: Field) -> None:
             field.warn(text, with_path=False)
 
 
-def _check_secret(obj: v1.Secret, field: Field) -> None:
+def _warn_about_secret(obj: v1.Secret, field: Field) -> None:
     if obj.type == "kubernetes.io/tls":
         complaint = key_pair_error(obj.data.get("tls.crt", b""), obj.data.get("tls.key", b""))
         if complaint:
             field.warn(complaint, with_path=False)
 
 
-def _check_service_account(new: v1.ServiceAccount, field: Field) -> None:
+def _warn_about_service_account(new: v1.ServiceAccount, field: Field) -> None:
     if _MOUNTABLE in new.metadata.annotations:
         at = field.child("metadata", "annotations").key(_MOUNTABLE)
         at.warn("deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets")
 
 
-def _check_service_account_update(new: v1.ServiceAccount, old: v1.ServiceAccount, field: Field) -> None:
+def _warn_on_service_account_update(new: v1.ServiceAccount, old: v1.ServiceAccount, field: Field) -> None:
     if _MOUNTABLE not in old.metadata.annotations:
-        _check_service_account(new, field)
+        _warn_about_service_account(new, field)
 
 
-def _check_runtime_class(obj: RuntimeClass, field: Field) -> None:
+def _warn_about_runtime_class(obj: RuntimeClass, field: Field) -> None:
     for key in obj.scheduling.node_selector if obj.scheduling is not None else ():
         if key in DEPRECATED:
             field.child("scheduling", "nodeSelector").warn(DEPRECATED[key])
 
 
-def _check_resource_slice(obj: ResourceSlice, field: Field) -> None:
+def _warn_about_resource_slice(obj: ResourceSlice, field: Field) -> None:
     driver = obj.spec.driver
     if driver != driver.lower():
         at = field.child("spec", "driver")
@@ -73,10 +73,10 @@ def _check_resource_slice(obj: ResourceSlice, field: Field) -> None:
 
 
 WARNINGS: Final[Mapping[type, Warnings]] = {
-    v1.Node: warn_on_create_and_update(_check_node),
-    v1.ResourceQuota: build_warnings(_check_quota),
-    ResourceSlice: warn_on_create_and_update(_check_resource_slice),
-    RuntimeClass: warn_on_create_and_update(_check_runtime_class),
-    v1.Secret: warn_on_create_and_update(_check_secret),
-    v1.ServiceAccount: build_warnings(_check_service_account, _check_service_account_update),
+    v1.Node: warn_on_create_and_update(_warn_about_node),
+    v1.ResourceQuota: build_warnings(_warn_about_quota),
+    ResourceSlice: warn_on_create_and_update(_warn_about_resource_slice),
+    RuntimeClass: warn_on_create_and_update(_warn_about_runtime_class),
+    v1.Secret: warn_on_create_and_update(_warn_about_secret),
+    v1.ServiceAccount: build_warnings(_warn_about_service_account, _warn_on_service_account_update),
 }

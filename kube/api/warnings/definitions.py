@@ -62,11 +62,11 @@ def _schema_warnings(obj: CustomResourceDefinition) -> list[str]:
     ]
 
 
-def _check_crd(new: CustomResourceDefinition, field: Field) -> None:
-    _check_crd_update(new, None, field)
+def _warn_about_crd(new: CustomResourceDefinition, field: Field) -> None:
+    _warn_about_crd_update(new, None, field)
 
 
-def _check_crd_update(
+def _warn_about_crd_update(
     new: CustomResourceDefinition, old: CustomResourceDefinition | None, field: Field
 ) -> None:
     known = () if old is None else _schema_warnings(old)
@@ -75,14 +75,14 @@ def _check_crd_update(
             field.warn(text, with_path=False)
 
 
-def _check_reserved_name(obj: Any, field: Field) -> None:
+def _warn_about_reserved_name(obj: Any, field: Field) -> None:
     if obj.metadata.name.endswith(_STATIC):
         text = "are reserved for static manifest-based configurations and cannot be managed via the API"
         field.child("metadata", "name").warn(f"names ending with {quote(_STATIC)} {text}")
 
 
-def _check_webhooks(obj: Any, field: Field) -> None:
-    _check_reserved_name(obj, field)
+def _warn_about_webhooks(obj: Any, field: Field) -> None:
+    _warn_about_reserved_name(obj, field)
     for webhook_field, webhook in field.child("webhooks").iter_items(obj.webhooks):
         for at, rule in webhook_field.child("rules").iter_items(webhook.rules):
             if "*" not in rule.api_groups and "*" not in rule.resources:
@@ -93,14 +93,14 @@ def _check_webhooks(obj: Any, field: Field) -> None:
                         )
 
 
-_BY_NAME: Final = warn_on_create_and_update(_check_reserved_name)
+_BY_NAME: Final = warn_on_create_and_update(_warn_about_reserved_name)
 
 WARNINGS: Final[Mapping[type, Warnings]] = {
-    CustomResourceDefinition: build_warnings(_check_crd, _check_crd_update),
+    CustomResourceDefinition: build_warnings(_warn_about_crd, _warn_about_crd_update),
     admission.MutatingAdmissionPolicy: _BY_NAME,
     admission.MutatingAdmissionPolicyBinding: _BY_NAME,
-    admission.MutatingWebhookConfiguration: warn_on_create_and_update(_check_webhooks),
+    admission.MutatingWebhookConfiguration: warn_on_create_and_update(_warn_about_webhooks),
     admission.ValidatingAdmissionPolicy: _BY_NAME,
     admission.ValidatingAdmissionPolicyBinding: _BY_NAME,
-    admission.ValidatingWebhookConfiguration: warn_on_create_and_update(_check_webhooks),
+    admission.ValidatingWebhookConfiguration: warn_on_create_and_update(_warn_about_webhooks),
 }

@@ -22,7 +22,7 @@ _SLICE_MANAGERS: Final = (
 )
 
 
-def _check_service(obj: Service, field: Field) -> None:
+def _warn_about_service(obj: Service, field: Field) -> None:
     spec, at = obj.spec, field.child("spec")
     headless = spec.type == "ClusterIP" and spec.cluster_ip == "None"
     external_name = spec.type == "ExternalName"
@@ -59,7 +59,7 @@ def _warn_about_ips(addresses: Iterable[str], field: Field) -> None:
         warn_about_ip(address, at)
 
 
-def _check_load_balancer_status(new: Any, _: Any, field: Field) -> None:
+def _warn_about_load_balancer_status(new: Any, _: Any, field: Field) -> None:
     for at, point in field.child("status", "loadBalancer", "ingress").iter_items(
         new.status.load_balancer.ingress
     ):
@@ -67,7 +67,7 @@ def _check_load_balancer_status(new: Any, _: Any, field: Field) -> None:
             warn_about_ip(point.ip, at)
 
 
-def _check_endpoints(obj: Endpoints, field: Field) -> None:
+def _warn_about_endpoints(obj: Endpoints, field: Field) -> None:
     """Skips Endpoints managed by the controller, which always writes canonical addresses."""
     if obj.metadata.labels.get(_ENDPOINTS_MANAGED_BY) == "endpoint-controller":
         return
@@ -77,25 +77,25 @@ def _check_endpoints(obj: Endpoints, field: Field) -> None:
                 warn_about_ip(address.ip, at.child("ip"))
 
 
-def _check_endpoint_slice(obj: EndpointSlice, field: Field) -> None:
+def _warn_about_endpoint_slice(obj: EndpointSlice, field: Field) -> None:
     if obj.metadata.labels.get(_SLICE_MANAGED_BY) not in _SLICE_MANAGERS:
         for at, endpoint in field.child("endpoints").iter_items(obj.endpoints):
             _warn_about_ips(endpoint.addresses, at.child("addresses"))
 
 
-def _check_new_endpoint_slice(obj: EndpointSlice, field: Field) -> None:
+def _warn_about_new_endpoint_slice(obj: EndpointSlice, field: Field) -> None:
     if obj.address_type == "FQDN":
         field.child("spec", "addressType").warn("FQDN endpoints are deprecated")
-    _check_endpoint_slice(obj, field)
+    _warn_about_endpoint_slice(obj, field)
 
 
-def _check_ingress(obj: networking_v1.Ingress, field: Field) -> None:
+def _warn_about_ingress(obj: networking_v1.Ingress, field: Field) -> None:
     if INGRESS_CLASS_ANNOTATION in obj.metadata.annotations and obj.spec.ingress_class_name is None:
         text = f"annotation \"{INGRESS_CLASS_ANNOTATION}\" is deprecated, please use 'spec.ingressClassName' instead"
         field.warn(text, with_path=False)
 
 
-def _check_network_policy(obj: networking_v1.NetworkPolicy, field: Field) -> None:
+def _warn_about_network_policy(obj: networking_v1.NetworkPolicy, field: Field) -> None:
     for at, ingress in field.child("spec", "ingress").iter_items(obj.spec.ingress):
         _warn_about_peers(ingress.from_, at.child("from"))
     for at, egress in field.child("spec", "egress").iter_items(obj.spec.egress):
@@ -112,13 +112,15 @@ def _warn_about_peers(peers: Iterable[networking_v1.NetworkPolicyPeer], field: F
 
 
 WARNINGS: Final[Mapping[type, Warnings]] = {
-    Endpoints: warn_on_create_and_update(_check_endpoints),
+    Endpoints: warn_on_create_and_update(_warn_about_endpoints),
     EndpointSlice: build_warnings(
-        _check_new_endpoint_slice, lambda new, _, field: _check_endpoint_slice(new, field)
+        _warn_about_new_endpoint_slice, lambda new, _, field: _warn_about_endpoint_slice(new, field)
     ),
-    networking_v1.Ingress: build_warnings(_check_ingress, status=_check_load_balancer_status),
-    networking_v1.NetworkPolicy: warn_on_create_and_update(_check_network_policy),
+    networking_v1.Ingress: build_warnings(_warn_about_ingress, status=_warn_about_load_balancer_status),
+    networking_v1.NetworkPolicy: warn_on_create_and_update(_warn_about_network_policy),
     Service: build_warnings(
-        _check_service, lambda new, _, field: _check_service(new, field), _check_load_balancer_status
+        _warn_about_service,
+        lambda new, _, field: _warn_about_service(new, field),
+        _warn_about_load_balancer_status,
     ),
 }

@@ -17,7 +17,7 @@ from kube.base.cache import memoize_recent_calls
 _NO_METADATA: Final = ObjectMeta()
 
 
-def _check_pod(pod: Pod, field: Field) -> None:
+def _warn_about_new_pod(pod: Pod, field: Field) -> None:
     name = pod.metadata.name  # already validated as a DNS subdomain
     if ("." in name or len(name) > names.DNS1123_LABEL_MAX) and (
         complaints := names.check_dns1123_label(name)
@@ -41,7 +41,7 @@ def _has_no_warnings(spec: PodSpec) -> bool:
     return passes_validation(warn_about_pod, spec, _NO_METADATA)
 
 
-def _check_pod_status(new: Pod, _: Pod, field: Field) -> None:
+def _warn_about_pod_status(new: Pod, _: Pod, field: Field) -> None:
     """Warns about non-canonical IPs. Status updates are frequent, so a quick check comes first."""
     status = new.status
     addresses = [each.ip for each in status.pod_ips] + [each.ip for each in status.host_ips]
@@ -52,5 +52,7 @@ def _check_pod_status(new: Pod, _: Pod, field: Field) -> None:
             warn_about_ip(address.ip, at.child("ip"))
 
 
-WARNINGS: Final[Mapping[type, Warnings]] = {Pod: build_warnings(_check_pod, status=_check_pod_status)}
+WARNINGS: Final[Mapping[type, Warnings]] = {
+    Pod: build_warnings(_warn_about_new_pod, status=_warn_about_pod_status)
+}
 """Pod updates get no warnings, as upstream, because they are frequent and rarely made by people."""

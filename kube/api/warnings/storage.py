@@ -35,7 +35,7 @@ def _warn_about_annotations(
             field.child("metadata", "annotations").key(key).warn(text)
 
 
-def _check_persistent_volume(obj: PersistentVolume, field: Field) -> None:
+def _warn_about_persistent_volume(obj: PersistentVolume, field: Field) -> None:
     spec = obj.spec
     _warn_about_annotations(obj.metadata.annotations, (_CLASS, _OPTIONS), field)
     field = field.child("spec")
@@ -50,12 +50,12 @@ def _check_persistent_volume(obj: PersistentVolume, field: Field) -> None:
     warn_about_removed_drivers(spec, field)
 
 
-def _check_pvc(obj: PersistentVolumeClaim, field: Field) -> None:
+def _warn_about_pvc(obj: PersistentVolumeClaim, field: Field) -> None:
     _warn_about_annotations(obj.metadata.annotations, (_CLASS,), field)
     warn_about_storage_size(obj.spec.resources, field.child("spec", "resources"))
 
 
-def _check_storage_class(obj: StorageClass, field: Field) -> None:
+def _warn_about_storage_class(obj: StorageClass, field: Field) -> None:
     for topology_field, topology in field.child("allowedTopologies").iter_items(obj.allowed_topologies):
         for at, each in topology_field.child("matchLabelExpressions").iter_items(
             topology.match_label_expressions
@@ -64,7 +64,7 @@ def _check_storage_class(obj: StorageClass, field: Field) -> None:
                 at.child("key").warn(DEPRECATED[each.key])
 
 
-def _check_storage_capacity(obj: CSIStorageCapacity, field: Field) -> None:
+def _warn_about_storage_capacity(obj: CSIStorageCapacity, field: Field) -> None:
     topology, at = obj.node_topology, field.child("nodeTopology")
     if topology is None:
         return
@@ -75,7 +75,7 @@ def _check_storage_capacity(obj: CSIStorageCapacity, field: Field) -> None:
             at.child("matchLabels", key).warn(DEPRECATED[key])
 
 
-def _check_csi_driver(obj: CSIDriver, field: Field) -> None:
+def _warn_about_csi_driver(obj: CSIDriver, field: Field) -> None:
     if obj.spec.token_requests and obj.spec.service_account_token_in_secrets is None:
         text = (
             "spec.serviceAccountTokenInSecrets is unset; if supported by this CSI driver, set to true to prevent "
@@ -84,15 +84,15 @@ def _check_csi_driver(obj: CSIDriver, field: Field) -> None:
         field.warn(text, with_path=False)
 
 
-def _check_csi_driver_update(new: CSIDriver, old: CSIDriver, field: Field) -> None:
+def _warn_about_csi_driver_update(new: CSIDriver, old: CSIDriver, field: Field) -> None:
     if new.spec.token_requests != old.spec.token_requests:
-        _check_csi_driver(new, field)
+        _warn_about_csi_driver(new, field)
 
 
 WARNINGS: Final[Mapping[type, Warnings]] = {
-    CSIDriver: build_warnings(_check_csi_driver, _check_csi_driver_update),
-    CSIStorageCapacity: warn_on_create_and_update(_check_storage_capacity),
-    PersistentVolume: warn_on_create_and_update(_check_persistent_volume),
-    PersistentVolumeClaim: warn_on_create_and_update(_check_pvc),
-    StorageClass: warn_on_create_and_update(_check_storage_class),
+    CSIDriver: build_warnings(_warn_about_csi_driver, _warn_about_csi_driver_update),
+    CSIStorageCapacity: warn_on_create_and_update(_warn_about_storage_capacity),
+    PersistentVolume: warn_on_create_and_update(_warn_about_persistent_volume),
+    PersistentVolumeClaim: warn_on_create_and_update(_warn_about_pvc),
+    StorageClass: warn_on_create_and_update(_warn_about_storage_class),
 }

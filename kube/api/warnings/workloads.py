@@ -47,13 +47,13 @@ _ZONE_IN_SCHEDULE: Final = (
 )
 
 
-def _check_workload_template(obj: Any, field: Field) -> None:
+def _warn_about_workload_template(obj: Any, field: Field) -> None:
     if obj.spec.template is not None:
         warn_about_template(obj.spec.template, field.child("spec", "template"))
 
 
-def _check_stateful_set(obj: apps_v1.StatefulSet, field: Field) -> None:
-    _check_workload_template(obj, field)
+def _warn_about_stateful_set(obj: apps_v1.StatefulSet, field: Field) -> None:
+    _warn_about_workload_template(obj, field)
     for at, claim in field.child("spec", "volumeClaimTemplates").iter_items(obj.spec.volume_claim_templates):
         warn_about_storage_size(claim.spec.resources, at.child("resources"))
     limit = obj.spec.revision_history_limit
@@ -62,7 +62,7 @@ def _check_stateful_set(obj: apps_v1.StatefulSet, field: Field) -> None:
         at.warn("a negative value retains all historical revisions; a value >= 0 is recommended")
 
 
-def _check_job_spec(spec: JobSpec, field: Field) -> None:
+def _warn_about_job_spec(spec: JobSpec, field: Field) -> None:
     if (
         spec.completion_mode == "Indexed"
         and (spec.completions or 0) > _MANY_COMPLETIONS
@@ -75,25 +75,25 @@ def _check_job_spec(spec: JobSpec, field: Field) -> None:
     warn_about_template(spec.template, field.child("template"))
 
 
-def _check_job(obj: Job, field: Field) -> None:
-    _check_job_spec(obj.spec, field.child("spec"))
+def _warn_about_job(obj: Job, field: Field) -> None:
+    _warn_about_job_spec(obj.spec, field.child("spec"))
 
 
-def _check_cron_job(obj: CronJob, field: Field) -> None:
-    _check_job_spec(obj.spec.job_template.spec, field.child("spec", "jobTemplate", "spec"))
+def _warn_about_cron_job(obj: CronJob, field: Field) -> None:
+    _warn_about_job_spec(obj.spec.job_template.spec, field.child("spec", "jobTemplate", "spec"))
 
 
-def _check_pod_template(obj: PodTemplate, field: Field) -> None:
+def _warn_about_pod_template(obj: PodTemplate, field: Field) -> None:
     warn_about_template(obj.template, field.child("template"))
 
 
 WARNINGS: Final[Mapping[type, Warnings]] = {
-    CronJob: _workload_warnings(_check_cron_job, named=True),
-    apps_v1.DaemonSet: _workload_warnings(_check_workload_template),
-    apps_v1.Deployment: _workload_warnings(_check_workload_template, named=True),
-    Job: _workload_warnings(_check_job, named=True),
-    PodTemplate: _workload_warnings(_check_pod_template),
-    apps_v1.ReplicaSet: _workload_warnings(_check_workload_template, named=True),
-    ReplicationController: _workload_warnings(_check_workload_template, named=True),
-    apps_v1.StatefulSet: _workload_warnings(_check_stateful_set),
+    CronJob: _workload_warnings(_warn_about_cron_job, named=True),
+    apps_v1.DaemonSet: _workload_warnings(_warn_about_workload_template),
+    apps_v1.Deployment: _workload_warnings(_warn_about_workload_template, named=True),
+    Job: _workload_warnings(_warn_about_job, named=True),
+    PodTemplate: _workload_warnings(_warn_about_pod_template),
+    apps_v1.ReplicaSet: _workload_warnings(_warn_about_workload_template, named=True),
+    ReplicationController: _workload_warnings(_warn_about_workload_template, named=True),
+    apps_v1.StatefulSet: _workload_warnings(_warn_about_stateful_set),
 }

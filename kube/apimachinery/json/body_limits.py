@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from kube.apimachinery.errors import ApiError, bad_request, request_entity_too_large
-from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonSyntaxError, check_range
+from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonSyntaxError, require_float64_range
 from kube.base.cost import spend
 
 MAX_BYTES: Final = 3 * 1024 * 1024
@@ -43,9 +43,7 @@ Python's stack.
 """
 
 COUNT_THRESHOLD_BYTES: Final = 200_000
-"""The body size up to which only the nesting depth is checked. A body this small can't exceed the other
-limits.
-"""
+"""The body size up to which only the nesting depth is checked. A body this small can't exceed the other limits."""
 
 _STORABLE_NAMES: Final = 200_000
 """An upper bound on the distinct field names of any object that fits in the store."""
@@ -69,14 +67,14 @@ def too_many_values_error() -> ApiError:
     return request_entity_too_large(f"limit is {MAX_VALUES} fields and list items")
 
 
-def check_content(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b"") -> None:
+def enforce_body_limits(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b"") -> None:
     """Raises ApiError (400 or 413) if the body exceeds a limit. Meant to be run through ``offload``.
 
     ``stored`` is the object that ``data`` replaces. If the stored object already exceeds a limit, e.g.
     because of defaulting, it can still be updated as long as it doesn't grow.
     """
     if len(data) > COUNT_THRESHOLD_BYTES:
-        _check_counts(data, stored, max_objects)
+        _enforce_count_limits(data, stored, max_objects)
     if _count_brackets_deeper_than(data, MAX_DEPTH) and _count_too_deep_brackets(
         data
     ) > _count_too_deep_brackets(stored):
@@ -84,13 +82,13 @@ def check_content(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b
     # Look for integers that overflow float64, because the decoder has no hook for integers. Such an integer
     # has over 300 digits, so it appears as three consecutive digits in a sample of every hundredth byte.
     if _THREE_DIGITS.search(data[::100]):
-        _check_integers(data, stored)
+        _reject_overflowing_integers(data, stored)
 
 
-def check_growth(new: bytes, old: bytes, max_objects: int = MAX_OBJECTS) -> None:
+def enforce_limits_after_patch(new: bytes, old: bytes, max_objects: int = MAX_OBJECTS) -> None:
     """Checks the content limits on the result of a patch, if the patch made the object larger."""
     if len(new) > min(len(old), COUNT_THRESHOLD_BYTES):
-        check_content(new, max_objects, old)
+        enforce_body_limits(new, max_objects, old)
 
 
 def max_value_count(stored: bytes) -> int:
@@ -121,15 +119,17 @@ def _extract_raw_metadata(data: bytes) -> tuple[bytes, bytes]:
         return b"", b""
 
 
-class _Counts(NamedTuple):
+class _JsonElementCounts(NamedTuple):
     """The numbers of values, objects and field names in a JSON document, ignoring punctuation inside strings."""
 
     values: int
     objects: int
     names: Counter[bytes]
 
-    def subtract(self, part: "_Counts") -> "_Counts":
-        return _Counts(self.values - part.values, self.objects - part.objects, self.names - part.names)
+    def subtract(self, part: "_JsonElementCounts") -> "_JsonElementCounts":
+        return _JsonElementCounts(
+            self.values - part.values, self.objects - part.objects, self.names - part.names
+        )
 
     @property
     def distinct_names(self) -> int:
@@ -140,7 +140,7 @@ class _Counts(NamedTuple):
         return max(managed, len(self.names) - managed)
 
 
-def _check_counts(data: bytes, stored: bytes, max_objects: int) -> None:
+def _enforce_count_limits(data: bytes, stored: bytes, max_objects: int) -> None:
     if len(data) > MAX_BYTES:
         raise request_entity_too_large(f"limit is {MAX_BYTES}")
     spend(len(data))
@@ -154,7 +154,7 @@ def _check_counts(data: bytes, stored: bytes, max_objects: int) -> None:
     # item.
     limits = ((max_objects, MAX_NAMES), (max_objects, MAX_NAMES), (MAX_VALUES, MAX_VALUES))
     for new, old, (objects, names) in zip(
-        _count_by_section(data), _count_by_section(stored), limits, strict=True
+        _count_content_per_section(data), _count_content_per_section(stored), limits, strict=True
     ):
         if new.values > max(MAX_VALUES, old.values):
             raise too_many_values_error()
@@ -168,15 +168,17 @@ def _too_many_names_error(limit: int) -> ApiError:
     return request_entity_too_large(f"limit is {limit} distinct field names")
 
 
-def _count_by_section(data: bytes) -> tuple[_Counts, _Counts, _Counts]:
+def _count_content_per_section(
+    data: bytes,
+) -> tuple[_JsonElementCounts, _JsonElementCounts, _JsonElementCounts]:
     """Returns separate counts for the non-metadata fields, the metadata without managed fields, and the
     managed fields.
     """
-    whole, metadata, managed = map(_count_content, (data, *_extract_raw_metadata(data)))
+    whole, metadata, managed = map(_count_json_elements, (data, *_extract_raw_metadata(data)))
     return whole.subtract(metadata), metadata.subtract(managed), managed
 
 
-def _count_content(data: bytes) -> _Counts:
+def _count_json_elements(data: bytes) -> _JsonElementCounts:
     names: Counter[bytes] = Counter()
     values = objects = 0
     rest = _strip_escapes(data)
@@ -192,7 +194,7 @@ def _count_content(data: bytes) -> _Counts:
         names.update(name for name, after in zip(strings, behind, strict=False) if after.lstrip()[:1] == b":")
         if len(names) > _STORABLE_NAMES:
             raise _too_many_names_error(MAX_NAMES)
-    return _Counts(values, objects, names)
+    return _JsonElementCounts(values, objects, names)
 
 
 def _estimate_value_count(text: bytes) -> int:
@@ -218,11 +220,11 @@ def _count_brackets_deeper_than(data: bytes, depth: int) -> int:
     return sum(map(depth.__lt__, accumulate(steps, lambda level, step: level + step - 1, initial=0)))
 
 
-def _check_integers(data: bytes, stored: bytes) -> None:
+def _reject_overflowing_integers(data: bytes, stored: bytes) -> None:
     try:
         for match in _LONG_INTEGER.finditer(_strip_strings(data)):
             if match[0] not in stored:
-                check_range(match[0].decode())
+                require_float64_range(match[0].decode())
     except JsonSyntaxError as error:
         raise bad_request(str(error)) from None
 

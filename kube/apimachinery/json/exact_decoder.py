@@ -38,7 +38,7 @@ def _report_duplicate_keys(value: Any, walk: DecodeContext) -> None:
     for step, each in members:
         if is_object:
             if step in seen:
-                walk.report_field("duplicate", step)
+                walk.report_field_problem("duplicate", step)
             seen.add(step)
         if isinstance(each, list):
             walk.path.append(f".{step}" if is_object else f"[{step}]")

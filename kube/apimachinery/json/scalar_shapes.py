@@ -7,7 +7,13 @@ import binascii
 import re
 from typing import Any, Final
 
-from kube.apimachinery.json.text import Number, check_numbers, is_int64, json_type_name, to_plain_tree
+from kube.apimachinery.json.text import (
+    Number,
+    is_int64,
+    json_type_name,
+    reject_overflowing_numbers,
+    to_plain_tree,
+)
 from kube.apimachinery.json.walk import BadValueError, DecodeContext, Shape, to_int64_or_float
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import is_zero
@@ -21,7 +27,7 @@ class AnyShape(Shape):
 
     def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if not walk.cuts_numbers:
-            check_numbers(value)
+            reject_overflowing_numbers(value)
         return to_plain_tree(value, verbatim=True)
 
 

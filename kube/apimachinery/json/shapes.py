@@ -79,7 +79,7 @@ class MapShape(Shape):
         cleaned: dict[str, Any] = {}
         for key, each in value:
             if key in cleaned:
-                walk.report_field("duplicate", key)
+                walk.report_field_problem("duplicate", key)
             cleaned[key] = item.zero_value() if each is None else walk.normalize_map_value(key, item, each)
         return cleaned
 
@@ -116,10 +116,10 @@ class StructShape(Shape):
         seen: set[str] = set()
         for name, each in value:
             if (shape := fields.get(name)) is None:
-                walk.report_field("unknown", name)
+                walk.report_field_problem("unknown", name)
                 continue
             if name in seen:
-                walk.report_field("duplicate", name)
+                walk.report_field_problem("duplicate", name)
             seen.add(name)
             if each is not None:
                 cleaned[name] = walk.normalize_field(self._struct, name, shape, each)

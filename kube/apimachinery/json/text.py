@@ -36,7 +36,7 @@ def is_int64(number: int) -> bool:
     return -(2**63) <= number < 2**63
 
 
-def check_range(text: str) -> None:
+def require_float64_range(text: str) -> None:
     """Raises JsonSyntaxError if the number overflows a float64, so that Go clients could not decode it."""
     if math.isinf(float(text)):
         raise JsonSyntaxError(f"json: cannot unmarshal number {text} into Go value of type float64")
@@ -44,7 +44,7 @@ def check_range(text: str) -> None:
 
 def _parse_float(text: str) -> float:
     """Parses a float, returning an int if it is whole, since Go encodes it that way. Raises JsonSyntaxError."""
-    check_range(text)
+    require_float64_range(text)
     number = float(text)
     return int(number) if number.is_integer() and abs(number) < 1e21 else number
 
@@ -54,7 +54,7 @@ def _to_raw_number(text: str) -> Number:
 
 
 def _to_checked_raw_number(text: str) -> Number:
-    check_range(text)
+    require_float64_range(text)
     return _to_raw_number(text)
 
 
@@ -80,7 +80,7 @@ def parse(data: bytes, *, verbatim: bool = False, in_range: bool = False) -> Jso
     except (msgspec.DecodeError, ValueError):
         exact = parse_exact(data)
     if in_range:
-        check_numbers(exact)
+        reject_overflowing_numbers(exact)
     return to_plain_tree(exact, verbatim=verbatim)
 
 
@@ -115,7 +115,7 @@ def to_plain_tree(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
     return tree
 
 
-def check_numbers(tree: JsonTree) -> None:
+def reject_overflowing_numbers(tree: JsonTree) -> None:
     """Raises JsonSyntaxError if a tree from ``parse_exact`` has a number that overflows float64."""
     waiting = [tree]
     while waiting:
@@ -123,7 +123,7 @@ def check_numbers(tree: JsonTree) -> None:
         if isinstance(value, list | tuple):
             waiting += value
         elif isinstance(value, Number):
-            check_range(bytes(value).decode())
+            require_float64_range(bytes(value).decode())
 
 
 def json_type_name(value: Any) -> str:

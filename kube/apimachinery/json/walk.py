@@ -87,10 +87,8 @@ class DecodeContext:
         """The steps to the current value: ``.name`` or ``[0]``."""
         self._fields: list[tuple[type[msgspec.Struct], str]] = []
 
-    def report_field(self, what: str, name: str) -> None:
-        """Records a problem with the field `name` of the current object. `what` is "unknown" or
-        "duplicate".
-        """
+    def report_field_problem(self, what: str, name: str) -> None:
+        """Records a problem with the field `name` of the current object. `what` is "unknown" or "duplicate"."""
         if len(self.problems) < MAX_PROBLEMS:
             path = "".join((*self.path, f".{name}")).removeprefix(".")
             self.problems[f"{what} field {quote(path)}"] = None

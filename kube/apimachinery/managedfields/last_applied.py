@@ -20,7 +20,7 @@ MAX_ANNOTATIONS: Final = 256 * 1024
 """The maximum total size of an object's annotations, in bytes."""
 
 
-def allowed_conflicts(updater: Updater, live: JsonTree, api_version: str) -> FieldSet | None:
+def client_side_applied_fields(updater: Updater, live: JsonTree, api_version: str) -> FieldSet | None:
     """Returns the fields that are unchanged since the last client-side apply, or None if the annotation is unusable."""
     text = _annotations(live).get(ANNOTATION)
     if not text:

@@ -14,7 +14,7 @@ import msgspec
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.conflicts import apply_conflict_error
 from kube.apimachinery.managedfields.fieldsets import FieldSet, decode_fields_v1, encode_fields_v1
-from kube.apimachinery.managedfields.last_applied import allowed_conflicts, with_last_applied
+from kube.apimachinery.managedfields.last_applied import client_side_applied_fields, with_last_applied
 from kube.apimachinery.managedfields.updater import (
     ConflictsError,
     Manager,
@@ -196,7 +196,7 @@ class FieldManager:
                 fields if held is None else fields | held.fields, self._version, False
             )
             after.times[owner] = now
-        _limit_updaters(after)
+        _merge_oldest_update_entries(after)
         return after
 
     def apply(
@@ -222,7 +222,7 @@ class FieldManager:
         except ConflictsError as error:
             conflicts = error.conflicts
         if manager == _KUBECTL:
-            allowed = allowed_conflicts(self._updater, live, self._version)
+            allowed = client_side_applied_fields(self._updater, live, self._version)
             if allowed is not None:
                 conflicts = tuple(each for each in conflicts if each.path not in allowed)
                 if not conflicts:
@@ -275,7 +275,7 @@ def _strip_owner_uid(fields: bytes) -> bytes:
     return before + reference + rest if rest.startswith(_END) else fields
 
 
-def _limit_updaters(state: ManagedFieldsState) -> None:
+def _merge_oldest_update_entries(state: ManagedFieldsState) -> None:
     """Merges the entries of the oldest updaters if there are too many."""
     owners, times = state.owners, state.times
     updaters = [manager for manager, owned in owners.items() if not owned.is_applied]

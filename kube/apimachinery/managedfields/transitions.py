@@ -60,7 +60,7 @@ class _EntryTemplate(NamedTuple):
     """
 
 
-class TransitionCache:
+class ManagedFieldsUpdateCache:
     """Caches managedFields changes for one resource or subresource."""
 
     def __init__(self) -> None:

@@ -127,7 +127,7 @@ class Updater:
         last = owners.get(manager)
         owners[manager] = OwnedFields(self.keep(field_set(node, config)), self._version, True)
         if last is not None and not _includes_previous_fields(owners[manager], last):
-            merged = self._prune(merged, owners, last)
+            merged = self._prune_unapplied_fields(merged, owners, last)
         if merged is not live and values_equal(live, merged):
             merged = live
 
@@ -158,7 +158,7 @@ class Updater:
             found[manager] = owned if fields is owned.fields else owned._replace(fields=fields)
         return found
 
-    def _prune(self, merged: JsonTree, owners: Owners, last: OwnedFields) -> JsonTree:
+    def _prune_unapplied_fields(self, merged: JsonTree, owners: Owners, last: OwnedFields) -> JsonTree:
         """Removes the fields that the manager has stopped applying, unless another manager owns them."""
         try:
             tree = self._versions.convert(merged, last.api_version)

@@ -37,7 +37,7 @@ def _reject_assignment(obj: ApiStruct, name: str, _: object) -> NoReturn:
     )
 
 
-def add_hints(values: Iterable[Any]) -> None:
+def install_attribute_hints(values: Iterable[Any]) -> None:
     """Installs the error hints on each API type in ``values``. They cannot be inherited from the base class,
     because msgspec overrides an inherited ``__setattr__``.
     """

@@ -36,7 +36,7 @@ NULL_RAW = msgspec.Raw(b"null")
 """The zero value of a ``Raw`` field that is always encoded."""
 
 
-class _NotGiven(tuple[Any, ...]):
+class _AbsentList(tuple[Any, ...]):
     """An empty tuple that differs from ``()``."""
 
     __slots__ = ()
@@ -52,7 +52,7 @@ class _NotGiven(tuple[Any, ...]):
         return "NOT_GIVEN"
 
 
-NOT_GIVEN: Final = _NotGiven()
+NOT_GIVEN: Final = _AbsentList()
 
 
 class _EmptyMap(dict[Any, Any]):
@@ -60,10 +60,10 @@ class _EmptyMap(dict[Any, Any]):
 
     __slots__ = ()
 
-    def _refuse(self, *_: Any, **__: Any) -> NoReturn:
+    def _reject_mutation(self, *_: Any, **__: Any) -> NoReturn:
         raise TypeError("this empty map is shared and can't be changed: replace it with a new dict")
 
-    __setitem__ = __ior__ = setdefault = update = _refuse
+    __setitem__ = __ior__ = setdefault = update = _reject_mutation
 
     def __reduce__(self) -> tuple[type[Any], tuple[()]]:
         return dict, ()
@@ -96,7 +96,7 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         absent = dict(zip(reversed(names), reversed(defaults), strict=False))
         values = ((name, getattr(self, name)) for name in names)
         given = {name: value for name, value in values if value is not absent.get(name, msgspec.NODEFAULT)}
-        return _rebuild, (type(self), given)
+        return _unpickle_struct, (type(self), given)
 
     if not TYPE_CHECKING:  # so that type checkers still report these mistakes
         __iter__ = None
@@ -112,7 +112,7 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
             return [name for name in object.__dir__(self) if hasattr(self, name)]
 
 
-def _rebuild(cls: type[ApiStruct], fields: dict[str, Any]) -> ApiStruct:
+def _unpickle_struct(cls: type[ApiStruct], fields: dict[str, Any]) -> ApiStruct:
     return cls(**fields)
 
 

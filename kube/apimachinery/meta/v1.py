@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any
 from msgspec import Raw
 from msgspec.structs import force_setattr
-from kube.apimachinery.meta.hints import add_hints
+from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import EMPTY_MAP, NO_RAW, NULL_RAW, ApiStruct, Int32, Int64, always, shared
 from kube.apimachinery.time import Time
 
@@ -345,4 +345,4 @@ class WatchEvent(ApiStruct, frozen=True, kw_only=True):
     object: Raw = always(NULL_RAW)
 
 
-add_hints(globals().values())
+install_attribute_hints(globals().values())

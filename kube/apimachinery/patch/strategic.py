@@ -80,7 +80,7 @@ def _merge_object(original: Object, patch: Object, schema: PatchSchema) -> Objec
     if RETAIN_KEYS in remaining:
         merged = _apply_retain_keys(merged, remaining.pop(RETAIN_KEYS), remaining)
     for key in [key for key in remaining if key.startswith(SET_ORDER)]:
-        _merge_ordered(merged, remaining, key, schema)
+        _merge_with_element_order(merged, remaining, key, schema)
     for key, value in remaining.items():
         deletes = key.startswith(DELETE_FROM_LIST)
         name = _directive_field_name(key, DELETE_FROM_LIST) if deletes else key
@@ -178,9 +178,7 @@ def _set_from_patch(merged: Object, name: str, value: Any) -> None:
 
 
 def _strip_directives(value: Any) -> Any:
-    """Strips nulls and directives from a patch value. Returns ``_DROPPED`` for an object with a `$patch`
-    key.
-    """
+    """Strips nulls and directives from a patch value. Returns ``_DROPPED`` for an object with a `$patch` key."""
     if isinstance(value, dict):
         if DIRECTIVE in value:
             return _DROPPED
@@ -287,7 +285,7 @@ def _merge_elements(held: list[Any], patch: list[Any], key: str, schema: PatchSc
     return merged
 
 
-def _merge_ordered(merged: Object, patch: Object, directive: str, schema: PatchSchema) -> None:
+def _merge_with_element_order(merged: Object, patch: Object, directive: str, schema: PatchSchema) -> None:
     """Merges a list in the order given by `$setElementOrder`, and removes the list and the directive from the patch."""
     order = _as_list(patch.pop(directive))
     name = _directive_field_name(directive, SET_ORDER)
@@ -295,7 +293,7 @@ def _merge_ordered(merged: Object, patch: Object, directive: str, schema: PatchS
     changes = _as_list(patch.get(name, []))
     schema.child(name)
     key = schema.merge_key(name) if _items_are_objects(held, changes, order) else ""
-    _check_order(changes, order, key)
+    _check_patch_follows_order(changes, order, key)
     if name in merged and name in patch:
         result = _merge_list(held, changes, schema, name, deletes=False)
     elif name in merged or name in patch:
@@ -312,7 +310,7 @@ def _as_list(value: Any) -> list[Any]:
     raise PatchError(f"expected a {_go_type_name([])}, but received a {_go_type_name(value)}")
 
 
-def _check_order(patch: list[Any], order: list[Any], key: str) -> None:
+def _check_patch_follows_order(patch: list[Any], order: list[Any], key: str) -> None:
     """Checks that the patch items, other than directives, appear in the same sequence as in ``order``."""
     if not order or not patch:
         return

@@ -16,15 +16,13 @@ from kube.apiserver.storage.interface import EmptinessTracker
 from kube.base.metrics import Metrics
 
 _MAX_PLANS: Final = 1024
-"""The plan cache is cleared when it reaches this size, because the plans for deleted CRDs are not removed
-otherwise.
-"""
+"""The plan cache is cleared when it reaches this size, because the plans for deleted CRDs are not removed otherwise."""
 
 _Key = tuple[str, str, str, str]
 """Operation, group, plural and subresource."""
 
 
-class _Plan(Struct, frozen=True):
+class _PluginCallPlan(Struct, frozen=True):
     """The plugin methods to call in one admission step, for one operation on one resource."""
 
     calls: tuple[Callable[[AdmissionContext], Any], ...]
@@ -46,7 +44,7 @@ class Chain:
     ) -> None:
         self.mutators = tuple(mutators)
         self.validators = tuple(validators)
-        self._plans: dict[Step, dict[_Key, _Plan]] = {"admit": {}, "validate": {}}
+        self._plans: dict[Step, dict[_Key, _PluginCallPlan]] = {"admit": {}, "validate": {}}
         self._times = cache(partial(StepLatencyRecorder, metrics or Metrics()))
         """Plans with the same plugins share one latency recorder, so that the number of recorders does not
         grow with the number of resources.
@@ -99,7 +97,7 @@ class Chain:
         plan.times.record_admitted(readings)
         return result
 
-    def _build_plan(self, step: Step, key: _Key) -> _Plan:
+    def _build_plan(self, step: Step, key: _Key) -> _PluginCallPlan:
         """Builds and caches the list of plugin calls for an operation on a resource. A plugin that is
         configured by API objects is left out while there are none. The plan is rebuilt when the first such
         object is created.
@@ -121,7 +119,7 @@ class Chain:
             else:
                 called.append(plugin.name)
                 calls.append(getattr(plugin, step))
-        found = _Plan(tuple(calls), self._times(step, operation, tuple(called), tuple(idle)))
+        found = _PluginCallPlan(tuple(calls), self._times(step, operation, tuple(called), tuple(idle)))
         if len(self._plans[step]) >= _MAX_PLANS:
             self._clear_plans()
         self._plans[step][key] = found

@@ -31,11 +31,11 @@ class ExpressionError(Exception):
     """Raised if a CEL expression fails to compile or evaluate."""
 
 
-class BudgetError(Exception):
+class CostBudgetExceededError(Exception):
     """Raised if the cost budget is exhausted, after which no further expressions may run."""
 
 
-def choose_runner(*, asks: bool) -> Runner:
+def choose_expression_runner(*, asks: bool) -> Runner:
     """Returns the function that evaluates a request's CEL expressions. Slow expressions normally run in a
     thread. If ``asks`` is true, the expressions call the authorizer, so they must stay on the event loop,
     where its state is safe to read.
@@ -53,7 +53,7 @@ class Activation:
         self._values = {**values, "variables": _Variables(self, variables or {})}
 
     def run(self, expression: "Expression") -> Any:
-        """Returns the value of an expression. Raises ExpressionError or BudgetError."""
+        """Returns the value of an expression. Raises ExpressionError or CostBudgetExceededError."""
         if expression.program is None:
             raise ExpressionError(f"compilation error: {expression.fault}")
         try:
@@ -63,7 +63,7 @@ class Activation:
             raise ExpressionError(text) from None
 
     def evaluate(self, expression: "Expression") -> Any:
-        """Evaluates an expression that compiled successfully. Raises EvaluationError or BudgetError."""
+        """Evaluates an expression that compiled successfully. Raises EvaluationError or CostBudgetExceededError."""
         assert expression.program is not None
         try:
             value, cost = expression.program.evaluate(self._values)
@@ -76,7 +76,7 @@ class Activation:
     def _charge_cost(self, cost: int) -> None:
         self.budget -= cost
         if self.budget < 0:
-            raise BudgetError(_BUDGET_EXHAUSTED)
+            raise CostBudgetExceededError(_BUDGET_EXHAUSTED)
 
 
 class _Variables(Mapping[str, Any]):
@@ -119,7 +119,7 @@ def meets_conditions(conditions: "Sequence[Expression]", activation: Activation,
                 return False
         except ExpressionError as error:
             faults.append(str(error))
-        except BudgetError as error:
+        except CostBudgetExceededError as error:
             faults = [str(error)]
             break
     if faults and not ignore:

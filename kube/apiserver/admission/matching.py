@@ -47,7 +47,7 @@ class MatchCriteria(Struct, frozen=True):
     """
 
 
-def build_criteria(
+def criteria_from_rules(
     rules: Sequence[Rule],
     match_policy: str | None,
     namespaces: LabelSelector | None,
@@ -64,7 +64,7 @@ def build_criteria(
     return MatchCriteria(rules, match_policy != "Exact", selectors[0], selectors[1], excluded, error)
 
 
-def is_exempt(attributes: Attributes) -> bool:
+def is_exempt_from_dynamic_admission(attributes: Attributes) -> bool:
     group, _, kind = attributes.kind
     if group == "admissionregistration.k8s.io":
         return kind in EXEMPT
@@ -132,7 +132,7 @@ class Matcher:
         Raises ApiError (404) if the namespace does not exist, and (500) for a malformed selector.
         """
         row = find_matching_resource(criteria, attributes, self._versions.equivalent_resources)
-        if row is None or not matches_objects(criteria.object_selector, ctx.object, ctx.old_object):
+        if row is None or not matches_object_selector(criteria.object_selector, ctx.object, ctx.old_object):
             return None
         if not await self._matches_namespace(criteria.namespace_selector, ctx, attributes):
             return None
@@ -159,7 +159,7 @@ class Matcher:
         return selector.matches((await self.get_namespace(attributes.namespace)).metadata.labels)
 
 
-def matches_objects(selector: Selector, *objects: Any) -> bool:
+def matches_object_selector(selector: Selector, *objects: Any) -> bool:
     return selector.empty or any(selector.matches(_get_labels(obj)) for obj in objects if obj is not None)
 
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from kube.api.types.apiregistration_v1 import APIService
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.json.body_limits import check_content
+from kube.apimachinery.json.body_limits import enforce_body_limits
 from kube.apimachinery.meta.v1 import APIResourceList
 from kube.apimachinery.serializer import DecodeError, decode
 from kube.apiserver.registry.api_services import Outcome
@@ -45,7 +45,7 @@ async def check_availability(
 def _decode_resource_list(body: bytes) -> APIResourceList:
     """Raises ApiError (413), DecodeError."""
     spend(2 * len(body))
-    check_content(body)
+    enforce_body_limits(body)
     return decode(APIResourceList, body)
 
 

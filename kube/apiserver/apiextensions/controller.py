@@ -101,7 +101,7 @@ class CrdController:
         if not (self._is_started or conditions.is_condition_true(definition, conditions.ESTABLISHED)):
             self._unchecked.add(name)
         try:
-            self._serving().put(definition)
+            self._serving().install_or_update(definition)
         except Exception as error:  # noqa: BLE001  # one broken CRD must not stop the rest from being served
             self._log.error("custom resource cannot be served", definition=name, exc_info=error)
         self._sync_group(definition.spec.group)
@@ -119,7 +119,7 @@ class CrdController:
 
     def _compute_status(self, definition: CustomResourceDefinition) -> CustomResourceDefinitionStatus:
         now = self._clock.now()
-        status = conditions.next_status(definition, self._crds_in_group(definition.spec.group), now)
+        status = conditions.compute_crd_status(definition, self._crds_in_group(definition.spec.group), now)
         name = definition.metadata.name
         if name in self._unchecked or conditions.is_condition_true(definition, conditions.NON_STRUCTURAL):
             status = conditions.with_structural_condition(definition, status, now)
@@ -212,7 +212,7 @@ class CrdController:
         if store is None:
             return (
                 conditions.OVERLAPPING
-                if conditions.overlaps_built_in(definition)
+                if conditions.collides_with_builtin_resource(definition)
                 else conditions.NEVER_ESTABLISHED
             )
         context = Context(

@@ -261,7 +261,7 @@ class _ConvertingSink:
         self._convert = convert
         self._tasks = tasks
         self._waiting: list[StoredEvent] = []
-        self._limit = ByteLimit(StoredEvent.kept_bytes)
+        self._limit = ByteLimit(StoredEvent.estimate_memory_bytes)
         self._end: list[ApiError | None] = []
         self._task: asyncio.Task[None] | None = None
         self.watch: StorageWatch | None = None

@@ -18,7 +18,7 @@ from kube.api.validation_base.metadata import validate_annotations, validate_lab
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import aggregate
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json.body_limits import MAX_BYTES, check_content
+from kube.apimachinery.json.body_limits import MAX_BYTES, enforce_body_limits
 from kube.apimachinery.serializer import DecodeError, encode, ensure_decoder
 from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingRequestError
@@ -182,7 +182,7 @@ def _validate_converted_object(
     place, data = f"object at index {index}", bytes(got)
     spend(2 * len(data))
     try:
-        check_content(data, stored=encode(given))
+        enforce_body_limits(data, stored=encode(given))
         obj: CustomObject = wanted.decode(data)
     except (DecodeError, ApiError) as error:
         raise _InvalidResponseError(f"{place}: {error}") from None

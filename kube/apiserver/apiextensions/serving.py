@@ -52,7 +52,7 @@ class _ServedCrd(Struct, frozen=True):
         )
 
 
-class _UnresolvableRest:
+class _AlwaysFailingRest:
     """A REST handler that fails every request. Used when the conversion webhook's CA bundle is invalid."""
 
     def _reject_request(self, *_: object, **__: object) -> NoReturn:
@@ -84,7 +84,7 @@ class CrdInstaller:
         served = self._served.get(name)
         return None if served is None else served.store
 
-    def put(self, definition: CustomResourceDefinition) -> None:
+    def install_or_update(self, definition: CustomResourceDefinition) -> None:
         """Starts serving a new or changed CRD if its names have been accepted."""
         name = definition.metadata.name
         served = self._served.get(name)
@@ -126,7 +126,7 @@ class CrdInstaller:
         ):
             rows = tuple(replace(row, is_announced=False) for row in rows)
             for row in rows:
-                self._registry.install(ResourceHandlers(resource=row, rest=_UnresolvableRest()))
+                self._registry.install(ResourceHandlers(resource=row, rest=_AlwaysFailingRest()))
                 table.add(row)
             return _ServedCrd(definition, rows, (), Store(CustomStrategy(stored), inner))
         for row in rows:

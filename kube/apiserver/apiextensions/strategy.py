@@ -63,7 +63,7 @@ def _copy_status(obj: CustomObject, other: CustomObject | None) -> CustomObject:
     return with_body(obj, body)
 
 
-def _new_duplicate_errors(new: JsonTree, old: JsonTree, schema: Schema) -> list[FieldError]:
+def _newly_duplicated_item_errors(new: JsonTree, old: JsonTree, schema: Schema) -> list[FieldError]:
     """Returns errors for duplicate list elements, unless the old object already had duplicates."""
     found = list(validate_list_uniqueness(new, schema))
     return [] if found and any(validate_list_uniqueness(old, schema)) else found
@@ -125,7 +125,7 @@ class CustomStrategy(Strategy):
         field, errors = Field(), SchemaErrors()
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
         validate(tree, schema, "", errors, Correlation(tree, before, schema))
-        repeated = _new_duplicate_errors(tree, before, schema)
+        repeated = _newly_duplicated_item_errors(tree, before, schema)
         found = [
             *field.errors,
             *errors.values(),
@@ -183,7 +183,7 @@ class CustomStatusStrategy(StatusStrategy):
             *field.errors,
             *errors.values(),
             *parent.scale_errors(tree, with_spec=False),
-            *_new_duplicate_errors(tree, before, schema),
+            *_newly_duplicated_item_errors(tree, before, schema),
         ]
         return found + parent.rule_errors(ctx, tree, before, found)
 

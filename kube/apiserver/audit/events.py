@@ -153,7 +153,7 @@ class Auditor:
         record = self._create_record(request, attributes, audit_id)
         if record is not None:
             record.event["responseStatus"] = {"metadata": {}, "code": answer.status}
-            _add_response(record, answer.document)
+            _add_response_body(record, answer.document)
             self._write_event(record, STARTED)
 
     def _create_record(
@@ -205,8 +205,8 @@ class Auditor:
             record.event["annotations"] = annotations
         record.event.setdefault("responseStatus", {"metadata": {}})["code"] = status
         with suppress(UnicodeEncodeError):  # an in-process caller sent surrogates, which were rejected
-            _add_response(record, document)
-            _add_request(record)
+            _add_response_body(record, document)
+            _add_request_body(record)
         if _is_long_running(record.attributes):
             self._write_event(record, STARTED)
 
@@ -280,7 +280,7 @@ def _normalize_ips(texts: list[str]) -> list[str]:
     return [str(getattr(each, "ipv4_mapped", None) or each) for each in parsed if each is not None]
 
 
-def _add_request(record: AuditRecord) -> None:
+def _add_request_body(record: AuditRecord) -> None:
     """Adds the request body to the event, and fills objectRef from its metadata if the URL has no name or namespace."""
     event, is_shown = record.event, record.rule.level in (REQUEST, RESPONSE)
     if record.sent is None or (record.is_patch and not is_shown):
@@ -296,7 +296,7 @@ def _add_request(record: AuditRecord) -> None:
         event["requestObject"] = Raw(sent)
 
 
-def _add_response(record: AuditRecord, document: Struct | Raw | None) -> None:
+def _add_response_body(record: AuditRecord, document: Struct | Raw | None) -> None:
     if isinstance(document, Status):
         found = parse(encode(document))
         details = ("status", "message", "reason", "details")

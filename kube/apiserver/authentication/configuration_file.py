@@ -196,18 +196,18 @@ def _compile_and_validate(
 
 def _uses_claim(program: Program | None, claim: str) -> bool:
     """Whether an expression reads ``claims.CLAIM`` or ``claims.?CLAIM``."""
-    return program is not None and _node_selects_claim(program.tree, claim)
+    return program is not None and _ast_node_reads_claim(program.tree, claim)
 
 
-def _node_selects_claim(part: Any, claim: str) -> bool:
+def _ast_node_reads_claim(part: Any, claim: str) -> bool:
     if isinstance(part, tree.Select) and part.field == claim and _is_claims_variable(part.operand):
         return True
     if isinstance(part, tree.Call) and part.function == "_?._" and _is_claims_variable(part.arguments[0]):
         return isinstance(part.arguments[1], tree.Literal) and part.arguments[1].value == claim
     if isinstance(part, list | tuple):
-        return any(_node_selects_claim(each, claim) for each in part)
+        return any(_ast_node_reads_claim(each, claim) for each in part)
     names = getattr(part, "__slots__", ()) if isinstance(part, tree.Node | tree.Entry) else ()
-    return any(_node_selects_claim(getattr(part, name), claim) for name in names)
+    return any(_ast_node_reads_claim(getattr(part, name), claim) for name in names)
 
 
 def _is_claims_variable(node: tree.Node) -> bool:

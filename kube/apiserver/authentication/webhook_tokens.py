@@ -12,7 +12,7 @@ from kube.api.types.authentication_v1 import TokenReviewStatus
 from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.authentication.interface import InvalidCredentialsError, TokenUser
 from kube.apiserver.webhook.errors import OutgoingRequestError
-from kube.apiserver.webhook.review import Reviewer
+from kube.apiserver.webhook.review import ReviewWebhookClient
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
 from kube.client.reviews import replace_invalid_utf8
@@ -25,7 +25,7 @@ class WebhookTokenAuthenticator:
     not cached.
     """
 
-    def __init__(self, reviewer: Reviewer, seconds: float, clock: Clock) -> None:
+    def __init__(self, reviewer: ReviewWebhookClient, seconds: float, clock: Clock) -> None:
         self._reviewer = reviewer
         self._seconds = seconds
         self._clock = clock

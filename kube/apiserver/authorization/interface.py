@@ -57,9 +57,7 @@ class Verdict(Struct, frozen=True):
 
 
 _ALLOW: Final = Decision.ALLOW
-"""A module-level alias, because every request needs this value and enum member lookup is slow in Python
-3.11.
-"""
+"""A module-level alias, because every request needs this value and enum member lookup is slow in Python 3.11."""
 NO_OPINION: Final = Verdict(Decision.NO_OPINION)
 ALLOWED: Final = Verdict(Decision.ALLOW)
 

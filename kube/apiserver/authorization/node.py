@@ -112,21 +112,21 @@ class NodeAuthorizer:
             return _no_opinion("cannot read subresource")
         if not attributes.namespace:
             return _no_opinion("can only read namespaced object of this type")
-        return self._authorize_if_related(node, attributes)
+        return self._authorize_if_used_by_node(node, attributes)
 
     def _authorize_get(self, node: str, attributes: Attributes) -> Verdict:
         if attributes.verb != "get":
             return _no_opinion("can only get individual resources of this type")
         if attributes.subresource:
             return _no_opinion("cannot get subresource")
-        return self._authorize_if_related(node, attributes)
+        return self._authorize_if_used_by_node(node, attributes)
 
     def _authorize_pvc(self, node: str, attributes: Attributes) -> Verdict:
         if attributes.subresource != "status":
             return self._authorize_get(node, attributes)
         if attributes.verb not in _CHANGE:
             return _no_opinion("can only get/update/patch this type")
-        return self._authorize_if_related(node, attributes)
+        return self._authorize_if_used_by_node(node, attributes)
 
     def _authorize_service_account(self, node: str, attributes: Attributes) -> Verdict:
         if attributes.verb == "get" and not attributes.subresource:
@@ -135,18 +135,18 @@ class NodeAuthorizer:
             return _no_opinion("can only create tokens for individual service accounts")
         if attributes.subresource != "token":
             return _no_opinion("can only create token subresource of serviceaccount")
-        return self._authorize_if_related(node, attributes)
+        return self._authorize_if_used_by_node(node, attributes)
 
     def _authorize_pod(self, node: str, attributes: Attributes) -> Verdict:
         verb = attributes.verb
         match attributes.subresource:
             case "" if verb == "get":
-                return self._authorize_if_related(node, attributes)
+                return self._authorize_if_used_by_node(node, attributes)
             case "" if verb in _READ:
                 if _selector_requires(attributes, "spec.nodeName", node):
                     return ALLOWED
                 if _requested_name(attributes):
-                    return self._authorize_if_related(node, attributes)
+                    return self._authorize_if_used_by_node(node, attributes)
                 return _no_opinion("can only list/watch pods with spec.nodeName field selector")
             case "" if verb in ("create", "delete"):  # NodeRestriction allows only the node's own mirror pods
                 return ALLOWED
@@ -163,7 +163,7 @@ class NodeAuthorizer:
         if verb == "create":
             return ALLOWED
         if verb in _WRITE:
-            return self._authorize_if_related(node, attributes)
+            return self._authorize_if_used_by_node(node, attributes)
         if _selector_requires(attributes, "spec.nodeName", node):
             return ALLOWED
         return _no_opinion("can only list/watch/deletecollection resourceslices with nodeName field selector")
@@ -175,7 +175,7 @@ class NodeAuthorizer:
         if verb == "create":
             return ALLOWED
         if verb == "get":
-            return self._authorize_if_related(node, attributes)
+            return self._authorize_if_used_by_node(node, attributes)
         if verb not in _READ:
             return _no_opinion(f"nodes may not {verb} podcertificaterequests")
         if _selector_requires(attributes, "spec.nodeName", node):
@@ -184,7 +184,7 @@ class NodeAuthorizer:
 
     # -- relationships between nodes and objects
 
-    def _authorize_if_related(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_if_used_by_node(self, node: str, attributes: Attributes) -> Verdict:
         name = _requested_name(attributes)
         if not name:
             return _no_opinion("No Object name found")

@@ -20,7 +20,7 @@ from kube.apiserver.authorization.interface import (
 from kube.apiserver.authorization.options import WebhookAuthorization
 from kube.apiserver.authorization.review_spec import build_cel_spec, build_webhook_spec
 from kube.apiserver.webhook.errors import OutgoingRequestError
-from kube.apiserver.webhook.review import Reviewer
+from kube.apiserver.webhook.review import ReviewWebhookClient
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
@@ -36,7 +36,7 @@ the response from the cache when it retries authorization.
 
 
 class WebhookAuthorizer:
-    def __init__(self, reviewer: Reviewer, options: WebhookAuthorization, clock: Clock) -> None:
+    def __init__(self, reviewer: ReviewWebhookClient, options: WebhookAuthorization, clock: Clock) -> None:
         self._reviewer = reviewer
         self._options = options
         self._clock = clock

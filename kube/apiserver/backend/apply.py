@@ -8,7 +8,7 @@ from typing import Final
 from kube.apimachinery import field
 from kube.apimachinery.errors import ApiError, bad_request, conflict, invalid
 from kube.apimachinery.field import Path
-from kube.apimachinery.json.body_limits import MAX_VALUES, check_content
+from kube.apimachinery.json.body_limits import MAX_VALUES, enforce_body_limits
 from kube.apimachinery.json.text import JsonTree, json_type_name, may_have_duplicate_keys, parse
 from kube.apimachinery.serializer import STRICT, WARN
 from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
@@ -44,12 +44,12 @@ def apply_body_to_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
     number.
     """
     if data.lstrip()[:1] == b"{":
-        check_content(data)
+        enforce_body_limits(data)
         if not may_have_duplicate_keys(data):
             return data, ()
     repeated: list[str] = []
     data = yaml_to_json(data, repeated, max_values=MAX_VALUES)
-    check_content(data)
+    enforce_body_limits(data)
     return data, tuple(repeated)
 
 

@@ -19,7 +19,7 @@ from kube.apiserver.backend.apply import (
 )
 from kube.apiserver.backend.target import ResourceTarget
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.metadata import check_name, with_namespace
+from kube.apiserver.registry.metadata import check_name_matches_url, with_namespace
 from kube.apiserver.storage.interface import Entry
 from kube.base.offload import offload
 from kube.client.interface import Patch
@@ -56,7 +56,7 @@ class _PatchChange(Change, frozen=True):
         new = await self.target.default_and_track_fields(
             ctx, stored.object, new, has_managers=self.has_managers
         )
-        return _check_against_url(new, ctx)
+        return _reconcile_identity_with_url(new, ctx)
 
 
 class _ApplyChange(Change, frozen=True):
@@ -71,12 +71,12 @@ class _ApplyChange(Change, frozen=True):
         self.config.report_duplicate_keys(ctx)
         if old is None and new.metadata.uid:
             raise uid_mismatch_error(ctx, new.metadata.uid)
-        return _check_against_url(new, ctx)
+        return _reconcile_identity_with_url(new, ctx)
 
 
 def change_for_put(target: ResourceTarget, ctx: Context, body: Any) -> Change:
     """Builds the Change for a PUT request. Raises ApiError (400)."""
-    check_name(body, ctx.name)
+    check_name_matches_url(body, ctx.name)
     uid = body.metadata.uid
     return _PutChange(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
 
@@ -94,10 +94,10 @@ async def change_for_patch(target: ResourceTarget, ctx: Context, body: Any) -> C
     return _PatchChange(await offload(patch.Patcher, body, target.objects, mode, is_custom), target=target)
 
 
-def _check_against_url(obj: Any, ctx: Context) -> Any:
+def _reconcile_identity_with_url(obj: Any, ctx: Context) -> Any:
     """Sets the object's namespace from the URL. Raises ApiError (400) if its namespace or name conflicts with
     the URL.
     """
     obj = with_namespace(obj, ctx.namespace)
-    check_name(obj, ctx.name)
+    check_name_matches_url(obj, ctx.name)
     return obj

@@ -15,7 +15,7 @@ from kube.apimachinery.json.text import JsonTree
 _MEMBERS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
-def can_patch_excerpt(patch: JsonTree) -> bool:
+def changes_only_named_fields(patch: JsonTree) -> bool:
     """Returns whether a merge or strategic merge patch changes only the fields it names. A `$` directive may
     change other fields.
     """

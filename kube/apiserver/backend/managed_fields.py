@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from kube.api.resources import ObjectHandler, Resource, ResourceTable, Subresource
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, bad_request
-from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, check_growth
+from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, enforce_limits_after_patch
 from kube.apimachinery.json.text import JsonTree, parse
 from kube.apimachinery.managedfields import validation
 from kube.apimachinery.managedfields.elements import ElementError
@@ -20,7 +20,7 @@ from kube.apimachinery.managedfields.manager import (
     ManagedFieldsState,
 )
 from kube.apimachinery.managedfields.schema import Node
-from kube.apimachinery.managedfields.transitions import TransitionCache
+from kube.apimachinery.managedfields.transitions import ManagedFieldsUpdateCache
 from kube.apimachinery.managedfields.updater import RemovedVersionError, Updater
 from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -111,7 +111,7 @@ class ManagedFields:
         has_status = "status" in self._objects.zero.__struct_fields__
         self._resets_status = has_status and not keep(frozenset((("f:status",),)))
         # The percentages below are the share of a benchmark's CPU time that each cache saves.
-        self._transitions = TransitionCache()
+        self._transitions = ManagedFieldsUpdateCache()
         """Caches the results of pod status updates. Saves 12 % in the cluster/rollout benchmark."""
         self._cached_entries_for_content = memoize(256)(self._entries_for_content)
         """Caches the managedFields entries of new objects with identical content, such as the pods of one
@@ -283,7 +283,7 @@ class ManagedFields:
             return with_managed_fields(old, after.to_entries())
         data = encode(merged)
         if len(data) > COUNT_THRESHOLD_BYTES:
-            check_growth(data, encode(live), self._objects.max_objects)
+            enforce_limits_after_patch(data, encode(live), self._objects.max_objects)
         try:
             new = self._objects.decode_strict(data, encoded=True, converts=True).object
         except DecodeError as error:

@@ -18,12 +18,12 @@ from kube.apimachinery import errors, field, serializer
 from kube.apimachinery.field import Path
 from kube.apimachinery.gofmt import format_value
 from kube.apimachinery.json import text as jsontext
-from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, check_growth
+from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, enforce_limits_after_patch
 from kube.apimachinery.json.text import JsonTree, json_type_name
 from kube.apimachinery.patch import json_patch, merge, strategic
 from kube.apimachinery.patch.errors import PatchError
 from kube.apiserver.backend.apply import APPLY_PATCH
-from kube.apiserver.backend.excerpt import can_patch_excerpt, extract_excerpt, merge_excerpt
+from kube.apiserver.backend.excerpt import changes_only_named_fields, extract_excerpt, merge_excerpt
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.errors import (
     conversion_error_message,
@@ -88,7 +88,7 @@ class Patcher:
         if (
             self._type != JSON_PATCH
             and len(document) + self._size <= COUNT_THRESHOLD_BYTES
-            and can_patch_excerpt(patch)
+            and changes_only_named_fields(patch)
         ):
             with suppress(errors.ApiError):  # raised again below, with the whole object in the message
                 part = self._apply_and_decode(extract_excerpt(document, patch), ctx)
@@ -105,7 +105,7 @@ class Patcher:
             raise error.to_api_error() from None
         except RecursionError:
             raise errors.bad_request(jsontext.MAX_DEPTH_EXCEEDED) from None
-        check_growth(data, current, self._objects.max_objects)
+        enforce_limits_after_patch(data, current, self._objects.max_objects)
         try:
             decoded = self._objects.decode_strict(data, self._mode, encoded=True, converts=converts)
         except serializer.DecodeError as error:

@@ -78,7 +78,7 @@ class ResourceTarget:
         table = self._registry.table
         return ManagedFields(table, self.resource, self.body, self._subresource, self._conversions)
 
-    def check_verb(self, verb: str) -> None:
+    def require_supported_verb(self, verb: str) -> None:
         """Raises ApiError (405) unless the verb is served."""
         if verb not in self._served:
             raise method_not_allowed()
@@ -106,7 +106,7 @@ class ResourceTarget:
         """
         fields = self._field_manager if has_managers else None
         if fields is not None and self.is_stored_version and not self.objects.is_converted_by_webhook:
-            return offload(self._track_fields_unconverted, ctx, fields, old, new)
+            return offload(self._track_fields_in_same_version, ctx, fields, old, new)
         return self._convert_and_track_fields(ctx, fields, old, new)
 
     async def _convert_and_track_fields(
@@ -122,7 +122,7 @@ class ResourceTarget:
         obj = default(obj)
         return obj if self.is_stored_version else self._stored.objects.convert(obj)
 
-    def _track_fields_unconverted(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:
+    def _track_fields_in_same_version(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:
         if self.objects.has_defaults:
             given, new = new, self.objects.default(new)
             # Remove the defaults that were just set for fields whose feature gate is disabled.

@@ -154,7 +154,7 @@ class VerbDispatcher:
         if not is_permitted:
             await authorize(self._authorizer, ctx, "watch")
         target = self._get_target(request.resource, request.subresource)
-        target.check_verb("watch")
+        target.require_supported_verb("watch")
         asked = request.options
         options = WatchOptions(
             selection=await target.compile_selection(ctx),
@@ -234,7 +234,7 @@ class VerbDispatcher:
 
 def _check_verb_and_scope(target: ResourceTarget, ctx: Context) -> None:
     """Raises ApiError (400, 405) if the verb can't be used with this resource, namespace and name."""
-    target.check_verb(ctx.verb)
+    target.require_supported_verb(ctx.verb)
     if ctx.verb in _NAMED:
         if not ctx.name:
             raise bad_request("name must be provided")

@@ -204,7 +204,7 @@ class WriteHandler:
 
 async def _prepare_for_create(store: Store, ctx: Context, new: Any, undo: Undo) -> Any:
     """Fills in a new object's name, UID and allocated addresses, and validates it with its strategy."""
-    new = store.with_system_fields(ctx, new)
+    new = store.with_generated_metadata(ctx, new)
     new = await store.strategy.allocate(ctx, new, None, undo)
     return await offload(store.prepare_and_validate_create, ctx, new)
 

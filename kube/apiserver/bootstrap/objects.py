@@ -179,13 +179,13 @@ class Bootstrap:
             if name != "client_ca" and (value or name != "uid_headers"):
                 data[f"requestheader-{name.replace('_', '-')}"] = msgspec.json.encode(value).decode()
         metadata = ObjectMeta(name=_AUTHENTICATION, namespace="kube-system")
-        await self._ensure_objects([ConfigMap(metadata=metadata, data=data)], _merge_authentication)
+        await self._ensure_objects([ConfigMap(metadata=metadata, data=data)], _merge_authentication_config)
 
     async def ensure_legacy_token_tracking(self, now: float) -> None:
         """Writes the ConfigMap that records when tracking of legacy token use began. Raises ApiError."""
         metadata = ObjectMeta(name=TRACKING, namespace=TRACKING_NAMESPACE)
         await self._ensure_objects(
-            [ConfigMap(metadata=metadata, data={SINCE: format_date(now)})], _merge_tracking_date
+            [ConfigMap(metadata=metadata, data={SINCE: format_date(now)})], _merge_token_tracking_date
         )
 
     async def _ensure_defaults(self, wanted: Sequence[Any], merge: Merge, field_manager: str = "") -> None:
@@ -273,14 +273,14 @@ def _keep_existing(_existing: Any, _wanted: Any) -> None:
     """A merge function that leaves the existing object unchanged."""
 
 
-def _merge_tracking_date(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
+def _merge_token_tracking_date(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
     """A merge function that only replaces the stored date if it is invalid."""
     if parse_date(existing.data.get(SINCE, "")) is not None:
         return None
     return replace(existing, data={**existing.data, **wanted.data})
 
 
-def _merge_authentication(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
+def _merge_authentication_config(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
     """A merge function that preserves CA certificates added by other writers."""
     data = dict(existing.data)
     for name, value in wanted.data.items():

@@ -22,11 +22,11 @@ from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.services import ip_repair
 from kube.apiserver.registry.services.ip_addresses import (
+    address_refers_to_service,
     cluster_ips,
     has_allocator_labels,
     ip_address_name,
-    is_managed,
-    refers_to,
+    is_managed_by_allocator,
     service_owns_address,
 )
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
@@ -146,7 +146,7 @@ class IPAddressRepairController:
         await self._repair_queued_services(warns=self._was_complete)
         for entry in self._addresses.storage.peek_all():
             meta = entry.object.metadata
-            if is_managed(entry.object) and not service_owns_address(
+            if is_managed_by_allocator(entry.object) and not service_owns_address(
                 self._get_parent_service(entry.object), entry.object
             ):
                 # If this is the only API server and it is just starting, no request can be about to store the
@@ -188,13 +188,17 @@ class IPAddressRepairController:
             self._orphaned_since.pop(address.metadata.name, None)
         if parent is not None and service_owns_address(parent, address):
             self._enqueue_if_inconsistent(parent)
-        elif event.type != "DELETED" and is_managed(address):
+        elif event.type != "DELETED" and is_managed_by_allocator(address):
             self._schedule_leak_check(address.metadata.name)
 
     def _enqueue_if_inconsistent(self, service: Service) -> None:
         for ip in cluster_ips(service):
             address = self._get_cached_address(ip)
-            if address is None or not refers_to(address, service) or not has_allocator_labels(address):
+            if (
+                address is None
+                or not address_refers_to_service(address, service)
+                or not has_allocator_labels(address)
+            ):
                 self._due[service.metadata.namespace, service.metadata.name] = None
                 self._ensure_worker()
             elif self._orphaned_since:

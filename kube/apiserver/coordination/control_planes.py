@@ -144,14 +144,14 @@ class ControlPlaneRegistry:
         if ended is not None and not is_here:
             return ended
         last = math.inf
-        while left := await self._remaining_ttl(other):
+        while left := await self._get_liveness_key_ttl(other):
             if is_here or left > last:
                 return False
             last = left
             await self._clock.sleep(1.0)
         return True
 
-    async def _remaining_ttl(self, other: ControlPlane) -> float:
+    async def _get_liveness_key_ttl(self, other: ControlPlane) -> float:
         found = await self._store.range(ALIVE + other.identity.encode())
         try:
             return (await self._store.time_to_live(found.kvs[0].lease)).ttl if found.kvs else 0.0

@@ -17,7 +17,7 @@ from kube.api.resources import Resource, ResourceTable, Subresource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json.body_limits import MAX_OBJECTS, check_content, max_value_count
+from kube.apimachinery.json.body_limits import MAX_OBJECTS, enforce_body_limits, max_value_count
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
 from kube.apiserver.backend.apply import APPLY_PATCH, apply_body_to_json, patch_decode_error
@@ -62,7 +62,7 @@ class BodyReader:
     ) -> Any:
         """Decodes the object of a create or update request. Raises ApiError 400, 413 or 415.
 
-        ``stored`` is the JSON of the object being replaced; see `check_content`.
+        ``stored`` is the JSON of the object being replaced; see `enforce_body_limits`.
         """
         mode = field_validation or serializer.WARN
         body = data
@@ -110,7 +110,7 @@ class BodyReader:
         """
         kind: Any = parse_patch_type(content_type, is_custom=is_custom)
         if kind != APPLY_PATCH:
-            await offload(partial(check_content, data))
+            await offload(partial(enforce_body_limits, data))
             return Patch(type=kind, data=data)
         if len(data) <= INLINE_YAML:
             return Patch(type=kind, data=data)
@@ -141,7 +141,7 @@ class BodyReader:
             raise serializer.unrecognized_body_error(kind, error, data) from None
         except YamlError as error:
             raise serializer.unrecognized_body_error(kind, error.answer, data) from None
-        await offload(partial(check_content, data, max_objects, stored))
+        await offload(partial(enforce_body_limits, data, max_objects, stored))
         return data, repeated
 
     def _decode(self, data: bytes, expected: Row, mode: str) -> serializer.Decoded[Any]:

@@ -248,7 +248,7 @@ class WatchFlusher:
         else:
             self._scheduled = False
 
-    def next_write(self, frames: FrameEncoder, events: list[StoredEvent]) -> _WriteBatch:
+    def get_or_encode_batch(self, frames: FrameEncoder, events: list[StoredEvent]) -> _WriteBatch:
         """Returns the encoded batch that a stream should write next. If the previous stream had the same
         format and events, its batch is reused.
         """
@@ -274,7 +274,7 @@ class WatchStream:
         self._frames = frames
         self._flusher = flusher
         self._pending: list[StoredEvent] = []
-        self._limit = ByteLimit(StoredEvent.kept_bytes)
+        self._limit = ByteLimit(StoredEvent.estimate_memory_bytes)
         self._initial = 0
         self._live = False
         self._scheduled = False
@@ -356,7 +356,7 @@ class WatchStream:
             return
         try:
             if pending:
-                write = self._flusher.next_write(self._frames, pending)
+                write = self._flusher.get_or_encode_batch(self._frames, pending)
                 count = len(write.events)
                 del pending[:count]
                 if self._initial:

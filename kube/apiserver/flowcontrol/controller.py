@@ -153,7 +153,7 @@ class FlowController:
             waiter = await self._wait_in_queue(flow)
         flow.metrics.dispatched.inc()
         if level.steps:
-            self._schedule_iteration_reset()
+            self._schedule_work_counter_reset()
         return waiter
 
     def meter_response_chunks(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
@@ -163,18 +163,18 @@ class FlowController:
         for piece in pieces:
             if not flow.level.exempt:
                 flow.level.pieces += 1
-                self._schedule_iteration_reset()
+                self._schedule_work_counter_reset()
             yield piece
 
-    def _schedule_iteration_reset(self) -> None:
+    def _schedule_work_counter_reset(self) -> None:
         if not self._is_turn_scheduled:
             self._is_turn_scheduled = True
-            asyncio.get_running_loop().call_soon(self._reset_iteration)
+            asyncio.get_running_loop().call_soon(self._reset_work_counters)
 
-    def _reset_iteration(self) -> None:
+    def _reset_work_counters(self) -> None:
         self._is_turn_scheduled = False
         if self._seats.start_iteration():
-            self._schedule_iteration_reset()
+            self._schedule_work_counter_reset()
 
     def release_seat(self, flow: Flow, waiter: Waiter | None, seconds: float) -> None:
         """Releases the seat of a request that ran for ``seconds``."""
@@ -192,7 +192,7 @@ class FlowController:
         metrics.lengths.observe(len(waiter.queue.requests))
         metrics.waiting.inc()
         began = self._clock.monotonic()
-        self._schedule_iteration_reset()
+        self._schedule_work_counter_reset()
         try:
             async with asyncio.timeout(_queue_timeout(level, began)):
                 await waiter.future

@@ -102,7 +102,7 @@ class SeatAllocator:
                 del self._levels[name]
         self._size = sum(limit.nominal for limit in found.values())
         self._committed = sum(max(level.in_use, level.limits.lower) for level in self._levels.values())
-        self._dispatch()
+        self._grant_seats_to_waiters()
         return {name: self._levels[name] for name in found}
 
     def try_acquire(self, level: PriorityLevel) -> bool:
@@ -123,7 +123,7 @@ class SeatAllocator:
         if level.in_use >= level.limits.lower:
             self._committed -= 1
         if self._is_crowded:
-            self._dispatch()
+            self._grant_seats_to_waiters()
 
     def start_iteration(self) -> bool:
         """Resets the work counters for a new event loop iteration. Returns whether any level's counter is
@@ -132,7 +132,7 @@ class SeatAllocator:
         for level in self._levels.values():
             level.steps, level.pieces = level.pieces, 0
         if self._is_crowded:
-            self._dispatch()
+            self._grant_seats_to_waiters()
         return any(level.steps for level in self._levels.values())
 
     def _has_capacity(self, level: PriorityLevel) -> bool:
@@ -148,7 +148,7 @@ class SeatAllocator:
         level.in_use += 1
         level.steps += not level.exempt
 
-    def _dispatch(self) -> None:
+    def _grant_seats_to_waiters(self) -> None:
         for level in self._levels.values():
             while level.queue.waiting and self._has_capacity(level):
                 waiter: Waiter = level.queue.pop_next()

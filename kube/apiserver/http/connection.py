@@ -134,7 +134,7 @@ class Connection(asyncio.Protocol):
         self._remote = peer[0] if peer else ""
         self._drained.set()
         self._last_activity = self._loop.time()
-        self._idle = self._loop.call_later(IDLE_SECONDS, self._check_idle)
+        self._idle = self._loop.call_later(IDLE_SECONDS, self._close_if_idle)
         self.shared.connections[self] = None
         self.worker = self.tasks.start(self._serve_requests(), name="connection")
 
@@ -201,13 +201,13 @@ class Connection(asyncio.Protocol):
         if self._stream is not None:
             self._stream.on_resumed()
 
-    def _check_idle(self) -> None:
+    def _close_if_idle(self) -> None:
         now = self._loop.time()
         if self._waiter is None:
             self._last_activity = now
         left = self._last_activity + IDLE_SECONDS - now
         if left > 0:
-            self._idle = self._loop.call_later(left, self._check_idle)
+            self._idle = self._loop.call_later(left, self._close_if_idle)
         elif self._transport is not None:
             self._transport.close()
 
@@ -334,12 +334,12 @@ class Connection(asyncio.Protocol):
                     for ended in request.ended:
                         ended()
             if self._is_sending:
-                await self._linger()
+                await self._delay_close_for_sending_client()
         finally:
             if self._transport is not None:
                 self._transport.close()
 
-    async def _linger(self) -> None:
+    async def _delay_close_for_sending_client(self) -> None:
         """Gives a client that is still sending some time to read its response."""
         self._arriving = None
         transport = self._transport
@@ -460,7 +460,7 @@ class Connection(asyncio.Protocol):
         """Within this block, the current task is cancelled if the client disconnects or the server stops."""
         task = asyncio.current_task()
         assert task is not None
-        self.open_stream(_TaskStream(task), self, lambda: None)
+        self.open_stream(_CancelOnDisconnectStream(task), self, lambda: None)
         try:
             yield
         finally:
@@ -542,7 +542,7 @@ class Connection(asyncio.Protocol):
             await self.ended.wait()
 
 
-class _TaskStream:
+class _CancelOnDisconnectStream:
     """A Stream that cancels a task when the client disconnects or the server stops."""
 
     def __init__(self, task: "asyncio.Task[Any]") -> None:

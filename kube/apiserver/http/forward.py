@@ -16,7 +16,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apiserver.http.compression import THRESHOLD
 from kube.apiserver.http.framing import encode_forwarded_head
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpUpgrade, UpgradableConnection
-from kube.apiserver.http.upgrade import run_receiver, upgrade_to_raw_stream
+from kube.apiserver.http.upgrade import background_receive_loop, upgrade_to_raw_stream
 from kube.base.streams import write_and_drain
 
 if TYPE_CHECKING:
@@ -194,7 +194,7 @@ async def _tunnel(
             while data := await client.read():
                 await write_and_drain(writer, data)
 
-        with suppress(ConnectionError), run_receiver(connection, receive()):
+        with suppress(ConnectionError), background_receive_loop(connection, receive()):
             if received.rest:
                 await client.write(received.rest)
             while data := await reader.read(_READ):

@@ -218,9 +218,7 @@ class StreamWriter(Protocol):
 
     @property
     def congested(self) -> bool:
-        """Whether earlier frames are still waiting to be sent. `Stream.on_resumed` is called once they have
-        drained.
-        """
+        """Whether earlier frames are still waiting to be sent. `Stream.on_resumed` is called once they have drained."""
         ...
 
     def abort(self) -> None:

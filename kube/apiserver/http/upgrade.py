@@ -41,7 +41,9 @@ class WebSocketPipe:
 
 
 @contextmanager
-def run_receiver(connection: UpgradableConnection, work: Coroutine[Any, Any, None]) -> Iterator[None]:
+def background_receive_loop(
+    connection: UpgradableConnection, work: Coroutine[Any, Any, None]
+) -> Iterator[None]:
     """Runs the receive loop `work` in the background during the block. The connection is closed when `work`
     finishes.
     """

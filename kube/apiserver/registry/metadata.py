@@ -33,7 +33,7 @@ def with_namespace(obj: Any, namespace: str) -> Any:
     return replace(obj, metadata=replace(obj.metadata, namespace=namespace))
 
 
-def check_name(obj: Any, name: str) -> None:
+def check_name_matches_url(obj: Any, name: str) -> None:
     """Raises ApiError (400) if the object's name does not match the name in the URL."""
     held = obj.metadata.name
     if held == name:

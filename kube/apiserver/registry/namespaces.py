@@ -61,7 +61,7 @@ class FinalizeStrategy(StatusStrategy):
         return replace(new, status=old.status)
 
 
-class FinalizedStore(Store):
+class ControllerFinalizedStore(Store):
     """The store for namespaces and CRDs, whose deletion always waits for a controller."""
 
     async def begin_delete(self, ctx: Context, options: DeleteOptions) -> Deleter:

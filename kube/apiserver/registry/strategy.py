@@ -27,11 +27,11 @@ from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.reset_fields import metadata_for_status_update
 from kube.base.chance import SeededRandom
 
-_LEFT_TO_REGISTRY: Final = frozenset((("", "Event"), ("policy", "PodDisruptionBudget")))
+_KINDS_WITHOUT_METADATA_CHECK: Final = frozenset((("", "Event"), ("policy", "PodDisruptionBudget")))
 """Kinds whose own validation in upstream does not check the metadata. Only the generic metadata validation
 applies to them.
 """
-_NOT_COMPARED: Final = frozenset(
+_KINDS_WITHOUT_METADATA_DIFF: Final = frozenset(
     (
         "CSINode",
         "EndpointSlice",
@@ -48,10 +48,8 @@ _NOT_COMPARED: Final = frozenset(
         "VolumeAttachment",
     )
 )
-"""Kinds whose own validation in upstream checks the new metadata, but does not compare it with the old
-metadata.
-"""
-_ONCE_ACCEPTED: Final = re.compile(
+"""Kinds whose own validation in upstream checks the new metadata, but does not compare it with the old metadata."""
+_FORMERLY_ACCEPTED_ERRORS: Final = re.compile(
     r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
 )
 
@@ -153,7 +151,7 @@ class Strategy:
         """Drops errors that the old object already had, so that objects accepted under earlier, laxer rules
         can still be updated.
         """
-        if not any(_ONCE_ACCEPTED.search(f"{fault.field}: {fault.detail}") for fault in faults):
+        if not any(_FORMERLY_ACCEPTED_ERRORS.search(f"{fault.field}: {fault.detail}") for fault in faults):
             return faults
         inherited = self.validate(ctx, old)
         return [fault for fault in faults if fault not in inherited]
@@ -168,9 +166,9 @@ class Strategy:
         finalizers change. A metadata error can appear twice, as in upstream, where both the generic code and
         most kinds validate the metadata.
         """
-        if (ctx.resource.group, self.resource.kind) in _LEFT_TO_REGISTRY:
+        if (ctx.resource.group, self.resource.kind) in _KINDS_WITHOUT_METADATA_CHECK:
             faults = [fault for fault in faults if not fault.field.startswith("metadata")]
-        elif self.resource.kind in _NOT_COMPARED:
+        elif self.resource.kind in _KINDS_WITHOUT_METADATA_DIFF:
             compared = validation.collect_errors(validate_object_meta_update, new.metadata, old.metadata)
             faults = [fault for fault in faults if not _remove_if_present(compared, fault)]
         return [*self.metadata_errors(new, old), *faults]

@@ -55,9 +55,7 @@ class ScaleRest:
         return ObjectResult(self.get_scale(ctx, found.object))
 
     def begin_update(self, ctx: Context, _: Preconditions | None, **__: bool) -> Update:
-        """Starts an update that never creates the object. The UID precondition is checked later, in
-        ``apply_scale``.
-        """
+        """Starts an update that never creates the object. The UID precondition is checked later, in ``apply_scale``."""
         return self.store.begin_update(ctx, None, may_create=False)
 
     def get_scale_entry(self, ctx: Context, stored: Entry) -> Entry:

@@ -34,7 +34,7 @@ from kube.apiserver.registry.devices.claims import (
     TaintedDevicesStrategy,
 )
 from kube.apiserver.registry.jobs import JobStrategy
-from kube.apiserver.registry.namespaces import FinalizedStore, FinalizeStrategy, NamespaceStrategy
+from kube.apiserver.registry.namespaces import ControllerFinalizedStore, FinalizeStrategy, NamespaceStrategy
 from kube.apiserver.registry.nodes import NodeStatusStrategy, NodeStrategy
 from kube.apiserver.registry.pods.binding import BindingRest
 from kube.apiserver.registry.pods.eviction import EvictionRest
@@ -112,8 +112,8 @@ SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]
 
 
 STORES: Final[Mapping[Name, type[Store]]] = {
-    ("", "namespaces"): FinalizedStore,
-    ("apiextensions.k8s.io", "customresourcedefinitions"): FinalizedStore,
+    ("", "namespaces"): ControllerFinalizedStore,
+    ("apiextensions.k8s.io", "customresourcedefinitions"): ControllerFinalizedStore,
 }
 
 
@@ -136,7 +136,7 @@ def install_resource(
     """
     name = (row.group, row.plural)
     store = STORES.get(name, Store)(strategy, _create_storage(row, make_storage), unattended)
-    subresources = {} if store_of is None else _action_subresources(store, store_of, issuer)
+    subresources = {} if store_of is None else _build_action_subresources(store, store_of, issuer)
     for subresource in row.subresources:
         part = subresource.name
         make = SUBRESOURCE_STRATEGIES.get((*name, part), StatusStrategy if part == "status" else None)
@@ -150,7 +150,7 @@ def install_resource(
     return store
 
 
-def _action_subresources(
+def _build_action_subresources(
     store: Store, store_of: Callable[[str, str], Store], issuer: TokenIssuer | None
 ) -> dict[str, Any]:
     """Returns the handlers for action subresources, such as proxy, eviction and token."""
@@ -230,11 +230,15 @@ def install_all_resources(
         return STRATEGIES.get((row.group, row.plural), Strategy)(row)
 
     stores = {name: get_store(*name) for name in rows}
-    _install_unstored(registry, stores, {**reviews, ("", "componentstatuses"): ComponentStatuses(components)})
+    _install_virtual_resources(
+        registry, stores, {**reviews, ("", "componentstatuses"): ComponentStatuses(components)}
+    )
     return stores
 
 
-def _install_unstored(registry: Registry, stores: Mapping[Name, Store], given: Mapping[Name, Any]) -> None:
+def _install_virtual_resources(
+    registry: Registry, stores: Mapping[Name, Store], given: Mapping[Name, Any]
+) -> None:
     """Installs the virtual resources, which have no stored objects."""
     computed = {**given, ("", "bindings"): BindingRest(stores["", "pods"])}
     for row in registry.table:

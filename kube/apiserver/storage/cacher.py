@@ -63,7 +63,7 @@ class Cacher:
     ) -> None:
         self._zero = objects.zero
         self._clock = clock
-        self._cache = WatchCache(prefix, fields, lambda: self._follower.update_presence())  # noqa: PLW0108  # _follower is assigned below
+        self._cache = WatchCache(prefix, fields, lambda: self._follower.update_emptiness())  # noqa: PLW0108  # _follower is assigned below
         self._storage = storage = open_storage(peek=self._cache.get)
         self._watchers = Watchers(self._cache, self._build_bookmark)
         self._follower = StoreFollower(

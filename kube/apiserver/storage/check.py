@@ -15,7 +15,7 @@ TIMEOUT_SECONDS: Final = 2.0
 """Upstream's --etcd-healthcheck-timeout."""
 
 
-class StoreCheck:
+class StoreHealthCheck:
     def __init__(self, store: Store, clock: Clock, metrics: Metrics) -> None:
         self._store = store
         self._clock = clock

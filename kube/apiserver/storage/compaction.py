@@ -59,25 +59,25 @@ class Compactor:
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:
-                tasks.start(self._check_on_growth(grown), name="growth")
+                tasks.start(self._compact_after_growth(grown), name="growth")
             while True:
                 until_due = self._seen_at + self._interval - self._clock.monotonic()
                 is_small = grown is not None and self._pause == CHECK_SECONDS
                 await self._clock.sleep(max(until_due if is_small else 0, min(self._pause, self._interval)))
-                await self._try_check()
+                await self._try_compact_if_needed()
 
-    async def _check_on_growth(self, grown: asyncio.Event) -> None:
+    async def _compact_after_growth(self, grown: asyncio.Event) -> None:
         while await grown.wait():
             grown.clear()
-            await self._try_check()
+            await self._try_compact_if_needed()
 
-    async def _try_check(self) -> None:
+    async def _try_compact_if_needed(self) -> None:
         try:
-            await self.check()
+            await self.compact_if_needed()
         except StoreError as error:
             log.warning("compaction failed", error=str(error))
 
-    async def check(self) -> None:
+    async def compact_if_needed(self) -> None:
         """Compacts if the interval has passed or the history is too large. Raises StoreError."""
         due = self._clock.monotonic() - self._seen_at >= self._interval
         status = await self._store.status()

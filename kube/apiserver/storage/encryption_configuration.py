@@ -31,22 +31,22 @@ class _NamedSecret(Struct):
     secret: str = ""
 
 
-class _Keys(Struct):
+class _ProviderKeys(Struct):
     keys: tuple[_NamedSecret, ...] = ()
 
 
 class _Provider(Struct):
-    aesgcm: _Keys | None = None
-    aescbc: _Keys | None = None
-    secretbox: _Keys | None = None
+    aesgcm: _ProviderKeys | None = None
+    aescbc: _ProviderKeys | None = None
+    secretbox: _ProviderKeys | None = None
     identity: dict[str, Any] | None = None
     kms: dict[str, Any] | None = None
 
-    def configured_types(self) -> tuple[str, ...]:
+    def configured_provider_types(self) -> tuple[str, ...]:
         return tuple(name for name in _PROVIDERS if getattr(self, name) is not None)
 
 
-class _Resources(Struct):
+class _ResourceConfiguration(Struct):
     resources: tuple[str, ...] = ()
     providers: tuple[_Provider, ...] = ()
 
@@ -54,7 +54,7 @@ class _Resources(Struct):
 class _Configuration(Struct, rename="camel"):
     api_version: str = ""
     kind: str = ""
-    resources: tuple[_Resources, ...] = ()
+    resources: tuple[_ResourceConfiguration, ...] = ()
 
 
 class Encryption:
@@ -89,7 +89,7 @@ def read(data: bytes, source: str = "") -> Encryption:
 
 
 def _decode_keys(provider: _Provider) -> Iterator[Key]:
-    (kind,) = provider.configured_types()
+    (kind,) = provider.configured_provider_types()
     if kind == "identity":
         yield Key(kind)
         return
@@ -144,7 +144,7 @@ def _validate_resource_name(name: str) -> str:
 
 
 def _validate_provider(provider: _Provider, path: Path) -> Iterator[FieldError]:
-    kinds = provider.configured_types()
+    kinds = provider.configured_provider_types()
     if not kinds:
         why = "provider does not contain any of the expected providers: KMS, AESGCM, AESCBC, Secretbox, Identity"
         yield field.invalid(path, field.OMITTED, why)

@@ -17,9 +17,7 @@ from kube.store.kv import MAX_REQUEST_BYTES, Store
 AFTER_CREATION: Final = 16 * 1024
 AFTER_GROWTH: Final = 8 * 1024
 AFTER_METADATA: Final = 1024
-"""The bytes reserved for marking an object as deleted, which adds a timestamp, a grace period and a
-finalizer.
-"""
+"""The bytes reserved for marking an object as deleted, which adds a timestamp, a grace period and a finalizer."""
 
 MAX_UNCHECKED_BYTES: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
 """Values up to this size always leave enough headroom under the default limit."""

@@ -151,7 +151,7 @@ class StoredEvent(ViewCache, eq=False):
             self._watch_event = WatchEvent(self.type, self.entry.object, self.entry.cause)
         return self._watch_event
 
-    def kept_bytes(self) -> int:
+    def estimate_memory_bytes(self) -> int:
         """Returns the approximate memory that this event retains while it is queued."""
         return self.entry.size or len(self.entry.encoded)
 

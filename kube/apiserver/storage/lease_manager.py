@@ -60,7 +60,7 @@ class LeaseManager:
             if found:
                 return found
             now = self._clock.monotonic()
-            granted = await self._leases.grant(int(ttl + _reuse_seconds(ttl)))
+            granted = await self._leases.grant(int(ttl + _lease_reuse_seconds(ttl)))
             self._held.append(_GrantedLease(granted.id, now + granted.ttl, 1))
             self._objects += 1
             try:
@@ -78,7 +78,7 @@ class LeaseManager:
         if not self._held:
             return 0
         last, ends = self._held[-1], self._clock.monotonic() + ttl
-        if last.objects >= MAX_OBJECTS or not ends <= last.ends <= ends + _reuse_seconds(ttl):
+        if last.objects >= MAX_OBJECTS or not ends <= last.ends <= ends + _lease_reuse_seconds(ttl):
             return 0
         last.objects += 1
         self._objects += 1
@@ -120,6 +120,6 @@ class LeaseManager:
             log.debug("lease expired", lease=lease)
 
 
-def _reuse_seconds(ttl: int) -> float:
+def _lease_reuse_seconds(ttl: int) -> float:
     """Returns how many seconds an object may outlive its TTL."""
     return min(REUSE_SHARE * ttl, REUSE_SECONDS)

@@ -104,7 +104,7 @@ class StoreFollower:
         if self._corrupt is not None and not self._closed:
             raise too_many_requests("storage is (re)initializing", 1)
         if not self.is_closed:
-            task = self._start_task()
+            task = self._ensure_start_task()
             try:
                 async with asyncio.timeout(self._wait_seconds):
                     # If the start task is cancelled, gather() keeps that from cancelling this caller too.
@@ -131,9 +131,9 @@ class StoreFollower:
     def start_in_background(self) -> None:
         """Starts the cache in the background, without waiting for it to sync."""
         if self._stream is None and self._corrupt is None and not self._closed:
-            self._start_task()
+            self._ensure_start_task()
 
-    def _start_task(self) -> asyncio.Task[None]:
+    def _ensure_start_task(self) -> asyncio.Task[None]:
         if self._starting is None or self._starting.done():
             self._starting = self._tasks.start(self._start_with_retries(), name=f"watch cache {self._prefix}")
         return self._starting
@@ -168,7 +168,7 @@ class StoreFollower:
         while not self._closed and await self._is_corrupt(key):
             await self._clock.sleep(CORRUPT_SECONDS)
         if not self._closed:
-            self._start_task()
+            self._ensure_start_task()
 
     async def _is_corrupt(self, key: bytes) -> bool:
         try:
@@ -195,7 +195,7 @@ class StoreFollower:
             stream.cancel()
             return self._errors[0] if self._errors else None
         self._stream = stream
-        self.update_presence()
+        self.update_emptiness()
         return None
 
     async def _relist(self) -> None:
@@ -222,7 +222,7 @@ class StoreFollower:
         self._cache.loaded += len(listed)
         self._stale = False
 
-    def update_presence(self) -> None:
+    def update_emptiness(self) -> None:
         self.presence.set(is_empty=self.is_populated and self._cache.is_empty)
 
     # -- watching the store
@@ -260,10 +260,10 @@ class StoreFollower:
         self._errors.append(error)
         self._stream = None
         self._cache.memo.clear()
-        self.update_presence()
+        self.update_emptiness()
         self._stale = self._stale or isinstance(error, CompactedError)
         if not self.is_closed:
-            self._start_task()
+            self._ensure_start_task()
 
     # -- waiting for revisions
 

@@ -160,9 +160,7 @@ class WebhookClient:
     async def _send(
         self, target: Target, method: str, path: str, headers: Headers, body: bytes
     ) -> "aiohttp.ClientResponse":
-        """Sends one request without following redirects. Raises TimeoutError or one of
-        ``transport.FAILURES``.
-        """
+        """Sends one request without following redirects. Raises TimeoutError or one of ``transport.FAILURES``."""
         url, host, name = await self._resolve_target(target)
         trust = target.trust
         if not trust.server_name:

@@ -18,13 +18,15 @@ class Resolver(AbstractResolver):
         """Returns the host's addresses. Raises OSError if the lookup fails or an address is forbidden."""
         loop = asyncio.get_running_loop()
         found = await loop.getaddrinfo(host, port, family=family, type=socket.SOCK_STREAM)
-        return check_addresses(host, [(kind, str(where[0]), port) for kind, _, _, _, where in found])
+        return require_allowed_addresses(
+            host, [(kind, str(where[0]), port) for kind, _, _, _, where in found]
+        )
 
     async def close(self) -> None:
         pass
 
 
-def check_addresses(host: str, found: Iterable[tuple[int, str, int]]) -> list[ResolveResult]:
+def require_allowed_addresses(host: str, found: Iterable[tuple[int, str, int]]) -> list[ResolveResult]:
     """Converts resolved addresses to aiohttp's format. Raises ForbiddenAddressError if a name other than
     localhost resolves to a local address.
     """

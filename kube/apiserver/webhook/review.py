@@ -40,7 +40,7 @@ class ReviewWebhook(Struct, frozen=True, kw_only=True):
     """The API version of the reviews: ``v1`` or ``v1beta1``."""
 
 
-class Reviewer:
+class ReviewWebhookClient:
     """Sends reviews of one kind, such as TokenReview, to a webhook. ``client`` returns the HTTP client, which
     is created lazily.
     """

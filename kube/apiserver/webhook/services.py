@@ -40,7 +40,7 @@ class PodPortResolver(Protocol):
         ...
 
 
-class SimulatedPods:
+class SimulatedPodPortResolver:
     """Implements PodPortResolver for clusters whose pods run no real programs. It rejects every port."""
 
     async def resolve_port(self, namespace: str, pod: str, port: int) -> Address | None:
@@ -59,7 +59,7 @@ class ServiceResolver:
         chance: SeededRandom,
         pods: PodPortResolver | None = None,
     ) -> None:
-        self._pods = pods or SimulatedPods()
+        self._pods = pods or SimulatedPodPortResolver()
         self._services = services
         self._slices = slices
         self._rng = chance

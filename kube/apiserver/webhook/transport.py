@@ -81,7 +81,7 @@ def _create_pool(**pool: Any) -> connections.ConnectionPool:
     )
 
 
-def text(error: Exception) -> str:
+def format_failure(error: Exception) -> str:
     """Formats one of ``FAILURES`` with the wording of Go's HTTP client."""
     cause = error.__cause__
     if isinstance(error, aiohttp.ClientConnectorError) and isinstance(cause, ForbiddenAddressError):

@@ -51,24 +51,24 @@ def with_length_prefix(data: bytes) -> bytes:
     return (_SMALL[size] if size < 1024 else encode_varint(size)) + data
 
 
-def bytes_field(field: int, data: bytes) -> bytes:
+def encode_bytes_field(field: int, data: bytes) -> bytes:
     """Encodes a length-delimited field: bytes, a string or a nested message."""
     return field_tag(field, BYTES) + with_length_prefix(data)
 
 
-def string_field(field: int, value: str) -> bytes:
-    return bytes_field(field, value.encode())
+def encode_string_field(field: int, value: str) -> bytes:
+    return encode_bytes_field(field, value.encode())
 
 
-def bool_field(field: int, value: bool) -> bytes:
+def encode_bool_field(field: int, value: bool) -> bytes:
     return field_tag(field, VARINT) + (b"\x01" if value else b"\x00")
 
 
-def number_field(field: int, value: int) -> bytes:
+def encode_number_field(field: int, value: int) -> bytes:
     return field_tag(field, VARINT) + encode_varint(value)
 
 
-def double_field(field: int, value: float) -> bytes:
+def encode_double_field(field: int, value: float) -> bytes:
     return field_tag(field, FIXED64) + pack("<d", value)
 
 

@@ -27,7 +27,7 @@ def _cost_rule(cost: Callable[..., int] | int, estimate: Callable[..., Estimate]
     return {"cost": cost, "estimate": estimate}
 
 
-def _traversal_rule(times: int, keeps_length: bool = False) -> Rule:
+def _traversal_cost_rule(times: int, keeps_length: bool = False) -> Rule:
     """Returns the cost rule for a function that traverses its first argument ``times`` times."""
 
     def estimate(sizes: CostEstimator, text: Node, *_: Node) -> Estimate:
@@ -37,20 +37,20 @@ def _traversal_rule(times: int, keeps_length: bool = False) -> Rule:
     return _cost_rule(lambda text, *_: traversal_cost(times * size(text)), estimate)
 
 
-READS_TEXT: Final = _traversal_rule(1)
-READS_TEXT_TWICE: Final = _traversal_rule(2)
-KEEPS_LENGTH: Final = _traversal_rule(1, keeps_length=True)
+READS_TEXT: Final = _traversal_cost_rule(1)
+READS_TEXT_TWICE: Final = _traversal_cost_rule(2)
+KEEPS_LENGTH: Final = _traversal_cost_rule(1, keeps_length=True)
 
 
-def _quote_estimate(sizes: CostEstimator, text: Node) -> Estimate:
+def _estimate_quote(sizes: CostEstimator, text: Node) -> Estimate:
     length = sizes.estimate_size(text)
     return length.scaled(TRAVERSAL), Range(length.least + 2, (length.most * 2 + 2) & UNLIMITED)
 
 
-QUOTE: Final = _cost_rule(lambda text, _: traversal_cost(len(text)), _quote_estimate)
+QUOTE: Final = _cost_rule(lambda text, _: traversal_cost(len(text)), _estimate_quote)
 
 
-def _replace_estimate(sizes: CostEstimator, text: Node, old: Node, new: Node, *_: Node) -> Estimate:
+def _estimate_replace(sizes: CostEstimator, text: Node, old: Node, new: Node, *_: Node) -> Estimate:
     length, found, put = sizes.estimate_size(text), sizes.estimate_size(old), sizes.estimate_size(new)
     fewest, kept_least = _count_replacements(length.least, found.most, found.most <= put.least)
     most, kept_most = _count_replacements(length.most, found.least, put.most <= found.least)
@@ -66,10 +66,10 @@ def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]
     return (0, length) if keeps else (math.ceil(length / found), 0)
 
 
-REPLACE: Final = _cost_rule(lambda text, *_: traversal_cost(2 * size(text)), _replace_estimate)
+REPLACE: Final = _cost_rule(lambda text, *_: traversal_cost(2 * size(text)), _estimate_replace)
 
 
-def _split_estimate(sizes: CostEstimator, text: Node, _: Node, limit: Node | None = None) -> Estimate:
+def _estimate_split(sizes: CostEstimator, text: Node, _: Node, limit: Node | None = None) -> Estimate:
     length = sizes.estimate_size(text)
     most = length.most
     if isinstance(limit, Literal) and isinstance(limit.value, int):
@@ -77,10 +77,10 @@ def _split_estimate(sizes: CostEstimator, text: Node, _: Node, limit: Node | Non
     return length.scaled(2 * TRAVERSAL), Range(0, most)
 
 
-SPLIT: Final = _cost_rule(lambda text, *_: traversal_cost(2 * size(text)), _split_estimate)
+SPLIT: Final = _cost_rule(lambda text, *_: traversal_cost(2 * size(text)), _estimate_split)
 
 
-def _join_estimate(sizes: CostEstimator, texts: Node, separator: Node | None = None) -> Estimate:
+def _estimate_join(sizes: CostEstimator, texts: Node, separator: Node | None = None) -> Estimate:
     count = sizes.estimate_size(texts)
     length = count.times(sizes.element_size(texts))
     if separator:
@@ -89,28 +89,28 @@ def _join_estimate(sizes: CostEstimator, texts: Node, separator: Node | None = N
     return length.scaled(TRAVERSAL), length
 
 
-JOIN: Final = _cost_rule(lambda *values: traversal_cost(2 * size(values[-1])), _join_estimate)
+JOIN: Final = _cost_rule(lambda *values: traversal_cost(2 * size(values[-1])), _estimate_join)
 
 
-def _search_estimate(sizes: CostEstimator, text: Node, pattern: Node, *_: Node) -> Estimate:
+def _estimate_regex_search(sizes: CostEstimator, text: Node, pattern: Node, *_: Node) -> Estimate:
     return estimate_regex_match(sizes, text, pattern)[0], Range(0, sizes.estimate_size(text).most)
 
 
-SEARCH: Final = _cost_rule(lambda text, pattern, *_: matching_cost(text, pattern), _search_estimate)
+SEARCH: Final = _cost_rule(lambda text, pattern, *_: matching_cost(text, pattern), _estimate_regex_search)
 
 
-def _content_cost(value: Any) -> int:
+def _value_traversal_cost(value: Any) -> int:
     """Returns the cost of traversing a whole value. Strings shorter than ten bytes cost nothing."""
     if isinstance(value, str):
         return len(value if value.isascii() else value.encode()) // 10
     if isinstance(value, bytes):
         return len(value) // 10
     if isinstance(value, Mapping):
-        return sum(_content_cost(key) + _content_cost(found) for key, found in value.items())
-    return sum(map(_content_cost, value)) if isinstance(value, list) else 1
+        return sum(_value_traversal_cost(key) + _value_traversal_cost(found) for key, found in value.items())
+    return sum(map(_value_traversal_cost, value)) if isinstance(value, list) else 1
 
 
-def _content_estimate(sizes: CostEstimator, value: Node, *_: Node) -> Estimate:
+def _estimate_value_traversal(sizes: CostEstimator, value: Node, *_: Node) -> Estimate:
     if not value.type.parameters:
         return sizes.estimate_size(value).scaled(TRAVERSAL), None
     each = ONE
@@ -119,7 +119,7 @@ def _content_estimate(sizes: CostEstimator, value: Node, *_: Node) -> Estimate:
     return sizes.estimate_size(value).times(each), None
 
 
-READS_CONTENT: Final = _cost_rule(lambda value, *_: _content_cost(value), _content_estimate)
+READS_CONTENT: Final = _cost_rule(lambda value, *_: _value_traversal_cost(value), _estimate_value_traversal)
 
 
 def set_operation_rule(passes: int) -> Rule:
@@ -131,7 +131,7 @@ def set_operation_rule(passes: int) -> Rule:
     return _cost_rule(lambda left, right, _: 1 + len(left) * len(right) * passes, estimate)
 
 
-def _list_estimate(size: Range, factor: float = 1) -> Estimate:
+def _estimate_list_creation(size: Range, factor: float = 1) -> Estimate:
     return size.scaled(factor).plus(ONE).plus(exact_range(_NEW_LIST)), size
 
 
@@ -141,21 +141,23 @@ def _int_literal_or_default(node: Node, default: int) -> int:
     return default
 
 
-def _slice_estimate(sizes: CostEstimator, elements: Node, start: Node, end: Node) -> Estimate:
+def _estimate_slice(sizes: CostEstimator, elements: Node, start: Node, end: Node) -> Estimate:
     length = _int_literal_or_default(end, sizes.estimate_size(elements).most) - _int_literal_or_default(
         start, 0
     )
-    return _list_estimate(exact_range(length & UNLIMITED))
+    return _estimate_list_creation(exact_range(length & UNLIMITED))
 
 
 def _list_creation_rule(estimate: Callable[..., Estimate]) -> Rule:
     return _cost_rule(lambda *values: len(values[-1]) + 1 + _NEW_LIST, estimate)
 
 
-SLICE: Final = _list_creation_rule(_slice_estimate)
-REVERSE: Final = _list_creation_rule(lambda sizes, elements: _list_estimate(sizes.estimate_size(elements)))
+SLICE: Final = _list_creation_rule(_estimate_slice)
+REVERSE: Final = _list_creation_rule(
+    lambda sizes, elements: _estimate_list_creation(sizes.estimate_size(elements))
+)
 COUNT_UP: Final = _list_creation_rule(
-    lambda _, count: _list_estimate(exact_range(_int_literal_or_default(count, UNLIMITED)))
+    lambda _, count: _estimate_list_creation(exact_range(_int_literal_or_default(count, UNLIMITED)))
 )
 
 
@@ -163,13 +165,13 @@ def _flatten_cost(elements: Any, *depth: Any) -> int:
     return len(elements) * (depth[0] if len(depth) == 2 else 1) + 1 + _NEW_LIST
 
 
-def _flatten_estimate(sizes: CostEstimator, elements: Node, depth: Node | None = None) -> Estimate:
-    return _list_estimate(
+def _estimate_flatten(sizes: CostEstimator, elements: Node, depth: Node | None = None) -> Estimate:
+    return _estimate_list_creation(
         sizes.estimate_size(elements), _int_literal_or_default(depth, UNLIMITED) if depth else 1
     )
 
 
-FLATTEN: Final = _cost_rule(_flatten_cost, _flatten_estimate)
+FLATTEN: Final = _cost_rule(_flatten_cost, _estimate_flatten)
 
 
 def _pairwise_comparison_rule(argument: int, texts: bool = False) -> Rule:
@@ -182,7 +184,7 @@ def _pairwise_comparison_rule(argument: int, texts: bool = False) -> Rule:
 
     def estimate(sizes: CostEstimator, *arguments: Node) -> Estimate:
         length = sizes.estimate_size(arguments[argument])
-        return _list_estimate(length.times(length), 2 + TRAVERSAL if texts else 2)
+        return _estimate_list_creation(length.times(length), 2 + TRAVERSAL if texts else 2)
 
     return _cost_rule(cost, estimate)
 
@@ -190,11 +192,11 @@ def _pairwise_comparison_rule(argument: int, texts: bool = False) -> Rule:
 DISTINCT: Final = _pairwise_comparison_rule(0)
 
 
-def sort_rule(kind: Kind, by_keys: bool = False) -> Rule:
+def sort_cost_rule(kind: Kind, by_keys: bool = False) -> Rule:
     return _pairwise_comparison_rule(1 if by_keys else 0, texts=kind in (Kind.STRING, Kind.BYTES))
 
 
-def _address_rule(passes: int, base: int) -> Rule:
+def _ip_address_cost_rule(passes: int, base: int) -> Rule:
     """Returns the cost rule for a function that reads an address ``passes`` times, and parses its second
     argument if that is a string.
     """
@@ -216,19 +218,19 @@ def _address_rule(passes: int, base: int) -> Rule:
     return _cost_rule(cost, estimate)
 
 
-CONTAINS_IP: Final = _address_rule(2, 0)
-CONTAINS_CIDR: Final = _address_rule(3, 1)
+CONTAINS_IP: Final = _ip_address_cost_rule(2, 0)
+CONTAINS_CIDR: Final = _ip_address_cost_rule(3, 1)
 
 _LONGEST_PATTERN: Final = 128
 
 
-def _validate_estimate(sizes: CostEstimator, _: Node, text: Node) -> Estimate:
+def _estimate_format_validation(sizes: CostEstimator, _: Node, text: Node) -> Estimate:
     return sizes.estimate_size(text).scaled(TRAVERSAL).scaled(_LONGEST_PATTERN * PATTERN), None
 
 
 VALIDATE: Final = _cost_rule(
     lambda subject, text, _: traversal_cost(len(text) + 1) * -(-subject.pattern_length // 4),
-    _validate_estimate,
+    _estimate_format_validation,
 )
 
 

@@ -210,7 +210,7 @@ def _per_type_overloads() -> list[Overload]:
                 elements,
                 _sort,
                 member=True,
-                **costs.sort_rule(kind.kind),
+                **costs.sort_cost_rule(kind.kind),
             ),
             Overload(
                 "@sortByAssociatedKeys",
@@ -219,7 +219,7 @@ def _per_type_overloads() -> list[Overload]:
                 _LIST,
                 _sort_by,
                 member=True,
-                **costs.sort_rule(kind.kind, by_keys=True),
+                **costs.sort_cost_rule(kind.kind, by_keys=True),
             ),
         ]
         if name in _SUMS:

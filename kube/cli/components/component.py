@@ -98,7 +98,7 @@ async def _check_api_reachable(transport: HTTPTransport, connection: Connection)
 
 def load_connection(path: Path | None) -> Connection:
     """Loads the connection settings for the API server. Raises CommandError or click.UsageError."""
-    if path is None and in_cluster.build_entries(os.environ) is None:
+    if path is None and in_cluster.build_in_cluster_entries(os.environ) is None:
         # Don't default to kubectl's current context: it may be any cluster, and most clusters already run
         # these components.
         raise click.UsageError("Missing option '--kubeconfig'.")

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack
 from typing import Any
 
-from kube.actors.elected import Candidacy, Elected, new_identity
+from kube.actors.elected import Candidacy, LeaderElectedRunner, new_identity
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.system import ActorSystem
 from kube.api.resources import OPTIONAL_VERSIONS, ResourceTable, builtin_table
@@ -47,7 +47,8 @@ def with_leader_election(
             namespace=lease_namespace,
         )
         await system.start(
-            lambda: Elected(component, create_component, transport, candidacy), name=f"{component}-election"
+            lambda: LeaderElectedRunner(component, create_component, transport, candidacy),
+            name=f"{component}-election",
         )
         if system.lookup(f"/{component}") is None:
             say(STANDS_BY)

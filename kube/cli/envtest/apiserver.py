@@ -68,7 +68,7 @@ class _PflagCommand(click.Command):
         rewritten = list[str]()
         for name, values in given.items():
             if name not in own:
-                other_flags.check(name, values[-1])
+                other_flags.check_unsupported_flag(name, values[-1])
             elif name == "service-account-issuer":
                 rewritten += [f"--{name}={values[0]}", *(f"--other-issuer={each}" for each in values[1:])]
             else:

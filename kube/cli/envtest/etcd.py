@@ -78,9 +78,9 @@ class _EtcdProxy:
     def _connect_to_store(self) -> socket.socket:
         with self._handover_lock:
             with suppress(FileNotFoundError, ConnectionRefusedError):
-                return _dial(self._folder)
+                return _connect_to_store_socket(self._folder)
             self._acquire_store()
-            return _dial(self._folder)
+            return _connect_to_store_socket(self._folder)
 
     def _acquire_store(self) -> None:
         import asyncio  # noqa: PLC0415  # keeps startup fast
@@ -105,7 +105,7 @@ class _EtcdProxy:
         self._release = release
 
 
-def _dial(folder: Path) -> socket.socket:
+def _connect_to_store_socket(folder: Path) -> socket.socket:
     with socket.socket(socket.AF_UNIX) as holder, chdir(folder):
         holder.connect(SOCKET)
         return holder.dup()

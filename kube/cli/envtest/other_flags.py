@@ -81,7 +81,7 @@ def is_boolean_flag(name: str) -> bool:
     return FLAGS[name][0] in ("true", "false")
 
 
-def check(name: str, text: str) -> None:
+def check_unsupported_flag(name: str, text: str) -> None:
     """Warns or raises UsageError unless the value matches this server's behavior."""
     value, why = FLAGS[name]
     kind = _infer_value_parser(value)

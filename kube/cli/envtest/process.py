@@ -26,10 +26,10 @@ class _ClusterWithEtcd(Cluster):
 
     def __init__(self, shared: SharedStore, **settings: Any) -> None:
         if (state := shared.journal.state) is not None:
-            from kube.actors.snapshots.contents import Contents  # noqa: PLC0415  # only needed to restore data
+            from kube.actors.snapshots.contents import SnapshotContents  # noqa: PLC0415  # only needed to restore data
             from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # only needed to restore data
 
-            contents = Contents(
+            contents = SnapshotContents(
                 revision=state.revision, keys=state.keys, leases=state.leases, time=state.time
             )
             settings["snapshot"] = Snapshot(contents)

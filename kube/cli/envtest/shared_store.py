@@ -31,9 +31,7 @@ from kube.store.local import LocalStore
 
 PREFIX: Final = "/registry"
 CONNECT_SECONDS: Final = 5.0
-"""How long to keep trying to connect to etcd, because some launchers start the API server without waiting for
-etcd.
-"""
+"""How long to keep trying to connect to etcd, because some launchers start the API server without waiting for etcd."""
 
 
 class SharedStore:

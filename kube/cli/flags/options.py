@@ -104,7 +104,7 @@ def registry_options(function: F) -> F:
 
 def _validate_plain_http_hosts(hosts: tuple[str, ...]) -> tuple[str, ...]:
     """Raises BadParameter if a host is invalid."""
-    _check_registries(hosts, {})
+    _validate_registry_settings(hosts, {})
     return hosts
 
 
@@ -114,11 +114,11 @@ def _parse_mirrors(texts: tuple[str, ...]) -> dict[str, list[str]]:
     for text in texts:
         registry, _, url = text.rpartition("=")
         mirrors.setdefault(registry or "docker.io", []).append(url)
-    _check_registries((), mirrors)
+    _validate_registry_settings((), mirrors)
     return mirrors
 
 
-def _check_registries(plain_http: tuple[str, ...], mirrors: dict[str, list[str]]) -> None:
+def _validate_registry_settings(plain_http: tuple[str, ...], mirrors: dict[str, list[str]]) -> None:
     """Raises BadParameter if the registry settings are invalid."""
     if plain_http or mirrors:
         from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # these flags are rarely used

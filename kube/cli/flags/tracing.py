@@ -29,9 +29,7 @@ def tracing_options(function: C) -> C:
 
 
 def load_tracing_options(file: Path | None, endpoint: str | None) -> "TracingOptions | None":
-    """Returns the tracing options from the flags, or None if tracing is off. Raises UsageError or
-    CommandError.
-    """
+    """Returns the tracing options from the flags, or None if tracing is off. Raises UsageError or CommandError."""
     if file is None and endpoint is None:
         return None
     if file is not None and endpoint is not None:

@@ -24,7 +24,7 @@ from kube.cli.components.node import start_node
 from kube.cli.errors import CommandError
 from kube.cli.join.node_identity import FILE, NodeIdentity
 from kube.cli.runner import install_stop_handlers, run_until_stopped
-from kube.cli.token.discovery import discover
+from kube.cli.token.discovery import discover_cluster
 from kube.cli.token.join_token import JoinToken, ca_cert_hashes
 from kube.client.certificates import (
     CLIENT,
@@ -175,7 +175,7 @@ async def _load_or_bootstrap_identity(wanted: JoinOptions, now: float) -> NodeId
                 "a new node needs a --token; create one on the cluster's machine: kube token create"
             )
 
-        connection = await discover(wanted.server, token)
+        connection = await discover_cluster(wanted.server, token)
         identity = NodeIdentity(
             path, wanted.name, connection, await _bootstrap_certificate(wanted.name, connection, token)
         )

@@ -55,7 +55,7 @@ class _KubeletFlag(_ConfigSection):
     value: str
 
 
-class _Registration(_ConfigSection):
+class _NodeRegistration(_ConfigSection):
     kubelet_extra_args: dict[Literal["node-labels"], str] | list[_KubeletFlag]
 
 
@@ -63,7 +63,7 @@ class _LabelPatch(_ConfigSection):
     """The only supported kubeadm patch, which sets node labels. It is common because kind's Ingress guide uses it."""
 
     kind: Literal["InitConfiguration", "JoinConfiguration"]
-    node_registration: _Registration
+    node_registration: _NodeRegistration
     api_version: str = ""
 
 
@@ -163,7 +163,7 @@ def build_cluster_settings(config: KindConfig, name: str, image: str, runtime: s
         roles[node.role] += 1
         number = roles[node.role]
         node_name = f"{name}-{node.role}{number if number > 1 else ''}"
-        nodes.append({"node_name": node_name, **_node_fields(config, node, is_first=number == 1)})
+        nodes.append({"node_name": node_name, **_build_kubelet_fields(config, node, is_first=number == 1)})
         publish += [
             f"{max(port.host_port, 0)}:{node_name}:{port.container_port}/{port.protocol}"
             for port in node.extra_port_mappings
@@ -180,7 +180,7 @@ def build_cluster_settings(config: KindConfig, name: str, image: str, runtime: s
     }
 
 
-def _node_fields(config: KindConfig, node: Node, *, is_first: bool) -> dict[str, Any]:
+def _build_kubelet_fields(config: KindConfig, node: Node, *, is_first: bool) -> dict[str, Any]:
     is_control_plane = node.role == "control-plane"
     patched = _labels_from_patches(config.kubeadm_config_patches + node.kubeadm_config_patches)
     labels = node.labels | patched.get(

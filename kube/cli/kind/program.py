@@ -38,7 +38,7 @@ _MACHINE: Final = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine()
 _VERSION_LINE: Final = f"kind v{KIND_VERSION} kube-actors-{VERSION} {sys.platform}/{_MACHINE}"
 
 
-def _check_name(name: str) -> str:
+def _validate_cluster_name(name: str) -> str:
     """Validates a kind cluster name. With the ``kind-`` prefix, it must be a valid name for ``kube down``.
     Raises CommandError.
     """
@@ -103,7 +103,7 @@ def _stop_cluster(name: str) -> None:
 
 
 def _delete_cluster(name: str, path: str) -> None:
-    cluster = get_named_cluster(_check_name(name))
+    cluster = get_named_cluster(_validate_cluster_name(name))
     facts = cluster.read_info()
     if facts is not None:
         _stop_cluster(name)
@@ -157,7 +157,7 @@ def create_cluster(
     except TimeError as error:
         raise CommandError(f'invalid argument "{wait}" for "--wait" flag: {error}') from None
     config = configs.KindConfig() if file is None else configs.read(file.read(), file.name)
-    name = _check_name(name or config.name or "kind")
+    name = _validate_cluster_name(name or config.name or "kind")
     if name in running_clusters():
         raise CommandError(
             f'failed to create cluster: node(s) already exist for a cluster with the name "{name}"'

@@ -118,7 +118,7 @@ def simulate(  # noqa: PLR0917  # click passes them by name
         raise CommandError(f"--scheduler-config: {NOT_CONFIGURED}")
     logging.configure(level=log_level.upper())
     if not scenarios:
-        _check_question(question, schedulers, output)
+        _validate_question_flags(question, schedulers, output)
         from kube.cli.simulate.questions import Question, QuestionRunner  # noqa: PLC0415  # keeps --help fast
 
         QuestionRunner(Question(**question), next(iter(schedulers), None), seed).answer_and_exit(
@@ -148,10 +148,8 @@ def _explicitly_set_flags(names: Container[str]) -> list[str]:
     ]
 
 
-def _check_question(question: Mapping[str, Any], schedulers: Sequence[Path], output: str) -> None:
-    """Raises UsageError unless the flags form exactly one valid question: --survive, --fit or
-    --fewest-nodes.
-    """
+def _validate_question_flags(question: Mapping[str, Any], schedulers: Sequence[Path], output: str) -> None:
+    """Raises UsageError unless the flags form exactly one valid question: --survive, --fit or --fewest-nodes."""
     if len(_explicitly_set_flags(("survive", "fit", "fewest_nodes"))) != 1:
         raise click.UsageError("Name a scenario, or ask one of --survive, --fit and --fewest-nodes.")
     if len(_explicitly_set_flags(("dump", "cluster"))) != 1:

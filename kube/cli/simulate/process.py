@@ -68,7 +68,7 @@ class ScenarioRunner:
         results: list[Result] = []
         rejected, is_interrupted = "", False
         try:
-            for loaded in self._load_variants(scenarios, schedulers):
+            for loaded in self._load_scenario_variants(scenarios, schedulers):
                 warn(loaded.warnings)
                 log = PodTimeline() if self._output == "csv" else None
                 results.append(result := self._run_scenario(loaded, log))
@@ -107,12 +107,12 @@ class ScenarioRunner:
         connect = None if self._kubeconfig is None else self._wait_for_external_scheduler
         with ProgressLine(loaded) as line:
             running = ScenarioRun(loaded, self._seed, line, interruptible=True, connect=connect, log=log)
-            return run(running.main()) if self._real_time else run_in_virtual_time(running)
+            return run(running.run_scenario()) if self._real_time else run_in_virtual_time(running)
 
-    def _load_variants(self, scenarios: Sequence[Path], schedulers: Sequence[Path]) -> list[LoadedScenario]:
-        """Loads each scenario, plus a variant for each extra scheduler configuration. Raises
-        ConfigFileError.
-        """
+    def _load_scenario_variants(
+        self, scenarios: Sequence[Path], schedulers: Sequence[Path]
+    ) -> list[LoadedScenario]:
+        """Loads each scenario, plus a variant for each extra scheduler configuration. Raises ConfigFileError."""
         found = []
         for path in scenarios:
             loaded = load(path)

@@ -68,9 +68,7 @@ class Question(Struct, frozen=True, kw_only=True):
 
 class QuestionRunner:
     def __init__(self, question: Question, scheduler: Path | None, seed: int | None) -> None:
-        """Raises CommandError for an invalid scheduler configuration, and UsageError for an invalid
-        --min-ready.
-        """
+        """Raises CommandError for an invalid scheduler configuration, and UsageError for an invalid --min-ready."""
         self._question = question
         self._common: dict[str, Any] = {} if seed is None else {"seed": seed}
         if scheduler is not None:

@@ -89,7 +89,7 @@ async def backup_from_endpoint(
         await store.aclose()
 
 
-def select_member(path: Path, given: str | None) -> int | None:
+def select_member_to_back_up(path: Path, given: str | None) -> int | None:
     """Returns the ID of the member to back up, or None to back up the whole store. Raises CommandError."""
     try:
         stored = read_store_info(path)

@@ -160,7 +160,7 @@ class _StopEvent(asyncio.Event):
         return isinstance(error, asyncio.CancelledError) and self._starting is not None and self.is_set()
 
 
-class _Identity(NamedTuple):
+class _MemberIdentity(NamedTuple):
     """A member's identity. ``stored`` is true if the data directory already has the member. Otherwise
     ``initial`` is the Raft snapshot that the member starts from.
     """
@@ -225,14 +225,14 @@ class _MemberProcess:
             None if self._peer_tls is None else self._peer_tls.client_context(), self._clock
         )
 
-    async def _resolve_identity(self) -> _Identity:
+    async def _resolve_identity(self) -> _MemberIdentity:
         """Reads the member's identity from the data directory, or obtains a new identity by joining or
         bootstrapping a cluster. Raises AddressError, BootstrapError, DataDirectoryError or CommandError.
         """
         path = self._flags["data_dir"]
         stored = read_store_info(path) if path is not None else None
         if stored is not None:
-            return _Identity(stored.cluster_id, stored.members[0], Snapshot(), stored=True)
+            return _MemberIdentity(stored.cluster_id, stored.members[0], Snapshot(), stored=True)
         cluster = _parse_initial_cluster_flags(self._flags)
         if self._flags["initial_cluster_state"] == "existing":
             if path is None:
@@ -244,9 +244,9 @@ class _MemberProcess:
         else:
             new = bootstrap_new_cluster(cluster)
             await check_not_bootstrapped(new, cluster, self._create_peer_client())
-        return _Identity(new.cluster_id, new.member, new.snapshot, stored=False)
+        return _MemberIdentity(new.cluster_id, new.member, new.snapshot, stored=False)
 
-    def _create_network(self, identity: _Identity) -> TCPNetwork:
+    def _create_network(self, identity: _MemberIdentity) -> TCPNetwork:
         """Creates the network for Raft messages between members. Raises AddressError for bad certificates."""
         network = TCPNetwork(
             cluster=identity.cluster_id,
@@ -276,7 +276,7 @@ class _MemberProcess:
 
     # ---- storage and serving
 
-    async def _open_storage(self, identity: _Identity) -> StoreDirectory | MemoryStorage:
+    async def _open_storage(self, identity: _MemberIdentity) -> StoreDirectory | MemoryStorage:
         """Opens the member's data directory or in-memory storage. Raises DataDirectoryError or BootstrapError."""
         path = self._flags["data_dir"]
         if path is None:
@@ -291,10 +291,8 @@ class _MemberProcess:
             check_member_identity(table, identity.member, flags["name"], urls)
         return directory
 
-    async def _bootstrap_memory_storage(self, identity: _Identity) -> MemoryStorage:
-        """Announces this start to the other members, and returns new in-memory storage. Raises
-        BootstrapError.
-        """
+    async def _bootstrap_memory_storage(self, identity: _MemberIdentity) -> MemoryStorage:
+        """Announces this start to the other members, and returns new in-memory storage. Raises BootstrapError."""
         await announce_incarnation(
             NewMember(identity.cluster_id, identity.member, identity.initial),
             self._flags["name"],
@@ -307,7 +305,7 @@ class _MemberProcess:
         return memory_storage(MemberTable(identity.members))
 
     def _create_frontend(
-        self, identity: _Identity, network: TCPNetwork, log: StoreDirectory | MemoryStorage
+        self, identity: _MemberIdentity, network: TCPNetwork, log: StoreDirectory | MemoryStorage
     ) -> StandaloneFrontend:
         return StandaloneFrontend(
             self._config,
@@ -341,7 +339,7 @@ def _print_waiting_message(url: str) -> None:
 
 def _print_ready_message(
     flags: dict[str, Any],
-    identity: _Identity,
+    identity: _MemberIdentity,
     peer_urls: tuple[str, ...],
     served: ServedUrls,
 ) -> None:

@@ -67,7 +67,7 @@ def save(  # noqa: PLR0917  # click passes them by name
             raise click.UsageError(
                 "--endpoint is for a running store, --data-dir for a stopped one: give one of them"
             )
-        wanted = backups.select_member(data_dir, member)
+        wanted = backups.select_member_to_back_up(data_dir, member)
         pieces = (
             backups.backup_from_directory(data_dir)
             if wanted is None
@@ -118,14 +118,14 @@ def status(file: Path, output: str) -> None:
         }
         click.echo(json.dumps(facts))
         return
-    row = (f"{found.hash:x}", str(found.revision), str(found.keys), human_size(found.size))
+    row = (f"{found.hash:x}", str(found.revision), str(found.keys), format_size(found.size))
     click.echo(", ".join(row) if output == "simple" else format_etcdutl_table(_HEADINGS, row))
 
 
 _HEADINGS: Final = ("HASH", "REVISION", "TOTAL KEYS", "TOTAL SIZE")
 
 
-def human_size(size: int) -> str:
+def format_size(size: int) -> str:
     """Formats a size like etcdutl: in powers of 1000, with at least two significant digits."""
     number, unit = float(size), "B"
     for larger in ("kB", "MB", "GB", "TB"):

@@ -15,7 +15,7 @@ from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.leader_election import DURATION
 from kube.cli.flags.options import output_option
 from kube.cli.runner import run
-from kube.cli.target import find_own_kubeconfig, name_option
+from kube.cli.target import find_kube_up_kubeconfig, name_option
 from kube.cli.token import calls
 from kube.client.errors import ConfigNotFoundError, KubeconfigError
 from kube.client.http.transport import HTTPTransport
@@ -113,7 +113,7 @@ def env(name: str | None, kubeconfig: Path | None, role: str, output: str) -> No
     The token is valid for one day. It belongs to the service account kube-env-ROLE in kube-system, which the
     command creates and binds to the role. Deleting the account revokes its tokens.
     """  # noqa: D301  # click needs the \b as a character
-    path = find_own_kubeconfig(kubeconfig, name).absolute()
+    path = find_kube_up_kubeconfig(kubeconfig, name).absolute()
     authority = path.with_name(f"{path.name}.ca.crt")
     variables = _run_with_client(
         name,
@@ -131,7 +131,7 @@ def _run_with_client(
     name: str | None, path: Path | None, work: Callable[[TypedClient, Connection, float], Awaitable[T]]
 ) -> T:
     """Calls ``work`` with a client, its connection and the current time. Raises CommandError."""
-    path = find_own_kubeconfig(path, name)
+    path = find_kube_up_kubeconfig(path, name)
 
     async def call() -> T:
         connection = files.load(path).checked_connection()

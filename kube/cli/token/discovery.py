@@ -52,7 +52,7 @@ def is_loopback(host: str) -> bool:
         return name == "localhost"
 
 
-async def discover(server: str, token: JoinToken) -> Connection:
+async def discover_cluster(server: str, token: JoinToken) -> Connection:
     """Returns a verified connection that has the cluster's CA and no credentials. Raises CommandError."""
     stranger = Connection(server=server, insecure=True)
     info = await _fetch_cluster_info(stranger)

@@ -8,7 +8,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
-from kube.cli.clusters import NamedCluster, check_name, reserve_cluster_name
+from kube.cli.clusters import NamedCluster, reserve_cluster_name, validate_cluster_name
 from kube.cli.errors import CommandError, warn
 from kube.cli.extra import require_etcd
 from kube.cli.flags.access_options import access_options, access_settings_from_flags, is_access_option
@@ -106,7 +106,7 @@ GROUPS: Final = {
 )
 @click.option(
     "--name",
-    callback=check_name,
+    callback=validate_cluster_name,
     help="The cluster's name for kube list and kube down.  [default: default, or default-2 and so on]",
 )
 @click.option(
@@ -326,7 +326,7 @@ def up(  # noqa: PLR0917  # click passes them by name
 
         redirect_output_to_log(cluster)
     path = path or cluster.kubeconfig
-    _check_writable(path.expanduser())
+    _check_kubeconfig_writable(path.expanduser())
     exit_on_ctrl_c()
     gc.disable()  # startup creates little garbage, and the running cluster re-enables GC
     # Disable OpenBLAS threads: nothing here multiplies matrices, and starting them takes half as long as
@@ -454,7 +454,7 @@ def _parse_store_url(url: str, **files: str) -> Any:
         raise CommandError(str(error)) from None
 
 
-def _check_writable(path: Path) -> None:
+def _check_kubeconfig_writable(path: Path) -> None:
     """Raises CommandError if the kubeconfig cannot be written, so that this fails before the cluster starts."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)

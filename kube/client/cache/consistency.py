@@ -60,7 +60,7 @@ class RecordedWrites:
         self.ends: list[PendingDeletion] = []
         self.doubtful: list[Request] = []
 
-    def lookup_target(self, request: Request) -> PendingDeletion | None:
+    def lookup_cached_target(self, request: Request) -> PendingDeletion | None:
         """Looks up the cached object that this request is about to change.
 
         Call this before sending the request, because afterwards the cache may hold a different object with
@@ -133,7 +133,7 @@ class WriteRecordingTransport:
         writes = _CURRENT.get()
         if writes is None:
             return await self._inner.call(request)
-        aim = writes.lookup_target(request)
+        aim = writes.lookup_cached_target(request)
         try:
             result = await self._inner.call(request)
         except BaseException as error:
@@ -236,7 +236,7 @@ class ConsistencyStore:
     async def _resolve_uncertain_write(self, request: Request, writes: RecordedWrites) -> None:
         """Determines whether a failed request took effect, and records the versions that the cache must reach."""
         name = request.name or request.body.metadata.name
-        aim = writes.lookup_target(replace(request, name=name))
+        aim = writes.lookup_cached_target(replace(request, name=name))
         # Use a list request, because controllers may have the list permission but not get.
         selector = fields.equality_selector("metadata.name", name) if name else ""
         query = Request(

@@ -146,7 +146,7 @@ class SharedInformer(Generic[T]):
     async def _dispatch(self, stream: ListWatch[T], message: StreamMessage | None) -> None:
         """Passes a message's changes to all listeners. New listeners receive the cached objects between two changes."""
         await self._replay_to_new_listeners()
-        for changes in () if message is None else stream.process_by_event(message):
+        for changes in () if message is None else stream.iter_changes_by_event(message):
             await self._notify(changes)
             if self._new_listeners:
                 await self._replay_to_new_listeners()

@@ -37,7 +37,7 @@ class Selection(msgspec.Struct, frozen=True):
 
 
 class StreamMessage(msgspec.Struct, frozen=True):
-    """The result of a request. The owner passes it to ``ListWatch.process_by_event`` or ``receive``."""
+    """The result of a request. The owner passes it to ``ListWatch.iter_changes_by_event`` or ``receive``."""
 
     attempt: "_RequestAttempt"
     act: Callable[[Any], Iterable[Sequence[Change[Any]]]]
@@ -64,9 +64,9 @@ class ListWatch(Generic[T]):
     """Keeps ``reflector.indexer`` in sync with the server by listing and watching.
 
     The ``tell`` callback passes each message to the stream's owner, which must iterate over
-    ``process_by_event(message)`` or ``receive(message)``. If ``tell`` returns False, the owner's queue is
-    full, and the owner calls ``start`` when there is room again. A reflector can outlive its stream. The next
-    stream then resumes from the reflector's resource version.
+    ``iter_changes_by_event(message)`` or ``receive(message)``. If ``tell`` returns False, the owner's queue
+    is full, and the owner calls ``start`` when there is room again. A reflector can outlive its stream. The
+    next stream then resumes from the reflector's resource version.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
@@ -109,10 +109,10 @@ class ListWatch(Generic[T]):
     # Message handling, called by the stream's owner
 
     def receive(self, message: StreamMessage) -> Iterator[Change[T]]:
-        for changes in self.process_by_event(message):
+        for changes in self.iter_changes_by_event(message):
             yield from changes
 
-    def process_by_event(self, message: StreamMessage) -> Iterable[Sequence[Change[T]]]:
+    def iter_changes_by_event(self, message: StreamMessage) -> Iterable[Sequence[Change[T]]]:
         """Yields the changes in a message, grouped by event. Each change is applied to the cache before it is
         yielded.
 

@@ -6,8 +6,8 @@ at least the last version seen, or the latest state if the server rejects that v
 
 Each method returns the next request. The caller sends it and reports the result with the next call:
 
-    start -> ListObjects -> listed | list_failed
-    listed, watch -> WatchObjects -> watch_failed | event ... watch_closed
+    start -> ListObjects -> listed | on_list_failed
+    listed, watch -> WatchObjects -> watch_failed | event ... on_watch_closed
 """
 
 import random
@@ -79,7 +79,7 @@ class Reflector(Generic[T]):
         return self._list_applied and self.resource_version != ""
 
     def start(self) -> ListObjects:
-        return ListObjects(self._list_version())
+        return ListObjects(self._list_resource_version())
 
     def apply_list(self, objects: Iterable[T], resource_version: str) -> Iterator[Change[T]]:
         """Lazily replaces the cache's content with a list result (see ``Indexer.replace``). Call ``watch``
@@ -112,7 +112,7 @@ class Reflector(Generic[T]):
         if _is_version_unavailable(error) and not self._latest:
             self._latest = True
             return ListObjects("")
-        return ListObjects(self._list_version(), self._next_backoff(error, now))
+        return ListObjects(self._list_resource_version(), self._next_backoff(error, now))
 
     def apply_event(self, event: WatchEvent[T]) -> Sequence[Change[T]]:
         obj = event.object
@@ -136,7 +136,7 @@ class Reflector(Generic[T]):
         if error is None:
             if self._has_seen_event or now - self._watching_since >= SHORT_WATCH_SECONDS:
                 return self._watch(now)
-            return ListObjects(self._list_version(), self._next_backoff(None, now))
+            return ListObjects(self._list_resource_version(), self._next_backoff(None, now))
         if errors.is_too_many_requests(error):
             return self._watch(now, self._next_backoff(error, now))
         if errors.is_internal_error(error) and self._has_seen_event:
@@ -149,9 +149,9 @@ class Reflector(Generic[T]):
         """
         delay = self._next_backoff(error, now)
         first = errors.is_resource_version_too_old(error) and self._attempts == 1
-        return ListObjects(self._list_version(), 0.0 if first else delay)
+        return ListObjects(self._list_resource_version(), 0.0 if first else delay)
 
-    def _list_version(self) -> str:
+    def _list_resource_version(self) -> str:
         return "" if self._latest else self.resource_version or "0"
 
     def _watch(self, now: float, after: float = 0.0) -> WatchObjects:

@@ -301,7 +301,7 @@ class HTTPTransport:
             self._proxy = self.connection.proxy_url or proxy.from_environment(self._server, os.environ)
         except proxy.ProxyError as error:
             raise KubeconfigError(str(error)) from None
-        return ConnectionPool(raise_for_status=self._check_upgrade)
+        return ConnectionPool(raise_for_status=self._raise_if_upgrade_rejected)
 
     async def _read_body(self, response: "aiohttp.ClientResponse") -> bytes:
         return b"".join([piece async for piece in self._iter_body_chunks(response)])
@@ -318,7 +318,7 @@ class HTTPTransport:
         except self._failures as error:
             raise self._to_connection_error(error) from error
 
-    async def _check_upgrade(self, response: "aiohttp.ClientResponse") -> None:
+    async def _raise_if_upgrade_rejected(self, response: "aiohttp.ClientResponse") -> None:
         """Raises an error with the server's reason for rejecting a WebSocket upgrade, which aiohttp's own
         error omits.
         """
@@ -380,9 +380,7 @@ class HTTPTransport:
         return headers + self._identity.headers(credential.token if credential is not None else "")
 
     def _tls_context(self, credential: Credential | None) -> ssl.SSLContext:
-        """Returns the TLS context, which all connections share until the credential has a new client
-        certificate.
-        """
+        """Returns the TLS context, which all connections share until the credential has a new client certificate."""
         if self._tls is None or self._tls_credential is not credential:
             pair = (
                 (credential.client_certificate_data, credential.client_key_data) if credential else ("", "")

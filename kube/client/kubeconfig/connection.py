@@ -152,19 +152,19 @@ def build_connection(context: Context, cluster: Cluster, user: User) -> Connecti
     }
     if problems:
         raise EntryError("; ".join(problems), at=next(iter(problems.values())))
-    with _locate_errors(*in_cluster, "server"):
+    with _add_field_path_to_errors(*in_cluster, "server"):
         server = normalize_server_url(cluster.server)
-    with _locate_errors(*in_cluster, "proxy-url"):
+    with _add_field_path_to_errors(*in_cluster, "proxy-url"):
         proxy_url = cluster.proxy_url and proxy.validate_proxy_url(cluster.proxy_url, "proxy-url")
-    with _locate_errors(*in_cluster, "certificate-authority"):
+    with _add_field_path_to_errors(*in_cluster, "certificate-authority"):
         ca = cluster.certificate_authority_data or _read_referenced_file(
             cluster.certificate_authority, "certificate-authority", context.cluster
         )
-    with _locate_errors(*in_user, "client-certificate"):
+    with _add_field_path_to_errors(*in_user, "client-certificate"):
         certificate = user.client_certificate_data or _read_referenced_file(
             user.client_certificate, "client-cert", context.user
         )
-    with _locate_errors(*in_user, "client-key"):
+    with _add_field_path_to_errors(*in_user, "client-key"):
         key = user.client_key_data or _read_referenced_file(user.client_key, "client-key", context.user)
     extensions = {each.name: each.extension for each in cluster.extensions or ()}
     return Connection(
@@ -191,7 +191,7 @@ def build_connection(context: Context, cluster: Cluster, user: User) -> Connecti
 
 
 @contextmanager
-def _locate_errors(*place: str) -> Iterator[None]:
+def _add_field_path_to_errors(*place: str) -> Iterator[None]:
     try:
         yield
     except KubeconfigError as error:

@@ -11,7 +11,7 @@ SERVICE_ACCOUNT_DIR: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount
 NAME: Final = "in-cluster"
 
 
-def build_entries(environ: Mapping[str, str]) -> tuple[dict[str, Any], ...] | None:
+def build_in_cluster_entries(environ: Mapping[str, str]) -> tuple[dict[str, Any], ...] | None:
     """Returns the cluster, user and context entries, or None outside a pod. The token is referenced by path,
     because the kubelet rotates it.
     """

@@ -220,7 +220,7 @@ def load(
     config = Kubeconfig()
     for each in found:
         config = config.merged_with(each)
-    account = in_cluster.build_entries(environ) if config.is_empty() else None
+    account = in_cluster.build_in_cluster_entries(environ) if config.is_empty() else None
     if account is not None:
         cluster, user, context = ({in_cluster.NAME: entry} for entry in account)
         return Kubeconfig(cluster, user, context, in_cluster.NAME)

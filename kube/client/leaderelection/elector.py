@@ -132,10 +132,10 @@ class LeaderElector:
 
     async def _acquire(self, timers: Timers, tasks: TaskOwner) -> None:
         while not await self._try_acquire_or_renew(timers, tasks, self._config.renew_deadline):
-            if not await self._wait_for_vacancy(timers, tasks):
+            if not await self._wait_until_lease_available(timers, tasks):
                 await self._clock.sleep(self._config.retry_period * (1 + self._rng.random() * JITTER))
 
-    async def _wait_for_vacancy(self, timers: Timers, tasks: TaskOwner) -> bool:
+    async def _wait_until_lease_available(self, timers: Timers, tasks: TaskOwner) -> bool:
         """Waits until another candidate's Lease can be taken over. Returns False if the watch broke first."""
         if self._candidate.can_acquire(self._elapsed()):
             return False  # the attempt failed for another reason

@@ -29,7 +29,7 @@ class LeaseObserver:
         self._namespace = namespace
         self._config = config
 
-    async def wait_for_state(
+    async def wait_until_held_or_free(
         self, name: str, *, held: bool, meanwhile: Callable[[], None] = lambda: None
     ) -> None:
         """Waits until a Lease is held or free, depending on ``held``. Calls ``meanwhile`` after each

@@ -19,7 +19,7 @@ from kube.apimachinery.meta.struct import ApiStruct
 from kube.client import manifest, models
 from kube.client.documents import Document, DocumentError, parse_documents
 from kube.client.kinds import resource_for_kind
-from kube.client.mistakes import explain_invalid_object, warn_of_base64
+from kube.client.mistakes import explain_invalid_object, warn_of_str_in_secret_data
 from kube.client.objects import convert
 
 KINDS_APPLIED_FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
@@ -46,12 +46,12 @@ class ManifestItem(NamedTuple):
     @property
     def type(self) -> tuple[str, str]:
         """The apiVersion and kind. Raises ApiError (400)."""
-        with _locate_decode_errors(self.place):
+        with _add_location_to_errors(self.place):
             return convert.get_type_meta(self.tree)
 
     def decode(self, resources: ResourceTable) -> Any:
         """Returns the typed object. Raises ApiError (400)."""
-        with _locate_decode_errors(self.place):
+        with _add_location_to_errors(self.place):
             if self.place:  # manifests get different error hints than Python values
                 return manifest.decode(serializer.encode(self.tree), resources)[0]
             return convert.decode_dict(self.tree, resource_for_kind(resources, *self.type).objects)
@@ -95,7 +95,7 @@ def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestIt
             serializer.decode(type(source), serializer.encode(source))
         except (TypeError, serializer.DecodeError) as error:
             raise explain_invalid_object(source, type(source)) or bad_request(str(error)) from None
-        warn_of_base64(source)
+        warn_of_str_in_secret_data(source)
         yield from _flatten_lists(convert.to_apply_configuration(source), None)
     elif isinstance(source, Iterable):
         for each in source:
@@ -129,7 +129,7 @@ def _parse_manifest(text: str | bytes, name: str) -> Iterator[ManifestItem]:
     try:
         for document in parse_documents(text):
             place = SourceLocation(name, document)
-            with _locate_decode_errors(place):
+            with _add_location_to_errors(place):
                 decoded = serializer.decode_tree(document.json, serializer.STRICT)
                 if decoded.problems:
                     raise bad_request(serializer.strict_decoding_message(decoded.problems))
@@ -142,7 +142,7 @@ def _flatten_lists(tree: Any, place: SourceLocation | None) -> Iterator[Manifest
     """Yields the object, or the items of a list. The items of a typed list such as ``ConfigMapList`` may omit
     their kind.
     """
-    with _locate_decode_errors(place):
+    with _add_location_to_errors(place):
         if not isinstance(tree, Mapping):
             raise bad_request(
                 f"this is not a Kubernetes object: {serializer.encode(tree)[:40].decode(errors='replace')}"
@@ -158,7 +158,7 @@ def _flatten_lists(tree: Any, place: SourceLocation | None) -> Iterator[Manifest
 
 
 @contextmanager
-def _locate_decode_errors(place: SourceLocation | None) -> Iterator[None]:
+def _add_location_to_errors(place: SourceLocation | None) -> Iterator[None]:
     """Converts errors in the block to ApiError (400) with the location in the manifest."""
     try:
         yield

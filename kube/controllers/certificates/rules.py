@@ -32,7 +32,7 @@ def is_approved(status: CertificateSigningRequestStatus) -> bool:
 
 def validate_kubelet_client_csr(request: CertificateRequest, usages: Sequence[str]) -> str:
     """Returns the reason to reject a request for a kubelet client certificate, or an empty string."""
-    return _first_failed_check(
+    return _first_failure_message(
         {
             _NOT_NODES: request.organizations != _NODES,
             "DNS subjectAltNames are not allowed": request.dns_names,
@@ -40,35 +40,35 @@ def validate_kubelet_client_csr(request: CertificateRequest, usages: Sequence[st
             "IP subjectAltNames are not allowed": request.addresses,
             _NO_URIS: request.uris,
             _NO_NODE: not request.common_name.startswith(_NODE),
-            **_check_usages(usages, "client auth"),
+            **_build_key_usage_check(usages, "client auth"),
         }
     )
 
 
 def validate_kubelet_serving_csr(request: CertificateRequest, usages: Sequence[str]) -> str:
     """Returns the reason to reject a request for a kubelet serving certificate, or an empty string."""
-    return _first_failed_check(
+    return _first_failure_message(
         {
             _NOT_NODES: request.organizations != _NODES,
             "DNS or IP subjectAltName is required": not (request.dns_names or request.addresses),
             _NO_EMAILS: request.emails,
             _NO_URIS: request.uris,
-            **_check_usages(usages, "server auth"),
+            **_build_key_usage_check(usages, "server auth"),
             _NO_NODE: not request.common_name.startswith(_NODE),
         }
     )
 
 
-def _check_usages(usages: Sequence[str], purpose: str) -> dict[str, object]:
-    """Returns a check for ``_first_failed_check``, which fails unless the usages are exactly those required
-    for ``purpose``. Key encipherment is optional, because only RSA keys need it.
+def _build_key_usage_check(usages: Sequence[str], purpose: str) -> dict[str, object]:
+    """Returns a check for ``_first_failure_message``, which fails unless the usages are exactly those
+    required for ``purpose``. Key encipherment is optional, because only RSA keys need it.
     """
     required = {"digital signature", "key encipherment", purpose}
     fits = set(usages) in (required, required - {"key encipherment"})
     return {f"usages did not match [{' '.join(sorted(required))}]": not fits}
 
 
-def _first_failed_check(faults: Mapping[str, object]) -> str:
+def _first_failure_message(faults: Mapping[str, object]) -> str:
     """Given a map from error messages to whether each check failed, returns the first failed check's message,
     or an empty string.
     """

@@ -24,7 +24,7 @@ from kube.controllers.cronjob.schedule import (
     seconds_until_next_run,
     to_datetime,
 )
-from kube.controllers.framework.dependents import DependentObserver
+from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
 from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES
@@ -50,7 +50,7 @@ class CronJobController:
         self._jobs = environment.listers.lister(Job)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        jobs = DependentObserver("CronJob", "batch", self._cron_jobs, None)
+        jobs = OwnerKeyMapper("CronJob", "batch", self._cron_jobs, None)
         return (Watch(CronJob, self._keys_for_cron_job), Watch(Job, jobs, INDEXES))
 
     def _keys_for_cron_job(self, old: CronJob | None, new: CronJob | None) -> Iterable[str]:
@@ -64,7 +64,7 @@ class CronJobController:
         if (before.schedule, before.time_zone) == (after.schedule, after.time_zone):
             return keys
         try:
-            left = seconds_until_next_run(new, parse_schedule(new), self._now())
+            left = seconds_until_next_run(new, parse_schedule(new), self._current_datetime())
         except CronError:
             text = f"unparseable schedule for cronjob: {after.schedule}"
             self._record_event(new, WARNING, "UnParseableCronJobSchedule", text)
@@ -73,7 +73,7 @@ class CronJobController:
             self._environment.enqueue_after(keys[0], left)
         return ()
 
-    def _now(self) -> datetime:
+    def _current_datetime(self) -> datetime:
         return to_datetime(self._environment.now())
 
     def _record_event(self, cron_job: CronJob, type_: str, reason: str, message: str) -> None:
@@ -86,7 +86,7 @@ class CronJobController:
         status = cron_job.status
         progress = MutableCronJobStatus.from_status(status)
         jobs = self._jobs.by_index(BY_CONTROLLER, cron_job.metadata.uid)
-        progress.recover_from_jobs(jobs, self._now())
+        progress.recover_from_jobs(jobs, self._current_datetime())
         left, failure = None, None
         try:
             await self._delete_old_jobs(cron_job, jobs, progress)
@@ -169,7 +169,7 @@ class CronJobController:
         schedule = self._parse_schedule(cron_job)
         if schedule is None:
             return None
-        now = self._now()
+        now = self._current_datetime()
         last = progress.last_schedule
         if last is not None and elapsed(to_seconds(last), now.timestamp()) == inf:
             text = f"The clock was set back: the last job was scheduled for {last}. Start times count from now on."
@@ -221,7 +221,7 @@ class CronJobController:
         """Starts the Job for ``due`` unless the concurrency policy or deadline forbids it, and returns
         whether it did. Raises ApiError.
         """
-        spec, now = cron_job.spec, self._now()
+        spec, now = cron_job.spec, self._current_datetime()
         if missed > MAX_MISSED_STARTS:
             text = "too many missed start times. Set or decrease .spec.startingDeadlineSeconds or check clock skew"
             self._record_event(cron_job, WARNING, "TooManyMissedTimes", text)
@@ -263,7 +263,9 @@ class CronJobController:
                 return False
         else:
             self._record_event(cron_job, NORMAL, "SuccessfulCreate", f"Created job {name}")
-            self._meter.observe("job_creation_skew_duration_seconds", (self._now() - due).total_seconds())
+            self._meter.observe(
+                "job_creation_skew_duration_seconds", (self._current_datetime() - due).total_seconds()
+            )
         progress.active[job.metadata.uid] = reference_to(job)
         return True
 

@@ -22,12 +22,12 @@ from kube.controllers.daemonset.plan import (
     TEMPLATE_GENERATION,
     DaemonSetPlan,
     DaemonSetSnapshot,
-    plan_node_coverage,
+    plan_one_pod_per_node,
     plan_rolling_update,
 )
 from kube.controllers.daemonset.status import calculate_status
 from kube.controllers.framework import history
-from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
 from kube.controllers.framework.interface import (
     Environment,
     Result,
@@ -36,7 +36,12 @@ from kube.controllers.framework.interface import (
     describe_stale_keys,
     own_key,
 )
-from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, parse_owner_selector
+from kube.controllers.framework.ownership import (
+    INDEXES,
+    ControllerRefManager,
+    parse_owner_selector,
+    validate_owner_selector,
+)
 from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_template
 from kube.controllers.framework.replacement import ReplacementBackoff, shortest_delay
@@ -59,15 +64,15 @@ class DaemonSetController:
         self._pods = environment.listers.lister(Pod)
         self._nodes = environment.listers.lister(Node)
         self._control = PodControl(environment)
-        self._refs = RefManager(environment.client, environment.gather)
+        self._refs = ControllerRefManager(environment.client, environment.gather)
         revisions = environment.listers.lister(ControllerRevision)
         self._history = history.RevisionHistory(environment.client, self._refs, revisions)
         self._pacing = ReconcileThrottle(environment.monotonic)
         self._replacements = ReplacementBackoff(environment.monotonic, FAILED_BACKOFF)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        pods = DependentObserver("DaemonSet", "apps", self._sets, parse_owner_selector)
-        revisions = DependentObserver("DaemonSet", "apps", self._sets, parse_owner_selector)
+        pods = OwnerKeyMapper("DaemonSet", "apps", self._sets, parse_owner_selector)
+        revisions = OwnerKeyMapper("DaemonSet", "apps", self._sets, parse_owner_selector)
         return (
             Watch(DaemonSet, own_key, OWNER_INDEXES),
             Watch(Pod, pods, INDEXES),
@@ -103,7 +108,7 @@ class DaemonSetController:
             return Result()
         if daemon_set.metadata.deletion_timestamp is not None:
             return Result()
-        check_selector(daemon_set, selector)
+        validate_owner_selector(daemon_set, selector)
         if (early := self._pacing.defer_if_throttled(key, daemon_set.metadata.generation)) is not None:
             return early
         return Result(await self._sync(key, daemon_set))
@@ -118,7 +123,7 @@ class DaemonSetController:
         view = DaemonSetSnapshot(
             daemon_set, nodes, pods_by_node(pods), revision_hash, self._environment.now()
         )
-        plan = plan_node_coverage(view)
+        plan = plan_one_pod_per_node(view)
         more = max(len(plan.create), len(plan.delete)) > BURST
         wait = self._plan_terminated_pod_deletions(key, daemon_set, plan)
         error = await self._apply_plan(view, plan)

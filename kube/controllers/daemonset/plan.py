@@ -83,7 +83,7 @@ def _allows_surge(daemon_set: DaemonSet) -> bool:
     )
 
 
-def plan_node_coverage(view: DaemonSetSnapshot) -> DaemonSetPlan:
+def plan_one_pod_per_node(view: DaemonSetSnapshot) -> DaemonSetPlan:
     """Plans one pod on every eligible node, and the removal of pods from other nodes."""
     plan = DaemonSetPlan()
     for name, node in view.nodes.items():
@@ -158,7 +158,7 @@ def plan_rolling_update(view: DaemonSetSnapshot) -> DaemonSetPlan:
 def _plan_update_without_surge(
     view: DaemonSetSnapshot, pods: Mapping[str, Sequence[Pod]], allowed: int
 ) -> DaemonSetPlan:
-    """Plans the deletion of old pods, unavailable ones first. ``plan_node_coverage`` creates their
+    """Plans the deletion of old pods, unavailable ones first. ``plan_one_pod_per_node`` creates their
     replacements later.
     """
     plan = DaemonSetPlan()

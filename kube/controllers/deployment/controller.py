@@ -12,15 +12,15 @@ from kube.client.events import WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.deployment import sync
 from kube.controllers.deployment.arithmetic import is_rolling_update
-from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
     INDEXES,
-    RefManager,
-    check_selector,
+    ControllerRefManager,
     parse_owner_selector,
     resolve_controller_ref,
+    validate_owner_selector,
 )
 
 
@@ -35,10 +35,10 @@ class DeploymentController:
         self._deployments = environment.listers.lister(Deployment)
         self._sets = environment.listers.lister(ReplicaSet)
         self._pods = environment.listers.lister(Pod)
-        self._refs = RefManager(environment.client, environment.gather)
+        self._refs = ControllerRefManager(environment.client, environment.gather)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        observer = DependentObserver("Deployment", "apps", self._deployments, parse_owner_selector)
+        observer = OwnerKeyMapper("Deployment", "apps", self._deployments, parse_owner_selector)
         return (
             Watch(Deployment, own_key, OWNER_INDEXES),
             Watch(ReplicaSet, observer, INDEXES),
@@ -67,7 +67,7 @@ class DeploymentController:
         if selector.empty:
             await self._reject_empty_selector(deployment)
             return Result()
-        check_selector(deployment, selector)
+        validate_owner_selector(deployment, selector)
         sets = await self._refs.claim(deployment, selector, self._sets, ReplicaSet)
         return Result(
             await sync.DeploymentSync(self._environment, deployment, sets, self._get_replica_set_pods).run()

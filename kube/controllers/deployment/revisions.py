@@ -49,7 +49,7 @@ def strip_hash_label(template: PodTemplateSpec) -> PodTemplateSpec:
     return replace(template, metadata=replace(template.metadata, labels=kept))
 
 
-def equal_ignoring_hash(one: PodTemplateSpec, other: PodTemplateSpec) -> bool:
+def templates_equal_ignoring_hash(one: PodTemplateSpec, other: PodTemplateSpec) -> bool:
     """Returns whether two templates are equal, ignoring the pod-template-hash label."""
     return strip_hash_label(one) == strip_hash_label(other)
 
@@ -84,7 +84,7 @@ def next_revision(old: Iterable[ReplicaSet]) -> int:
     return max(map(get_revision, old), default=0) + 1
 
 
-def size_annotations(deployment: Deployment) -> dict[str, str]:
+def build_replica_annotations(deployment: Deployment) -> dict[str, str]:
     return {
         DESIRED_REPLICAS: str(spec_replicas(deployment)),
         MAX_REPLICAS: str(max_total_replicas(deployment)),
@@ -93,7 +93,7 @@ def size_annotations(deployment: Deployment) -> dict[str, str]:
 
 def with_replicas(replica_set: ReplicaSet, size: int, deployment: Deployment) -> ReplicaSet:
     """Returns the ReplicaSet with ``size`` replicas, and with the Deployment's size in its annotations."""
-    wanted = size_annotations(deployment)
+    wanted = build_replica_annotations(deployment)
     annotations = replica_set.metadata.annotations
     if replica_set.spec.replicas == size and wanted.items() <= annotations.items():
         return replica_set
@@ -119,7 +119,7 @@ def new_replica_set_annotations(
         if text:
             found[REVISION_HISTORY] = _append_revision_history(known.get(REVISION_HISTORY, ""), text)
     if not exists:
-        found |= size_annotations(deployment)
+        found |= build_replica_annotations(deployment)
     return found
 
 
@@ -132,7 +132,7 @@ def _append_revision_history(history: str, revision: str) -> str:
     return ",".join(parts)
 
 
-def with_revision(deployment: Deployment, replica_set: ReplicaSet, revision: int) -> ReplicaSet:
+def with_synced_revision(deployment: Deployment, replica_set: ReplicaSet, revision: int) -> ReplicaSet:
     """Returns the new ReplicaSet with up-to-date annotations and ``minReadySeconds``."""
     known = replica_set.metadata.annotations
     annotations = new_replica_set_annotations(deployment, known, revision, exists=True)

@@ -41,7 +41,7 @@ def is_scaling_event(deployment: Deployment, sets: Iterable[ReplicaSet]) -> bool
     return False
 
 
-def is_saturated(deployment: Deployment, new: ReplicaSet | None) -> bool:
+def is_new_replica_set_complete(deployment: Deployment, new: ReplicaSet | None) -> bool:
     """Returns whether the new ReplicaSet has the Deployment's full size and all its replicas are available."""
     if new is None:
         return False
@@ -65,7 +65,7 @@ def plan_scaling(
     wanted = spec_replicas(deployment)
     if single is not None:
         return [ScaleStep(single.metadata.name, wanted)]
-    if is_saturated(deployment, new):
+    if is_new_replica_set_complete(deployment, new):
         return [ScaleStep(each.metadata.name, 0) for each in filter_active_replica_sets(old)]
     sets = filter_active_replica_sets([*old, *([] if new is None else [new])])
     if not is_rolling_update(deployment):
@@ -131,10 +131,10 @@ def plan_old_scale_down(
     allowed = sum_spec_replicas([*old, new]) - floor - unavailable_new
     if allowed <= 0:
         return []
-    cleanup = _scale_down_unhealthy(sort_by_age(old), allowed)
+    cleanup = _plan_unhealthy_scale_down(sort_by_age(old), allowed)
     sizes = {each.name: each.replicas for each in cleanup}
     left = [_apply_planned_size(each, sizes) for each in sort_by_age(old)]
-    return cleanup + _scale_down_surplus(left, sum_available_after_scaling([*left, new]) - floor)
+    return cleanup + _plan_surplus_scale_down(left, sum_available_after_scaling([*left, new]) - floor)
 
 
 def _apply_planned_size(replica_set: ReplicaSet, sizes: Mapping[str, int]) -> ReplicaSet:
@@ -144,7 +144,7 @@ def _apply_planned_size(replica_set: ReplicaSet, sizes: Mapping[str, int]) -> Re
     )
 
 
-def _scale_down_unhealthy(old: Iterable[ReplicaSet], allowed: int) -> list[ScaleStep]:
+def _plan_unhealthy_scale_down(old: Iterable[ReplicaSet], allowed: int) -> list[ScaleStep]:
     found = []
     for each in old:
         missing = min(allowed, spec_replicas(each) - each.status.available_replicas)
@@ -154,7 +154,7 @@ def _scale_down_unhealthy(old: Iterable[ReplicaSet], allowed: int) -> list[Scale
     return found
 
 
-def _scale_down_surplus(old: Iterable[ReplicaSet], surplus: int) -> list[ScaleStep]:
+def _plan_surplus_scale_down(old: Iterable[ReplicaSet], surplus: int) -> list[ScaleStep]:
     found = []
     for each in old:
         taken = min(surplus, spec_replicas(each))
@@ -164,12 +164,12 @@ def _scale_down_surplus(old: Iterable[ReplicaSet], surplus: int) -> list[ScaleSt
     return found
 
 
-def scale_old_to_zero(old: Iterable[ReplicaSet]) -> list[ScaleStep]:
+def plan_scaling_old_sets_to_zero(old: Iterable[ReplicaSet]) -> list[ScaleStep]:
     """Scales all old ReplicaSets to zero, as the first step of the Recreate strategy."""
     return [ScaleStep(each.metadata.name, 0) for each in filter_active_replica_sets(old)]
 
 
-def old_pods_running(old: Sequence[ReplicaSet], pods: Iterable[Pod]) -> bool:
+def are_old_pods_running(old: Sequence[ReplicaSet], pods: Iterable[Pod]) -> bool:
     """Returns whether the Recreate strategy must still wait for ``pods``, the pods of the old ReplicaSets."""
     if sum_actual_replicas(old) > 0:
         return True

@@ -59,8 +59,8 @@ class DeploymentSync:
             await self._scale_without_rollout()
             return None
         if is_rolling_update(deployment):
-            return await self._rollout_rolling()
-        return await self._rollout_recreate()
+            return await self._run_rolling_update()
+        return await self._run_recreate_strategy()
 
     # Strategies
 
@@ -74,8 +74,8 @@ class DeploymentSync:
             await self._delete_old_replica_sets(new)
         await self._sync_status_only(new)
 
-    async def _rollout_rolling(self) -> float | None:
-        new = await self._get_or_create_new_set()
+    async def _run_rolling_update(self) -> float | None:
+        new = await self._ensure_new_replica_set()
         name, old = new.metadata.name, self._old_replica_sets(new)
         scaled = await self._apply_scale_steps(
             rollout.plan_new_replica_set_scaling(self._deployment, new, old)
@@ -86,14 +86,14 @@ class DeploymentSync:
             )
         return await self._sync_rollout_status(self._sets[name], scaled=scaled)
 
-    async def _rollout_recreate(self) -> float | None:
+    async def _run_recreate_strategy(self) -> float | None:
         new, old = await self._find_new_and_old_sets()
-        if await self._apply_scale_steps(rollout.scale_old_to_zero(old)):
+        if await self._apply_scale_steps(rollout.plan_scaling_old_sets_to_zero(old)):
             return await self._sync_rollout_status(new, scaled=True)
         pods = [pod for each in old for pod in self._pods_of(each)]
-        if rollout.old_pods_running(old, pods):
+        if rollout.are_old_pods_running(old, pods):
             return await self._sync_rollout_status(new, scaled=True)
-        new = new if new is not None else await self._get_or_create_new_set()
+        new = new if new is not None else await self._ensure_new_replica_set()
         name = new.metadata.name
         if spec_replicas(new) != spec_replicas(self._deployment):
             await self._apply_scale_steps([ScaleStep(name, spec_replicas(self._deployment))])
@@ -132,12 +132,12 @@ class DeploymentSync:
             new = await self._update_revision(new, old)
         return new, old
 
-    async def _get_or_create_new_set(self) -> ReplicaSet:
+    async def _ensure_new_replica_set(self) -> ReplicaSet:
         new, old = await self._find_new_and_old_sets()
         return await self._create_replica_set(old) if new is None else new
 
     async def _update_revision(self, found: ReplicaSet, old: Sequence[ReplicaSet]) -> ReplicaSet:
-        wanted = revisions.with_revision(self._deployment, found, revisions.next_revision(old))
+        wanted = revisions.with_synced_revision(self._deployment, found, revisions.next_revision(old))
         if wanted is not found:
             return await self._update_replica_set(wanted)
         condition = None
@@ -179,7 +179,7 @@ class DeploymentSync:
         deployment, name = self._deployment, wanted.metadata.name
         if is_already_exists(error):
             found = await self._client.get(ReplicaSet, name, namespace=deployment.metadata.namespace)
-            if is_controlled_by(found, deployment) and revisions.equal_ignoring_hash(
+            if is_controlled_by(found, deployment) and revisions.templates_equal_ignoring_hash(
                 found.spec.template, wanted.spec.template
             ):
                 return found

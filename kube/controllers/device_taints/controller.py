@@ -20,10 +20,10 @@ from kube.client.keys import meta_namespace_key
 from kube.controllers.device_taints.eviction import (
     NO_EXECUTE_EFFECT,
     EvictionReason,
+    allocated_device_pool_keys,
     allocation_results,
-    filter_latest_generation,
+    filter_newest_pool_slices,
     find_eviction_reasons,
-    pool_keys,
 )
 from kube.controllers.device_taints.progress import IN_PROGRESS, EvictionCounts, build_eviction_condition
 from kube.controllers.framework.device_users import BY_DEVICE_CLAIM, INDEX, resource_claim_keys
@@ -70,7 +70,7 @@ class DeviceTaintEvictionController:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(Pod, self._keys_for_pod, INDEX),
-            Watch(ResourceClaim, self._keys_for_claim, {BY_POOL: pool_keys}),
+            Watch(ResourceClaim, self._keys_for_claim, {BY_POOL: allocated_device_pool_keys}),
             Watch(ResourceSlice, self._keys_for_slice, {BY_POOL: _pool_key}),
             Watch(DeviceTaintRule, self._keys_for_rule),
         )
@@ -130,7 +130,7 @@ class DeviceTaintEvictionController:
             self._marked.add(key)
             return Result(left)
         await self._evict(pod)
-        self._meter.count_and_observe("pod_deletions_total", "pod_deletion_duration_seconds", -left)
+        self._meter.record_timed_operation("pod_deletions_total", "pod_deletion_duration_seconds", -left)
         for name in dict.fromkeys(reason.rule.metadata.name for reason in found if reason.rule is not None):
             self._evicted[name] = self._evicted.get(name, 0) + 1
             self._environment.enqueue_after(name, STATUS_PERIOD)
@@ -193,7 +193,7 @@ class DeviceTaintEvictionController:
             and any(reason.rule is strict for reason in self._find_eviction_reasons(pod, (strict,)))
         ]
         pools = {
-            key: filter_latest_generation(self._slices.by_index(BY_POOL, key))
+            key: filter_newest_pool_slices(self._slices.by_index(BY_POOL, key))
             for each in self._slices
             for key in _pool_key(each)
         }

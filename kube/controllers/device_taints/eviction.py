@@ -26,7 +26,7 @@ class EvictionReason(Struct, frozen=True):
     rule: DeviceTaintRule | None
 
 
-def pool_keys(claim: ResourceClaim) -> set[str]:
+def allocated_device_pool_keys(claim: ResourceClaim) -> set[str]:
     return {f"{result.driver}/{result.pool}" for result in allocation_results(claim)}
 
 
@@ -34,7 +34,7 @@ def allocation_results(claim: ResourceClaim) -> tuple[DeviceRequestAllocationRes
     return () if claim.status.allocation is None else claim.status.allocation.devices.results
 
 
-def filter_latest_generation(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
+def filter_newest_pool_slices(slices: Iterable[ResourceSlice]) -> list[ResourceSlice]:
     found = list(slices)
     generation = max((each.spec.pool.generation for each in found), default=0)
     return [each for each in found if each.spec.pool.generation == generation]
@@ -48,7 +48,7 @@ def find_eviction_reasons(
     """
     own = (
         (None, taint)
-        for each in filter_latest_generation(slices)
+        for each in filter_newest_pool_slices(slices)
         for device in each.spec.devices
         if device.name == result.device
         for taint in device.taints

@@ -35,7 +35,7 @@ def needs_expected_pod_count(budget: PodDisruptionBudget) -> bool:
     return budget.spec.max_unavailable is not None or isinstance(budget.spec.min_available, str)
 
 
-def desired_healthy(budget: PodDisruptionBudget, expected: int) -> int:
+def desired_healthy_pod_count(budget: PodDisruptionBudget, expected: int) -> int:
     """Returns the required number of healthy pods out of ``expected``. Percentages are rounded up."""
     spec = budget.spec
     if spec.max_unavailable is not None:
@@ -76,7 +76,7 @@ def calculate_status(
         pod.metadata.deletion_timestamp is None and pod.metadata.name not in evicted and is_pod_ready(pod)
         for pod in pods
     )
-    desired = desired_healthy(budget, expected)
+    desired = desired_healthy_pod_count(budget, expected)
     allowed = max(0, healthy - desired) if expected > 0 else 0
     generation = budget.metadata.generation
     condition = Condition(

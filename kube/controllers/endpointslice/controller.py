@@ -19,11 +19,11 @@ from kube.controllers.endpointslice.endpoint import (
 )
 from kube.controllers.endpointslice.membership import (
     TriggerTimeTracker,
+    build_pod_watch,
+    build_service_watch,
     compute_sync_delay,
     find_pods_for_service,
     has_managed_endpoints,
-    pod_watch,
-    service_watch,
     should_pod_be_in_endpoints,
 )
 from kube.controllers.endpointslice.reconciler import CONTROLLER, plan_slices, service_keys, with_trigger_time
@@ -89,8 +89,8 @@ class EndpointSliceController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            service_watch(own_key),
-            pod_watch(self._services),
+            build_service_watch(own_key),
+            build_pod_watch(self._services),
             Watch(EndpointSlice, self._keys_for_slice, {BY_SERVICE: _service_keys}),
             Watch(Node),
         )

@@ -85,7 +85,7 @@ def _build_topology_hints(service: Service, zone: str | None, node_name: str) ->
     return EndpointHints(for_zones=zones, for_nodes=nodes) if zones or nodes else None
 
 
-def ports_key(ports: Sequence[EndpointPort]) -> Ports:
+def unordered_ports_key(ports: Sequence[EndpointPort]) -> Ports:
     """Returns a key for a list of ports that does not depend on their order."""
     return tuple(
         sorted(

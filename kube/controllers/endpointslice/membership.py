@@ -13,9 +13,7 @@ from kube.controllers.framework.interface import Watch
 BY_LABEL: Final = "service/label"
 BY_SELECTOR: Final = "service/selector"
 MIN_SYNC_DELAY: Final = 0.05
-"""The minimum number of seconds between two syncs of a Service. Changes during this delay are handled in one
-sync.
-"""
+"""The minimum number of seconds between two syncs of a Service. Changes during this delay are handled in one sync."""
 SYNC_DELAY_PER_POD: Final = 0.0005
 """The additional delay per pod, so that a Service with 1,000 pods is synced at most twice a second."""
 MAX_SYNC_DELAY: Final = 1.0
@@ -63,7 +61,7 @@ def find_pods_for_service(pods: Lister[Pod], service: Service) -> Sequence[Pod]:
     return [pod for pod in found if wanted <= pod.metadata.labels.items()]
 
 
-def endpoint_changed(old: Pod, new: Pod) -> bool:
+def pod_change_affects_endpoints(old: Pod, new: Pod) -> bool:
     """Returns whether a pod update affects its endpoints, ignoring label changes."""
     return (
         (old.metadata.deletion_timestamp is None) != (new.metadata.deletion_timestamp is None)
@@ -81,17 +79,17 @@ def affected_service_keys(services: Lister[Service], old: Pod | None, new: Pod |
         assert pod is not None
         return find_service_keys_for_pod(services, pod)
     if old.metadata.labels == new.metadata.labels:
-        return find_service_keys_for_pod(services, new) if endpoint_changed(old, new) else ()
+        return find_service_keys_for_pod(services, new) if pod_change_affects_endpoints(old, new) else ()
     return dict.fromkeys(
         (*find_service_keys_for_pod(services, old), *find_service_keys_for_pod(services, new))
     )
 
 
-def service_watch(keys: Callable[[Service | None, Service | None], Iterable[str]]) -> Watch[Any]:
+def build_service_watch(keys: Callable[[Service | None, Service | None], Iterable[str]]) -> Watch[Any]:
     return Watch(Service, keys, {BY_SELECTOR: _index_service_by_selector})
 
 
-def pod_watch(services: Lister[Service]) -> Watch[Any]:
+def build_pod_watch(services: Lister[Service]) -> Watch[Any]:
     return Watch(
         Pod, lambda old, new: affected_service_keys(services, old, new), {BY_LABEL: _index_pod_by_labels}
     )

@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import Service
 from kube.api.types.discovery_v1 import Endpoint, EndpointSlice
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.controllers.endpointslice.endpoint import Ports, ports_key
+from kube.controllers.endpointslice.endpoint import Ports, unordered_ports_key
 
 MAX_ENDPOINTS: Final = 100
 SERVICE_NAME: Final = "kubernetes.io/service-name"
@@ -183,9 +183,11 @@ def plan_slices(
     added = removed = 0
     for each in existing:
         if _is_owned_by(each, service):
-            held.setdefault(ports_key(each.ports), []).append(each)
+            held.setdefault(unordered_ports_key(each.ports), []).append(each)
     for ports, endpoints in desired.items():
-        packing = _SlicePacker(new_slice(service, address_type, ports), held.pop(ports_key(ports), ()), most)
+        packing = _SlicePacker(
+            new_slice(service, address_type, ports), held.pop(unordered_ports_key(ports), ()), most
+        )
         packing.pack({_endpoint_key(endpoint): endpoint for endpoint in endpoints})
         create += packing.slices_to_create
         update += packing.slices_to_update
@@ -196,14 +198,14 @@ def plan_slices(
         delete += slices
     if len(existing) == len(delete) and not create:
         placeholder = new_slice(service, address_type, ())
-        if len(delete) == 1 and _matches_placeholder(delete[0], placeholder):
+        if len(delete) == 1 and _matches_placeholder_slice(delete[0], placeholder):
             delete = []
         else:
             create.append(placeholder)
     return replace(_reuse_deleted_slices(service, create, update, delete), added=added, removed=removed)
 
 
-def _matches_placeholder(slice_: EndpointSlice, placeholder: EndpointSlice) -> bool:
+def _matches_placeholder_slice(slice_: EndpointSlice, placeholder: EndpointSlice) -> bool:
     return (
         slice_.metadata.labels == placeholder.metadata.labels
         and slice_.metadata.owner_references == placeholder.metadata.owner_references

@@ -25,12 +25,10 @@ def _index_by_required_label(owner: Any) -> tuple[str]:
 
 
 OWNER_INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_BY_SELECTOR: _index_by_required_label}
-"""The indexes that ``DependentObserver`` needs on the owners' cache to find the owners that could adopt an
-orphan.
-"""
+"""The indexes that ``OwnerKeyMapper`` needs on the owners' cache to find the owners that could adopt an orphan."""
 
 
-class DependentObserver(Generic[T]):
+class OwnerKeyMapper(Generic[T]):
     """A ``Watch.keys`` function for dependents such as pods. It returns the owner's key, or for an orphan the
     keys of all owners that could adopt it. Modelled on addPod, updatePod and deletePod in
     pkg/controller/replicaset/replica_set.go.

@@ -17,9 +17,9 @@ from kube.apimachinery.meta.accessor import controller_of, is_controlled_by, own
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
 from kube.client.typed import TypedClient
-from kube.controllers.framework.dependents import DependentObserver
+from kube.controllers.framework.dependents import OwnerKeyMapper
 from kube.controllers.framework.interface import InvalidObjectError, Keys
-from kube.controllers.framework.ownership import RefManager, parse_owner_selector
+from kube.controllers.framework.ownership import ControllerRefManager, parse_owner_selector
 from kube.controllers.framework.template_hash import template_hash
 
 HASH_LABEL: Final = "controller-revision-hash"
@@ -91,7 +91,7 @@ def find_revisions_to_delete(
     return sorted(dead, key=lambda each: each.revision)[:excess]
 
 
-def make_revision_key_func(observe: DependentObserver[Any]) -> Keys[ControllerRevision]:
+def make_revision_key_func(observe: OwnerKeyMapper[Any]) -> Keys[ControllerRevision]:
     """Returns a ``Watch.keys`` function that requeues the owner when a revision is deleted or orphaned, but
     not when an owned revision is added.
     """
@@ -106,7 +106,7 @@ class RevisionHistory(msgspec.Struct, frozen=True):
     """Manages the ControllerRevisions of all owners of one kind."""
 
     client: TypedClient
-    refs: RefManager
+    refs: ControllerRefManager
     revisions: Lister[ControllerRevision]
     hash_label: str = HASH_LABEL
 

@@ -195,7 +195,7 @@ class ControllerMetrics:
     def observe(self, name: str, value: float, *labels: str) -> None:
         self._families[name].child(*labels).observe(value)
 
-    def count_and_observe(self, total: str, durations: str, seconds: float, *labels: str) -> None:
+    def record_timed_operation(self, total: str, durations: str, seconds: float, *labels: str) -> None:
         """Counts an operation and records its duration."""
         self.inc(total, *labels)
         self.observe(durations, seconds, *labels)

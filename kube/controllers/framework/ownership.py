@@ -122,7 +122,7 @@ class OwnershipChangedError(NotYetError):
     """The owner was replaced or deleted after the cache was read."""
 
 
-class RefManager(Struct, frozen=True):
+class ControllerRefManager(Struct, frozen=True):
     """Adopts and releases objects for their controller. ``finalizers`` are added on adoption and removed on release."""
 
     client: TypedClient
@@ -198,7 +198,7 @@ def parse_owner_selector(owner: Any) -> Selector:
     return from_label_selector(owner.spec.selector)
 
 
-def check_selector(owner: Any, selector: Selector, *, may_be_empty: bool = False) -> None:
+def validate_owner_selector(owner: Any, selector: Selector, *, may_be_empty: bool = False) -> None:
     """Raises InvalidObjectError for an unusable selector. One that does not match the owner's template would
     make the owner create and release pods forever, and an empty one would adopt every orphan in the
     namespace.

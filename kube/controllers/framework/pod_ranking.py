@@ -17,7 +17,7 @@ _PHASES: Final = {"Pending": 0, "Unknown": 1, "Running": 2}
 Rank = tuple[bool, int, bool, int, int, int, int, int, str]
 
 
-def age_bucket(since: Time | None, now: float) -> int:
+def log2_age(since: Time | None, now: float) -> int:
     """Returns the base-2 logarithm of the age in nanoseconds, rounded down, or -1 if there is no timestamp."""
     nanoseconds = 0.0 if since is None else (now - to_seconds(since)) * 1e9
     return int(log2(nanoseconds)) if nanoseconds > 0 else -1
@@ -43,9 +43,9 @@ def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
         ready_since is not None,
         deletion_cost(pod.metadata.annotations) or 0,
         -neighbours,
-        age_bucket(ready_since, now),
+        log2_age(ready_since, now),
         -max_container_restarts(pod),
-        age_bucket(pod.metadata.creation_timestamp, now),
+        log2_age(pod.metadata.creation_timestamp, now),
         pod.metadata.uid,
     )
 

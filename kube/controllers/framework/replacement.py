@@ -34,7 +34,7 @@ def _creation_time(pod: Pod) -> float:
     return 0.0 if created is None else to_seconds(created)
 
 
-def any_recently_rejected(pods: Iterable[Pod], now: float) -> bool:
+def has_recently_rejected_pod(pods: Iterable[Pod], now: float) -> bool:
     """Returns whether any pod was rejected recently enough for backoff to apply."""
     since = now - 2 * REJECTED_BACKOFF.cap
     return any(failed_before_running(pod) and _creation_time(pod) > since for pod in pods)

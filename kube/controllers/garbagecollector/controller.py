@@ -31,9 +31,7 @@ from kube.controllers.garbagecollector.graph import (
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
 """The resources that the garbage collector ignores, because Events have no owners and no dependents."""
 VIRTUAL_RETRY: Final = 1.0
-"""The seconds to wait before rechecking an owner that exists on the server but that no watch has reported
-yet.
-"""
+"""The seconds to wait before rechecking an owner that exists on the server but that no watch has reported yet."""
 
 
 class UnknownOwnerError(NotYetError):
@@ -179,17 +177,15 @@ class GarbageCollector:
         if node.orphaning:
             await self._orphan_dependents(node)
         elif node.virtual:
-            return await self._verify_virtual_owner(node)
+            return await self._check_unseen_owner_exists(node)
         elif node.deleting_dependents:
             await self._delete_dependents(node)
         elif not node.being_deleted:
             await self._attempt_to_delete(node)
         return Result()
 
-    async def _verify_virtual_owner(self, node: GraphNode) -> Result:
-        """Asks the server whether an owner exists that is known only from owner references (a virtual
-        node).
-        """
+    async def _check_unseen_owner_exists(self, node: GraphNode) -> Result:
+        """Asks the server whether an owner exists that is known only from owner references (a virtual node)."""
         identity = node.identity
         if await self._fetch_object(identity) is not None:
             return Result(VIRTUAL_RETRY)
@@ -306,7 +302,7 @@ class GarbageCollector:
 
     # API requests
 
-    async def _call_for_object(
+    async def _call_client_for_object(
         self, method: Callable[..., Any], identity: ObjectIdentity, *args: Any, **options: Any
     ) -> Any:
         """Calls a client method for the object. Raises UnknownOwnerError if its kind is not served."""
@@ -329,7 +325,7 @@ class GarbageCollector:
     async def _fetch_object(self, identity: ObjectIdentity) -> HasMetadata | None:
         """Fetches the object from the server. Returns None if it is missing or has another UID."""
         with ignoring(is_not_found):
-            found: HasMetadata = await self._call_for_object(self._client.get, identity)
+            found: HasMetadata = await self._call_client_for_object(self._client.get, identity)
             return found if found.metadata.uid == identity.uid else None
         return None
 
@@ -342,7 +338,7 @@ class GarbageCollector:
         with ignoring(is_not_found):
             if kind == "merge" and (held := await self._fetch_object(identity)) is not None:
                 patch = to_merge_patch(patch, held.metadata)
-            await self._call_for_object(self._client.patch, identity, patch, type=kind)
+            await self._call_client_for_object(self._client.patch, identity, patch, type=kind)
 
     async def _delete_object(self, node: GraphNode, policy: PropagationPolicy) -> None:
         """Deletes the object, unless its owner references have changed since they were checked."""
@@ -369,7 +365,7 @@ class GarbageCollector:
         self, identity: ObjectIdentity, version: str | None, policy: PropagationPolicy
     ) -> None:
         only = Preconditions(uid=identity.uid, resource_version=version)
-        await self._call_for_object(
+        await self._call_client_for_object(
             self._client.delete, identity, propagation_policy=policy, preconditions=only
         )
 
@@ -384,4 +380,4 @@ class GarbageCollector:
         version = held.metadata.resource_version
         patch = {"metadata": {"resourceVersion": version, "uid": identity.uid, "finalizers": left}}
         with ignoring(is_not_found):
-            await self._call_for_object(self._client.patch, identity, patch, type="merge")
+            await self._call_client_for_object(self._client.patch, identity, patch, type="merge")

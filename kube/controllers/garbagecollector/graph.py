@@ -290,11 +290,11 @@ class OwnershipGraph:
         if not node.virtual:
             if node.identity == identity:
                 return self._remove_node(node)
-            return self._mark_absent_for_dependents(node.dependents.values(), identity)
+            return self._mark_owner_absent(node.dependents.values(), identity)
         others = [each for each in node.dependents.values() if not each.depends_on(identity)]
         if not others:
             return self._remove_node(node)
-        attempts = self._mark_absent_for_dependents(node.dependents.values(), identity)
+        attempts = self._mark_owner_absent(node.dependents.values(), identity)
         if node.identity == identity:
             alternative = self._find_alternate_identity(others, identity)
             if alternative is not None:
@@ -302,9 +302,7 @@ class OwnershipGraph:
                 attempts.append(identity.uid)
         return attempts
 
-    def _mark_absent_for_dependents(
-        self, dependents: Iterable[GraphNode], identity: ObjectIdentity
-    ) -> list[str]:
+    def _mark_owner_absent(self, dependents: Iterable[GraphNode], identity: ObjectIdentity) -> list[str]:
         """Marks the owner as absent, and returns the UIDs of the dependents that refer to exactly this identity."""
         matching = [each.identity.uid for each in dependents if each.depends_on(identity)]
         if matching:

@@ -15,15 +15,15 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.time import from_seconds
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
-from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
 from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys
 from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
     INDEXES,
-    RefManager,
-    check_selector,
+    ControllerRefManager,
     parse_owner_selector,
     resolve_controller_ref,
+    validate_owner_selector,
 )
 from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, BatchResult, PodControl
@@ -39,13 +39,13 @@ from kube.controllers.job.conditions import (
     is_finished,
     new_job_condition,
 )
-from kube.controllers.job.decision import PodActions, decide_pod_actions, desired_active_count
+from kube.controllers.job.decision import PodActions, decide_pod_actions, desired_active_pod_count
 from kube.controllers.job.metrics import JobMetrics, SyncOutcome
 from kube.controllers.job.observation import FINALIZER, JobObservation, has_tracking_finalizer, observe_job
 from kube.controllers.job.tracking import (
     TrackingPlan,
     build_final_status,
-    flush_uncounted_pods,
+    move_uncounted_pods_to_counters,
     plan_pod_tracking,
 )
 
@@ -64,9 +64,7 @@ MAX_SYNC_DELAY: Final = 1.0
 
 
 class JobController:
-    """Reconciles Jobs. Work queue keys are either a Job's ``namespace/name`` or an orphan pod's
-    ``~namespace/name``.
-    """
+    """Reconciles Jobs. Work queue keys are either a Job's ``namespace/name`` or an orphan pod's ``~namespace/name``."""
 
     name = "job"
     workers = 5
@@ -76,11 +74,11 @@ class JobController:
         self._jobs = environment.listers.lister(Job)
         self._pods = environment.listers.lister(Pod)
         self._control = PodControl(environment)
-        self._refs = RefManager(environment.client, environment.gather, (FINALIZER,))
+        self._refs = ControllerRefManager(environment.client, environment.gather, (FINALIZER,))
         self._pacing = ReconcileThrottle(environment.monotonic, pace=DELAY_PER_POD, longest=MAX_SYNC_DELAY)
         self._metrics = JobMetrics(environment.metrics)
         self._backoff: dict[str, BackoffRecord] = {}
-        self._observer = DependentObserver("Job", "batch", self._jobs, parse_owner_selector)
+        self._observer = OwnerKeyMapper("Job", "batch", self._jobs, parse_owner_selector)
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
@@ -167,7 +165,7 @@ class JobController:
     async def _sync(self, key: str, job: Job, sync: SyncOutcome) -> float | None:
         """Syncs one Job, and returns the seconds until it is requeued."""
         selector = parse_owner_selector(job)
-        check_selector(job, selector, may_be_empty=True)
+        validate_owner_selector(job, selector, may_be_empty=True)
         pods = await self._refs.claim(job, selector, self._pods, Pod)
         now = self._environment.now()
         seen = observe_job(job, pods, self._backoff.get(key, BackoffRecord()), now)
@@ -178,7 +176,7 @@ class JobController:
             wait, more = None, False
         else:
             status, verdict, error, wait = await self._manage_job_pods(seen, sync)
-            more = abs(desired_active_count(seen) - len(seen.active)) > BURST
+            more = abs(desired_active_pod_count(seen) - len(seen.active)) > BURST
         tracking = plan_pod_tracking(seen, status, verdict)
         more |= not tracking.complete
         self._pacing.record_scan(key, job.metadata.generation, len(pods), more=more)
@@ -288,7 +286,9 @@ class JobController:
             self._backoff[key] = backoff
         self._metrics.count_failure_policy_matches(job, tracking.remove)
         freed, error = await self._patch_pods(tracking.remove, REMOVE_FINALIZER_PATCH)
-        job_after = replace(job, status=flush_uncounted_pods(job.status, tracking.finalizers - freed))
+        job_after = replace(
+            job, status=move_uncounted_pods_to_counters(job.status, tracking.finalizers - freed)
+        )
         status = None
         if verdict is not None and tracking.complete and error is None:
             status = build_final_status(job_after, verdict, self._environment.now())

@@ -28,7 +28,7 @@ from kube.controllers.job.observation import (
     FINALIZER,
     JobObservation,
     has_tracking_finalizer,
-    only_replaces_failed_pods,
+    waits_for_pod_termination,
 )
 from kube.controllers.job.policies import match_pod_failure_policy
 
@@ -52,7 +52,7 @@ class PodActions(Struct, frozen=True):
         return "pods_created" if self.create or self.wait is not None else "tracking"
 
 
-def desired_active_count(seen: JobObservation) -> int:
+def desired_active_pod_count(seen: JobObservation) -> int:
     spec = seen.job.spec
     parallelism = 1 if spec.parallelism is None else spec.parallelism
     if spec.completions is None:
@@ -63,11 +63,11 @@ def desired_active_count(seen: JobObservation) -> int:
 def decide_pod_actions(seen: JobObservation, now: float) -> PodActions:
     if seen.job.spec.suspend:
         return PodActions(delete=tuple(_select_pods_to_remove(seen, len(seen.active), now)))
-    wanted = desired_active_count(seen)
+    wanted = desired_active_pod_count(seen)
     excess = _select_pods_to_remove(seen, max(0, len(seen.active) - wanted), now)[:BURST]
     if excess:
         return PodActions(delete=tuple(excess))
-    held = seen.terminating if only_replaces_failed_pods(seen.job) else 0
+    held = seen.terminating if waits_for_pod_termination(seen.job) else 0
     missing = wanted - held - len(seen.active)
     decision = _plan_pod_creation(seen, min(missing, BURST), now) if missing > 0 else PodActions()
     track = tuple(pod for pod in seen.active if not has_tracking_finalizer(pod))
@@ -96,7 +96,7 @@ def _plan_pod_creation(seen: JobObservation, count: int, now: float) -> PodActio
 def _first_pending_indexes(seen: JobObservation, count: int) -> list[int]:
     """Returns the lowest indexes that are unfinished and have no pod."""
     taken = seen.succeeded_indexes.with_indexes(get_completion_indexes(seen.active))
-    if only_replaces_failed_pods(seen.job):
+    if waits_for_pod_termination(seen.job):
         taken = taken.with_indexes(
             get_completion_indexes(pod for pod in seen.pods if is_pod_terminating(pod))
         )
@@ -142,7 +142,7 @@ def _select_pods_to_remove(seen: JobObservation, at_least: int, now: float) -> l
     removed: list[Pod] = []
     left: Sequence[Pod] = sorted(seen.active, key=lambda pod: deletion_rank(pod, 0, now))
     if is_indexed(seen.job):
-        removed, left = _split_duplicates(left, seen.job.spec.completions or 0)
+        removed, left = _split_off_duplicate_index_pods(left, seen.job.spec.completions or 0)
     return removed + list(left[: max(0, at_least - len(removed))])
 
 
@@ -154,7 +154,7 @@ def _has_invalid_or_duplicate_index(seen: JobObservation) -> bool:
     return len(valid) < len(seen.active)
 
 
-def _split_duplicates(ranked: Sequence[Pod], completions: int) -> tuple[list[Pod], list[Pod]]:
+def _split_off_duplicate_index_pods(ranked: Sequence[Pod], completions: int) -> tuple[list[Pod], list[Pod]]:
     """Splits the pods into those to remove and those to keep. Of the pods with the same completion index, the
     one that has progressed furthest is kept.
     """

@@ -32,7 +32,7 @@ class JobMetrics:
 
     def count_sync(self, job: Job, sync: SyncOutcome, seconds: float) -> None:
         labels = (_completion_mode(job), "error" if sync.failed else "success", sync.action)
-        self._meter.count_and_observe("job_syncs_total", "job_sync_duration_seconds", seconds, *labels)
+        self._meter.record_timed_operation("job_syncs_total", "job_sync_duration_seconds", seconds, *labels)
 
     def count_created_pods(self, seen: JobObservation, outcome: BatchResult) -> None:
         reason = "new"

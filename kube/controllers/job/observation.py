@@ -44,7 +44,7 @@ def has_tracking_finalizer(pod: Pod) -> bool:
     return FINALIZER in pod.metadata.finalizers
 
 
-def only_replaces_failed_pods(job: Job) -> bool:
+def waits_for_pod_termination(job: Job) -> bool:
     """Returns whether pods are replaced only once they have terminated, rather than as soon as deletion
     starts (KEP-3939).
     """
@@ -65,7 +65,7 @@ def is_pod_failed(job: Job, pod: Pod) -> bool:
         return False
     if pod.status.phase == POD_FAILED:
         return True
-    if only_replaces_failed_pods(job):
+    if waits_for_pod_termination(job):
         return False
     return pod.metadata.deletion_timestamp is not None and pod.status.phase != POD_SUCCEEDED
 
@@ -110,7 +110,7 @@ def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: floa
     job = initialize_status(job, now)
     active = tuple(active_pods(pods))
     uncounted = job.status.uncounted_terminated_pods or UncountedTerminatedPods()
-    fresh = [pod for pod in pods if _is_uncounted(job, pod)]
+    fresh = [pod for pod in pods if _is_pod_uncounted(job, pod)]
     new_succeeded = [
         pod
         for pod in fresh
@@ -140,7 +140,7 @@ def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: floa
     verdict = (
         find_true_condition(job, SUCCESS_CRITERIA_MET, FAILURE_TARGET)
         or _find_failure_condition(job, pods, failed, deadline, now)
-        or _find_index_condition(job, succeeded_indexes, failed_indexes, now)
+        or _outcome_condition_from_indexes(job, succeeded_indexes, failed_indexes, now)
     )
     return JobObservation(
         job=job,
@@ -160,7 +160,7 @@ def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: floa
     )
 
 
-def _is_uncounted(job: Job, pod: Pod) -> bool:
+def _is_pod_uncounted(job: Job, pod: Pod) -> bool:
     """Returns whether the pod still has to be counted once it terminates."""
     return has_tracking_finalizer(pod) and (not is_indexed(job) or get_valid_index(job, pod) is not None)
 
@@ -252,7 +252,7 @@ def _is_past_restart_limit(job: Job, pods: Sequence[Pod], limit: int) -> bool:
     return count > 0 if limit == 0 else count >= limit
 
 
-def _find_index_condition(
+def _outcome_condition_from_indexes(
     job: Job, succeeded: IndexSet, failed: IndexSet | None, now: float
 ) -> JobCondition | None:
     if failed is not None:

@@ -46,7 +46,7 @@ def plan_pod_tracking(seen: JobObservation, status: JobStatus, verdict: JobCondi
     job = seen.job
     tracked = [pod for pod in seen.pods if has_tracking_finalizer(pod)]
     finalizers = frozenset(pod.metadata.uid for pod in tracked)
-    status = flush_uncounted_pods(status, finalizers)
+    status = move_uncounted_pods_to_counters(status, finalizers)
     uncounted = status.uncounted_terminated_pods or UncountedTerminatedPods()
     succeeded, failed = list(uncounted.succeeded), list(uncounted.failed)
     new_indexes: list[int] = []
@@ -117,7 +117,7 @@ def _update_status_indexes(seen: JobObservation, status: JobStatus, new: list[in
     return replace(status, succeeded=len(succeeded), completed_indexes=str(succeeded), failed_indexes=failed)
 
 
-def flush_uncounted_pods(status: JobStatus, finalizers: Collection[str]) -> JobStatus:
+def move_uncounted_pods_to_counters(status: JobStatus, finalizers: Collection[str]) -> JobStatus:
     """Returns the status with each pod that has lost its finalizer removed from ``uncountedTerminatedPods``
     and added to the succeeded or failed count.
     """

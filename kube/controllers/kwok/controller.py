@@ -190,9 +190,9 @@ class KwokController:
         if key == _STAGES:
             return self._reload_stages()
         if key.startswith(_USAGES):
-            return self._reload_usages(key.removeprefix(_USAGES))
+            return self._reload_resource_usages(key.removeprefix(_USAGES))
         if key.startswith(_UNUSED):
-            return self._warn_unsupported(*key.removeprefix(_UNUSED).split(" "))
+            return self._warn_unsupported_object(*key.removeprefix(_UNUSED).split(" "))
         if key.startswith(_LEASE):
             return await self._renew_node_lease(key.removeprefix(_LEASE))
         resource, _, name = key.partition(" ")
@@ -206,9 +206,9 @@ class KwokController:
             if gvr == _PODS:
                 self._player.addresses.release_pod_ip(name)
             return Result()
-        if gvr == _NODES and not await self._manage_node(obj):
+        if gvr == _NODES and not await self._start_simulating_node(obj):
             return Result()
-        if gvr == _PODS and not self._is_managed(self._nodes.get_by_key(obj.spec.node_name)):
+        if gvr == _PODS and not self._is_simulated_node(self._nodes.get_by_key(obj.spec.node_name)):
             return Result()
         lifecycle = self._lifecycles.get(gvr)
         if lifecycle is None or obj.metadata.annotations.get(IGNORED[0]) == IGNORED[1]:
@@ -216,19 +216,19 @@ class KwokController:
         return await self._run_next_stage(key, gvr, obj, lifecycle)
 
     @staticmethod
-    def _is_managed(node: Node | None) -> bool:
+    def _is_simulated_node(node: Node | None) -> bool:
         return (
             node is not None
             and node.metadata.annotations.get(MANAGED) == "fake"
             and not _is_registered_by_kubelet(node)
         )
 
-    async def _manage_node(self, node: Node) -> bool:
+    async def _start_simulating_node(self, node: Node) -> bool:
         """Starts a simulated kubelet for the node, or starts renewing its Lease if Stages simulate it
         instead. Returns whether Stages simulate the node.
         """
         name, machines = node.metadata.name, self._machines
-        if not self._is_managed(node):
+        if not self._is_simulated_node(node):
             if node.metadata.annotations.get(MANAGED) == "fake":
                 why = f"{MANAGED} has no effect on a Node that a kubelet has registered: create another Node"
                 self._environment.recorder.event(node, WARNING, "NoEffect", why)
@@ -261,7 +261,7 @@ class KwokController:
     async def _renew_node_lease(self, name: str) -> Result:
         """Renews the Lease of a node that is driven by Stages."""
         node, now = self._nodes.get_by_key(name), micro_from_seconds(self._environment.now())
-        if node is None or not self._is_managed(node) or not self._has_node_or_pod_stages:
+        if node is None or not self._is_simulated_node(node) or not self._has_node_or_pod_stages:
             self._leased.discard(name)
             return Result()
         try:
@@ -302,7 +302,7 @@ class KwokController:
             self._requeue_all(gvr)
         return Result()
 
-    def _warn_unsupported(self, plural: str, name: str) -> Result:
+    def _warn_unsupported_object(self, plural: str, name: str) -> Result:
         """Records a warning event that the object has no effect, and suggests an alternative."""
         obj = self._get_lister((*RESOURCE[:2], plural)).get_by_key(name)
         if obj is not None:
@@ -310,7 +310,7 @@ class KwokController:
             self._environment.recorder.event(obj, WARNING, "NoEffect", why)
         return Result()
 
-    def _reload_usages(self, plural: str) -> Result:
+    def _reload_resource_usages(self, plural: str) -> Result:
         found = self._get_lister((*RESOURCE[:2], plural)).list()
         for obj, mistake in self._usages.replace_rules(plural, found):
             self._environment.recorder.event(obj, WARNING, "InvalidUsage", mistake)

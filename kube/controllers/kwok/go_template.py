@@ -102,9 +102,9 @@ class _TemplateParser:
             case "range":
                 return self._parse_range(rest)
             case "break":
-                return lambda _: _raise(_Break())
+                return lambda _: _raise_loop_control(_Break())
             case "continue":
-                return lambda _: _raise(_Continue())
+                return lambda _: _raise_loop_control(_Continue())
             case "define" | "template" | "block":
                 raise TemplateError(f"{word} is not supported")
         names, value = ExpressionParser(text).parse_pipeline()
@@ -192,5 +192,5 @@ def _combine_steps(steps: Sequence[Step]) -> Step:
     return run
 
 
-def _raise(signal: Exception) -> NoReturn:
+def _raise_loop_control(signal: Exception) -> NoReturn:
     raise signal

@@ -159,7 +159,7 @@ def _compute_weight(stage: Stage, subject: EvaluatedObject) -> int:
     spec = stage.spec
     if spec.weight_from is None:
         return spec.weight
-    found = _evaluate_source(spec.weight_from, subject)
+    found = _evaluate_expression_from(spec.weight_from, subject)
     if found is None:
         return spec.weight
     try:
@@ -168,7 +168,7 @@ def _compute_weight(stage: Stage, subject: EvaluatedObject) -> int:
         return _UNSET
 
 
-def _evaluate_source(source: ExpressionFrom, subject: EvaluatedObject) -> Any:
+def _evaluate_expression_from(source: ExpressionFrom, subject: EvaluatedObject) -> Any:
     """Returns the expression's value, or None if it has no result or fails."""
     if source.cel is not None:
         with suppress(EvaluationError):
@@ -184,7 +184,7 @@ def _resolve_duration(
     timestamp. Returns None if there is no value.
     """
     default = None if milliseconds is None else milliseconds / 1000
-    found = None if source is None else _evaluate_source(source, subject)
+    found = None if source is None else _evaluate_expression_from(source, subject)
     if source is not None and source.cel is not None and isinstance(found, int | float):
         return found / NANO  # a CEL duration or a number of nanoseconds
     if not isinstance(found, str):

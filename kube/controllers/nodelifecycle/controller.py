@@ -35,8 +35,8 @@ from kube.controllers.nodelifecycle.roster import NodeTracker, ObservedNode
 from kube.controllers.nodelifecycle.taints import (
     Changes,
     immediate_taint_changes,
+    plan_no_execute_removal,
     readiness_taint_changes,
-    remove_no_execute_changes,
     write_taints,
 )
 from kube.controllers.nodelifecycle.zones import EvictionRates, Zone, update_zones
@@ -208,7 +208,7 @@ class NodeLifecycleController:
         await self._gather_and_log_errors(
             [partial(self._mark_node_pods_not_ready, name) for name in tuple(self._to_mark)]
         )
-        await self._handle_disruption(now)
+        await self._update_zone_disruption_states(now)
 
     def _sync_known_nodes(self, nodes: tuple[Node, ...], leases: Mapping[str, Lease], now: float) -> None:
         """Records new, changed and deleted nodes."""
@@ -257,7 +257,7 @@ class NodeLifecycleController:
             if is_heartbeat_overdue(each.health, now, grace=grace, startup_grace=startup)
         ]
 
-    async def _recheck_lease(self, known: ObservedNode) -> bool:
+    async def _has_newer_lease_on_server(self, known: ObservedNode) -> bool:
         """Returns whether the server has a newer Lease than the cache, and records it as a heartbeat if so.
         Raises ApiError.
         """
@@ -275,7 +275,7 @@ class NodeLifecycleController:
         if conditions is node.status.conditions:
             return
         try:
-            if await self._recheck_lease(known):
+            if await self._has_newer_lease_on_server(known):
                 return
             wanted = replace(node, status=replace(node.status, conditions=conditions))
             written = await self._client.update_status(wanted)
@@ -326,7 +326,7 @@ class NodeLifecycleController:
             if isinstance(result, Exception):
                 raise result
 
-    async def _handle_disruption(self, now: float) -> None:
+    async def _update_zone_disruption_states(self, now: float) -> None:
         ready: dict[str, list[bool]] = {}
         populated: dict[str, Zone] = {}
         for (key, is_counted, is_ready), nodes in self._roster.shares.items():
@@ -343,7 +343,7 @@ class NodeLifecycleController:
                 self._get_or_create_zone(known.zone).remove_node(name)
             await self._gather_and_log_errors(
                 [
-                    partial(self._update_taints, remove_no_execute_changes, known.node)
+                    partial(self._update_taints, plan_no_execute_removal, known.node)
                     for known in self._known.values()
                 ]
             )

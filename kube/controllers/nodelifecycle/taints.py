@@ -35,7 +35,7 @@ Changes = tuple[tuple[Taint, ...], tuple[Taint, ...]]
 """Taints to add and to remove."""
 
 
-def no_schedule_changes(node: Node) -> Changes:
+def plan_no_schedule_taints(node: Node) -> Changes:
     """Returns the NoSchedule taint changes required by the node's conditions and ``spec.unschedulable``."""
     wanted = {
         key: None
@@ -50,7 +50,7 @@ def no_schedule_changes(node: Node) -> Changes:
     return add, tuple(taint for taint in held if taint.key not in wanted)
 
 
-def no_execute_changes(node: Node, ready: str) -> Changes:
+def plan_no_execute_taints(node: Node, ready: str) -> Changes:
     wanted = NO_EXECUTE.get(ready)
     held = [t for t in node.spec.taints if t.effect == taints.NO_EXECUTE and t.key in NO_EXECUTE.values()]
     add: tuple[Taint, ...] = ()
@@ -62,12 +62,12 @@ def no_execute_changes(node: Node, ready: str) -> Changes:
 def readiness_taint_changes(node: Node) -> Changes:
     """Returns the NoExecute taint changes required by the node's Ready condition."""
     condition = find_condition(node.status.conditions, nodes.NODE_READY)
-    return ((), ()) if condition is None else no_execute_changes(node, condition.status)
+    return ((), ()) if condition is None else plan_no_execute_taints(node, condition.status)
 
 
-def remove_no_execute_changes(node: Node) -> Changes:
+def plan_no_execute_removal(node: Node) -> Changes:
     """Returns the changes that remove the NoExecute taints, regardless of the node's readiness."""
-    return (), no_execute_changes(node, "True")[1]
+    return (), plan_no_execute_taints(node, "True")[1]
 
 
 def immediate_taint_changes(node: Node) -> Changes:
@@ -75,8 +75,8 @@ def immediate_taint_changes(node: Node) -> Changes:
     NoExecute taints from a ready node. Both are applied together, because pods scheduled in between would be
     evicted.
     """
-    add, remove = no_schedule_changes(node)
-    return add, (*remove, *remove_no_execute_changes(node)[1]) if nodes.is_node_ready(node) else remove
+    add, remove = plan_no_schedule_taints(node)
+    return add, (*remove, *plan_no_execute_removal(node)[1]) if nodes.is_node_ready(node) else remove
 
 
 def apply_taint_changes(

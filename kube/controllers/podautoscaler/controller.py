@@ -138,7 +138,7 @@ class HorizontalPodAutoscalerController:
             raise
         finally:
             took, labels = self._environment.monotonic() - look.monotonic, (look.action, look.error)
-            self._meter.count_and_observe(
+            self._meter.record_timed_operation(
                 "reconciliations_total", "reconciliation_duration_seconds", took, *labels
             )
         if status != autoscaler.status:
@@ -267,7 +267,7 @@ class HorizontalPodAutoscalerController:
                 statuses.append(MetricStatus())
                 look.error = "internal"
             took = self._environment.monotonic() - since
-            self._meter.count_and_observe(
+            self._meter.record_timed_operation(
                 "metric_computation_total", "metric_computation_duration_seconds", took, *labels
             )
         look.metrics = tuple(statuses)

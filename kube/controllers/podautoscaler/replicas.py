@@ -54,7 +54,7 @@ class _PodsByReadiness(Struct):
     missing: list[str]
 
 
-def _is_cpu_sample_unready(pod: Pod, usage: Usage, now: float) -> bool:
+def _is_cpu_sample_from_startup(pod: Pod, usage: Usage, now: float) -> bool:
     """Returns whether the pod is still starting, so that its CPU usage must be ignored."""
     condition, started = find_condition(pod.status.conditions, POD_READY), pod.status.start_time
     if condition is None or started is None:
@@ -77,7 +77,7 @@ def _group_pods(
             groups.unready.append(name)
         elif name not in usages:
             groups.missing.append(name)
-        elif resource == "cpu" and _is_cpu_sample_unready(pod, usages[name], now):
+        elif resource == "cpu" and _is_cpu_sample_from_startup(pod, usages[name], now):
             groups.unready.append(name)
         else:
             groups.used[name] = usages[name].value

@@ -106,7 +106,7 @@ def _get_tolerance(rules: HPAScalingRules | None) -> float:
 
 async def _evaluate_resource_metric(ask: MetricQuery, source: Any) -> MetricResult:
     target = ask.build_target(source.target, source.name)
-    proposal = await _propose_from_resource_usage(ask, target)
+    proposal = await _propose_replicas_from_usage(ask, target)
     status = ResourceMetricStatus(name=source.name, current=_usage_status(source.name, proposal))
     return MetricResult(
         proposal.replicas, _describe_target(target), MetricStatus(type="Resource", resource=status)
@@ -115,7 +115,7 @@ async def _evaluate_resource_metric(ask: MetricQuery, source: Any) -> MetricResu
 
 async def _evaluate_container_metric(ask: MetricQuery, source: Any) -> MetricResult:
     target = ask.build_target(source.target, source.name, source.container)
-    proposal = await _propose_from_resource_usage(ask, target)
+    proposal = await _propose_replicas_from_usage(ask, target)
     status = ContainerResourceMetricStatus(
         name=source.name, container=source.container, current=_usage_status(source.name, proposal)
     )
@@ -146,7 +146,7 @@ async def _evaluate_object_metric(ask: MetricQuery, source: Any) -> MetricResult
         context = f"failed to get {metric.name} object metric: " if shared else ""
         message = f"unable to get metric {metric.name} on {what}: {error}"
         raise MetricError(message, context) from error
-    replicas, current = _propose_from_value(ask, wanted, value)
+    replicas, current = _propose_replicas_from_value(ask, wanted, value)
     name = _describe_external_metric(metric) if shared else f"{described.kind} metric {metric.name}"
     status = ObjectMetricStatus(metric=metric, described_object=described, current=current)
     return MetricResult(replicas, name, MetricStatus(type="Object", object=status))
@@ -161,7 +161,7 @@ async def _evaluate_external_metric(ask: MetricQuery, source: Any) -> MetricResu
         shared = f"{metric.name} external metric: "
         context = f"failed to get {shared if wanted.value is None else f'external metric {metric.name}: '}"
         raise MetricError(f"unable to get external metric {what}: {error}", context) from error
-    replicas, current = _propose_from_value(ask, wanted, value)
+    replicas, current = _propose_replicas_from_value(ask, wanted, value)
     status = ExternalMetricStatus(metric=metric, current=current)
     return MetricResult(
         replicas, _describe_external_metric(metric), MetricStatus(type="External", external=status)
@@ -191,7 +191,7 @@ async def compute_replicas_for_metric(question: MetricQuery, metric: MetricSpec)
         raise MetricEvaluationError(f"FailedGet{metric.type}Metric", name.format(source), error) from error
 
 
-async def _propose_from_resource_usage(ask: MetricQuery, target: ScalingTarget) -> ReplicaProposal:
+async def _propose_replicas_from_usage(ask: MetricQuery, target: ScalingTarget) -> ReplicaProposal:
     pods = ask.pods
     try:
         used = await get_resource_usage(
@@ -203,7 +203,9 @@ async def _propose_from_resource_usage(ask: MetricQuery, target: ScalingTarget) 
         raise MetricError(f"failed to get {target.resource} {kind}: {error}") from error
 
 
-def _propose_from_value(ask: MetricQuery, wanted: MetricTarget, value: int) -> tuple[int, MetricValueStatus]:
+def _propose_replicas_from_value(
+    ask: MetricQuery, wanted: MetricTarget, value: int
+) -> tuple[int, MetricValueStatus]:
     """Returns the replica count and the status value for an object or external metric."""
     pods, target = ask.pods, ask.build_target(wanted)
     if wanted.value is None:

@@ -10,13 +10,22 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import controller_of
 from kube.client.cache.lister import Lister
 from kube.controllers.framework import pod_ranking
-from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
 from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
 from kube.controllers.framework.metrics import ControllerMetrics
-from kube.controllers.framework.ownership import BY_CONTROLLER, INDEXES, RefManager, check_selector
+from kube.controllers.framework.ownership import (
+    BY_CONTROLLER,
+    INDEXES,
+    ControllerRefManager,
+    validate_owner_selector,
+)
 from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, PodControl, pod_from_template
-from kube.controllers.framework.replacement import ReplacementBackoff, any_recently_rejected, shortest_delay
+from kube.controllers.framework.replacement import (
+    ReplacementBackoff,
+    has_recently_rejected_pod,
+    shortest_delay,
+)
 from kube.controllers.replicaset.kinds import REPLICA_SET, REPLICATION_CONTROLLER, ReplicaOwnerKind
 from kube.controllers.replicaset.status import calculate_status
 
@@ -33,14 +42,14 @@ class ReplicaSetController:
         self._owners: Lister[Any] = environment.listers.lister(kind.type)
         self._pods = environment.listers.lister(Pod)
         self._control = PodControl(environment)
-        self._refs = RefManager(environment.client, environment.gather)
+        self._refs = ControllerRefManager(environment.client, environment.gather)
         self._pacing = ReconcileThrottle(environment.monotonic)
         self._replacements = ReplacementBackoff(environment.monotonic)
         self._meter = ControllerMetrics(environment.metrics, "replicaset_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
         kind = self._kind
-        observer = DependentObserver(kind.kind, kind.group, self._owners, kind.selector)
+        observer = OwnerKeyMapper(kind.kind, kind.group, self._owners, kind.selector)
         return (
             Watch(kind.type, own_key, {**INDEXES, **OWNER_INDEXES}),
             Watch(Pod, observer, INDEXES),
@@ -61,7 +70,7 @@ class ReplicaSetController:
 
     async def _sync(self, key: str, owner: Any) -> Result:
         selector = self._kind.selector(owner)
-        check_selector(owner, selector)
+        validate_owner_selector(owner, selector)
         pods = await self._refs.claim(owner, selector, self._pods, Pod, may_change=is_pod_active)
         active = active_pods(pods)
         terminating = 0 if len(active) == len(pods) else sum(map(is_pod_terminating, pods))
@@ -69,7 +78,7 @@ class ReplicaSetController:
         pause: float | None = None
         if len(active) < (owner.spec.replicas or 0) and (
             self._replacements.was_recently_replaced(key)
-            or any_recently_rejected(pods, self._environment.now())
+            or has_recently_rejected_pod(pods, self._environment.now())
         ):
             pause = self._replacements.reserve_or_get_delay(key) or None
         if owner.metadata.deletion_timestamp is None and pause is None:

@@ -14,7 +14,7 @@ from kube.apimachinery.meta.accessor import has_condition
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.client.workqueue import NotYetError
-from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
 from kube.controllers.framework.history import RevisionHistory, decode_template, make_revision_key_func
 from kube.controllers.framework.interface import (
     Environment,
@@ -24,7 +24,12 @@ from kube.controllers.framework.interface import (
     describe_stale_keys,
     own_key,
 )
-from kube.controllers.framework.ownership import INDEXES, RefManager, check_selector, parse_owner_selector
+from kube.controllers.framework.ownership import (
+    INDEXES,
+    ControllerRefManager,
+    parse_owner_selector,
+    validate_owner_selector,
+)
 from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import BURST, slow_start_batch_sizes
 from kube.controllers.framework.replacement import ReplacementBackoff, failed_before_running, shortest_delay
@@ -73,7 +78,7 @@ class StatefulSetController:
         self._sets = environment.listers.lister(StatefulSet)
         self._pods = environment.listers.lister(Pod)
         self._claims = environment.listers.lister(PersistentVolumeClaim)
-        self._refs = RefManager(environment.client, environment.gather)
+        self._refs = ControllerRefManager(environment.client, environment.gather)
         revisions = environment.listers.lister(ControllerRevision)
         self._history = RevisionHistory(environment.client, self._refs, revisions, REVISION_HASH)
         self._pacing = ReconcileThrottle(environment.monotonic, pace=DELAY_PER_POD)
@@ -84,7 +89,7 @@ class StatefulSetController:
         """
 
     def watches(self) -> Sequence[Watch[Any]]:
-        observe = partial(DependentObserver, "StatefulSet", "apps", self._sets, parse_owner_selector)
+        observe = partial(OwnerKeyMapper, "StatefulSet", "apps", self._sets, parse_owner_selector)
         return (
             Watch(StatefulSet, own_key, OWNER_INDEXES),
             Watch(Pod, partial(self._keys_for_pod, observe()), INDEXES),
@@ -93,7 +98,7 @@ class StatefulSetController:
         )
 
     def _keys_for_pod(
-        self, observe: DependentObserver[StatefulSet], old: Pod | None, new: Pod | None
+        self, observe: OwnerKeyMapper[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
         """Enqueues a pod's StatefulSet. When a pod without an owner is deleted, enqueues the StatefulSet that
         may be waiting to create a pod with the same name.
@@ -141,7 +146,7 @@ class StatefulSetController:
     async def _sync(self, key: str, stateful_set: StatefulSet) -> float | None:
         """Syncs one StatefulSet, and returns the seconds until it is requeued."""
         selector = parse_owner_selector(stateful_set)
-        check_selector(stateful_set, selector)
+        validate_owner_selector(stateful_set, selector)
         update, surplus, old = await self._history.sync_revisions(stateful_set)
         revisions = {each.metadata.name: each for each in (*old, *surplus, update)}
         current = revisions.get(stateful_set.status.current_revision, update)
@@ -166,7 +171,7 @@ class StatefulSetController:
             await self._client.update_status(replace(stateful_set, status=status))
         if error is not None:
             raise error
-        await self._truncate_history(
+        await self._delete_old_revisions(
             stateful_set, (*old, *surplus), {view.current, view.update, *map(get_pod_revision, pods)}
         )
         return shortest_delay(wait, seconds_until_available(view))
@@ -185,7 +190,7 @@ class StatefulSetController:
         step.create = [ordinal for name, ordinal in created.items() if not waits.get(name)]
         return shortest_delay(*(wait or None for wait in waits.values()))
 
-    async def _truncate_history(
+    async def _delete_old_revisions(
         self, stateful_set: StatefulSet, old: Iterable[ControllerRevision], live: set[str]
     ) -> None:
         """Deletes unused revisions beyond the history limit, oldest first."""

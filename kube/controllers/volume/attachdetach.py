@@ -81,9 +81,7 @@ class AttachDetachController:
         self._drivers: Lister[CSIDriver] = lister(CSIDriver)
         self._attachments: Lister[VolumeAttachment] = lister(VolumeAttachment)
         self._since: dict[str, Waits] = {}
-        """For each volume, the times at which the controller began to wait for it to be attached or
-        unmounted.
-        """
+        """For each volume, the times at which the controller began to wait for it to be attached or unmounted."""
         self._mounted = MountedVolumes(self._nodes)
         self._warned: dict[str, dict[str, str]] = {}
         """The last warning for each volume and node."""

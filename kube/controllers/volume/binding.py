@@ -44,12 +44,10 @@ DELETABLE: Final = "/tmp"  # noqa: S108  # the same path as upstream
 directory.
 """
 PRE_RESIZE_CAPACITY: Final = "volume.alpha.kubernetes.io/pre-resize-capacity"
-"""The annotation that holds a volume's old size after an expansion, until a node has resized the file
-system.
-"""
+"""The annotation that holds a volume's old size after an expansion, until a node has resized the file system."""
 
 
-class ClaimStep(Struct, frozen=True, kw_only=True):
+class PVCBindingStep(Struct, frozen=True, kw_only=True):
     """The next step for a PVC, which is to bind it to ``volume``, assign a ``storage_class``, request a
     volume from a ``provisioner``, or set its ``phase``.
     """
@@ -89,37 +87,37 @@ def find_best_volume(
     return min(found, key=preference_key, default=None)
 
 
-def next_claim_step(
+def next_pvc_binding_step(
     claim: PersistentVolumeClaim,
     named: PersistentVolume | None,
     volumes: Iterable[PersistentVolume],
     classes: Sequence[StorageClass],
     waiting: Sequence[str],
-) -> ClaimStep:
+) -> PVCBindingStep:
     """Decides the next step for a PVC. ``named`` is the volume in its spec.volumeName, and ``volumes`` are
     the candidates. ``waiting`` holds the names of unscheduled pods that use the PVC.
     """
     if BIND_COMPLETED in claim.metadata.annotations:
-        return _step_for_bound_claim(claim, named)
+        return _next_step_for_bound_pvc(claim, named)
     if claim.spec.volume_name:
-        return _step_for_prebound_claim(claim, named)
+        return _next_step_for_prebound_pvc(claim, named)
     name = pvc_storage_class(claim)
     of_claim = next((each for each in classes if each.metadata.name == name), None)
     delayed = of_claim is not None and of_claim.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
     volume = find_best_volume(claim, volumes, delayed=delayed)
     if volume is not None:
-        return ClaimStep(volume=volume)
+        return PVCBindingStep(volume=volume)
     has_class = claim.spec.storage_class_name is not None or STORAGE_CLASS in claim.metadata.annotations
     if not has_class and (
         default := default_class((each.metadata for each in classes), DEFAULT_STORAGE_CLASS)
     ):
-        return ClaimStep(storage_class=default)
+        return PVCBindingStep(storage_class=default)
     if delayed and SELECTED_NODE not in claim.metadata.annotations:
-        return ClaimStep(phase=PENDING, event=_delayed_binding_event(waiting))
+        return PVCBindingStep(phase=PENDING, event=_delayed_binding_event(waiting))
     if name:
         return _plan_provisioning(name, of_claim)
     message = "no persistent volumes available for this claim and no storage class is set"
-    return ClaimStep(phase=PENDING, event=(NORMAL, "FailedBinding", message))
+    return PVCBindingStep(phase=PENDING, event=(NORMAL, "FailedBinding", message))
 
 
 def _delayed_binding_event(waiting: Sequence[str]) -> EventText:
@@ -130,13 +128,13 @@ def _delayed_binding_event(waiting: Sequence[str]) -> EventText:
     return NORMAL, "WaitForPodScheduled", f"waiting for {pods} to be scheduled"
 
 
-def _plan_provisioning(name: str, storage_class: StorageClass | None) -> ClaimStep:
+def _plan_provisioning(name: str, storage_class: StorageClass | None) -> PVCBindingStep:
     if storage_class is None:
         message = f'storageclass.storage.k8s.io "{name}" not found'
-        return ClaimStep(event=(WARNING, "ProvisioningFailed", message))
+        return PVCBindingStep(event=(WARNING, "ProvisioningFailed", message))
     provisioner = DRIVERS.get(storage_class.provisioner, storage_class.provisioner)
     if provisioner.startswith(IN_TREE):
-        return ClaimStep(
+        return PVCBindingStep(
             event=(WARNING, "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
         )
     message = (
@@ -144,30 +142,32 @@ def _plan_provisioning(name: str, storage_class: StorageClass | None) -> ClaimSt
         "system administrator. If volume creation is delayed, please verify that the provisioner is running and "
         "correctly registered."
     )
-    return ClaimStep(provisioner=provisioner, event=(NORMAL, "ExternalProvisioning", message))
+    return PVCBindingStep(provisioner=provisioner, event=(NORMAL, "ExternalProvisioning", message))
 
 
-def _step_for_prebound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimStep:
+def _next_step_for_prebound_pvc(
+    claim: PersistentVolumeClaim, volume: PersistentVolume | None
+) -> PVCBindingStep:
     """Returns the next step for a PVC that requests a specific volume."""
     if volume is None:
-        return ClaimStep(phase=PENDING)
+        return PVCBindingStep(phase=PENDING)
     if is_bound_to(volume, claim):
-        return ClaimStep(volume=volume)
+        return PVCBindingStep(volume=volume)
     if volume.spec.claim_ref is not None:
         message = f'volume "{volume.metadata.name}" already bound to a different claim.'
-        return ClaimStep(phase=PENDING, event=(WARNING, "FailedBinding", message))
+        return PVCBindingStep(phase=PENDING, event=(WARNING, "FailedBinding", message))
     fault = get_mismatch_reason(volume, claim)
     if fault:
         message = f'Cannot bind to requested volume "{volume.metadata.name}": {fault}'
-        return ClaimStep(phase=PENDING, event=(WARNING, "VolumeMismatch", message))
-    return ClaimStep(volume=volume)
+        return PVCBindingStep(phase=PENDING, event=(WARNING, "VolumeMismatch", message))
+    return PVCBindingStep(volume=volume)
 
 
-def _step_for_bound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> ClaimStep:
+def _next_step_for_bound_pvc(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> PVCBindingStep:
     if volume is not None and (
         volume.spec.claim_ref is None or volume.spec.claim_ref.uid == claim.metadata.uid
     ):
-        return ClaimStep(volume=volume)
+        return PVCBindingStep(volume=volume)
     if not claim.spec.volume_name or volume is None:
         what = "its" if claim.spec.volume_name else "reference to"
         reason, message = (
@@ -178,7 +178,7 @@ def _step_for_bound_claim(claim: PersistentVolumeClaim, volume: PersistentVolume
         reason = "ClaimMisbound"
         message = "Two claims are bound to the same volume, this one is bound incorrectly"
     event = None if claim.status.phase == LOST else (WARNING, reason, message)
-    return ClaimStep(phase=LOST, event=event)
+    return PVCBindingStep(phase=LOST, event=event)
 
 
 def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:

@@ -20,7 +20,7 @@ _OWN_FINALIZER: Final = "kubernetes.io/pv-controller"
 _DRIVER_FINALIZER: Final = "external-provisioner.volume.kubernetes.io/finalizer"
 
 
-def update_claim_migration(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
+def with_pvc_migration_annotation(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
     """Returns the PVC with an up-to-date migrated-to annotation, or the same object if nothing changes."""
     annotations = claim.metadata.annotations
     provisioner = annotations.get(STORAGE_PROVISIONER, annotations.get(LEGACY_STORAGE_PROVISIONER))
@@ -28,7 +28,7 @@ def update_claim_migration(claim: PersistentVolumeClaim) -> PersistentVolumeClai
     return marked
 
 
-def update_volume_migration(volume: PersistentVolume) -> PersistentVolume:
+def with_volume_migration_metadata(volume: PersistentVolume) -> PersistentVolume:
     """Returns the volume with an up-to-date migrated-to annotation and finalizers, or the same object if
     nothing changes.
     """

@@ -31,13 +31,17 @@ from kube.controllers.volume.binding import (
     bind_claim_to_volume,
     clear_claim_ref,
     get_deletion_error,
-    next_claim_step,
+    next_pvc_binding_step,
     next_volume_phase,
     set_claim_phase,
     set_provisioner_annotations,
 )
 from kube.controllers.volume.metrics import register_volume_metrics
-from kube.controllers.volume.migration import MIGRATED_TO, update_claim_migration, update_volume_migration
+from kube.controllers.volume.migration import (
+    MIGRATED_TO,
+    with_pvc_migration_annotation,
+    with_volume_migration_metadata,
+)
 from kube.controllers.volume.pods import BY_CLAIM, INDEX, find_pods_using_claim, is_terminated
 
 UNBOUND = "unbound"
@@ -135,9 +139,9 @@ class PersistentVolumeController:
     # PersistentVolumeClaims
 
     async def _sync_claim(self, claim: PersistentVolumeClaim) -> None:
-        claim = await self._update_if_changed(claim, update_claim_migration(claim))
+        claim = await self._update_if_changed(claim, with_pvc_migration_annotation(claim))
         find = self._volumes.by_index
-        step = next_claim_step(
+        step = next_pvc_binding_step(
             claim,
             self._volumes.get("", claim.spec.volume_name),
             (*find(OF_CLAIM, meta_namespace_key(claim)), *find(FREE, pvc_storage_class(claim))),
@@ -174,12 +178,12 @@ class PersistentVolumeController:
     # PersistentVolumes
 
     async def _sync_volume(self, volume: PersistentVolume) -> None:
-        volume = await self._update_if_changed(volume, update_volume_migration(volume))
+        volume = await self._update_if_changed(volume, with_volume_migration_metadata(volume))
         claim = await self._find_bound_claim(volume)
         phase = next_volume_phase(volume, claim)
         if phase == PENDING:
             assert claim is not None
-            self._enqueue_claim_or_warn(volume, claim)
+            self._enqueue_pvc_or_warn(volume, claim)
         elif phase == RELEASED:
             if volume.status.phase not in (RELEASED, FAILED):
                 volume = await self._set_phase(volume, RELEASED)
@@ -211,7 +215,7 @@ class PersistentVolumeController:
             )
         return None
 
-    def _enqueue_claim_or_warn(self, volume: PersistentVolume, claim: PersistentVolumeClaim) -> None:
+    def _enqueue_pvc_or_warn(self, volume: PersistentVolume, claim: PersistentVolumeClaim) -> None:
         if has_same_volume_mode(volume, claim):
             self._enqueue_after(meta_namespace_key(claim), 0)
             return

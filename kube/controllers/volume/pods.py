@@ -37,6 +37,6 @@ def find_pods_using_claim(claim: PersistentVolumeClaim, pods: Lister[Pod]) -> li
     return [pod for pod in found if not is_terminated(pod)]
 
 
-def is_shut_down(pod: Pod) -> bool:
+def have_containers_stopped(pod: Pod) -> bool:
     """Returns whether the pod's containers have stopped, so that only the API object remains to be deleted."""
     return pod.metadata.deletion_timestamp is not None and pod.metadata.deletion_grace_period_seconds == 0

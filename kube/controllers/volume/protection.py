@@ -26,7 +26,7 @@ from kube.apimachinery.time import from_seconds
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata
 from kube.controllers.framework.interface import NOT_CACHED, Environment, Result, Watch, own_key
-from kube.controllers.volume.pods import BY_CLAIM, INDEX, is_shut_down, is_terminated
+from kube.controllers.volume.pods import BY_CLAIM, INDEX, have_containers_stopped, is_terminated
 
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
@@ -91,7 +91,7 @@ class ClaimProtection:
             return pod_pvc_keys(pod)
         if old.metadata.uid != new.metadata.uid:
             return (*pod_pvc_keys(old), *pod_pvc_keys(new))
-        return pod_pvc_keys(new) if is_shut_down(new) or is_terminated(new) else ()
+        return pod_pvc_keys(new) if have_containers_stopped(new) or is_terminated(new) else ()
 
     async def reconcile(self, key: str) -> Result:
         claim = self._claims.get_by_key(key)
@@ -141,7 +141,7 @@ def _pod_may_mount_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
     """
     return bool(pod.spec.node_name) and any(
         name == claim.metadata.name
-        and not (is_ephemeral and (is_shut_down(pod) or not is_controlled_by(claim, pod)))
+        and not (is_ephemeral and (have_containers_stopped(pod) or not is_controlled_by(claim, pod)))
         for name, is_ephemeral in iter_pod_pvcs(pod)
     )
 
@@ -185,8 +185,8 @@ class AttributesClassProtection:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(VolumeAttributesClass, _make_finalizer_key_func(CLASS_FINALIZER)),
-            Watch(PersistentVolumeClaim, _keys_for_released_classes),
-            Watch(PersistentVolume, _keys_for_released_classes),
+            Watch(PersistentVolumeClaim, _keys_for_unreferenced_classes),
+            Watch(PersistentVolume, _keys_for_unreferenced_classes),
         )
 
     async def reconcile(self, key: str) -> Result:
@@ -216,7 +216,7 @@ def _referenced_class_names(user: PersistentVolume | PersistentVolumeClaim) -> s
     return {name for name in names if name}
 
 
-def _keys_for_released_classes(old: Any, new: Any) -> Iterable[str]:
+def _keys_for_unreferenced_classes(old: Any, new: Any) -> Iterable[str]:
     return (
         ()
         if old is None

@@ -31,7 +31,7 @@ _OPTIONS: Final = (
 )
 
 
-class CallError(RuntimeServiceError):
+class CRICallError(RuntimeServiceError):
     """A failed CRI call. ``code`` is the gRPC status as Go spells it, and ``detail`` is the runtime's message."""
 
     def __init__(self, code: str, detail: str) -> None:
@@ -40,7 +40,7 @@ class CallError(RuntimeServiceError):
         self.detail = detail
 
 
-class UnknownIdError(CallError, NotFoundError):
+class UnknownIdError(CRICallError, NotFoundError):
     """The runtime has no such sandbox, container or image."""
 
 
@@ -53,16 +53,16 @@ class ContainerdClient:
         self._channel = grpc.aio.insecure_channel(endpoint, _OPTIONS)
 
     def _get_channel(self) -> "grpc.aio.Channel":
-        """Returns the gRPC channel. Raises CallError if `open` has not been called."""
+        """Returns the gRPC channel. Raises CRICallError if `open` has not been called."""
         if self._channel is None:
-            raise CallError("Unavailable", "the runtime has not been started")
+            raise CRICallError("Unavailable", "the runtime has not been started")
         return self._channel
 
     async def call(self, method: str, *arguments: object, seconds: float | None = REQUEST_SECONDS) -> bytes:
         """Calls ``Service/Method`` and returns the encoded response. The arguments are the request's fields
         in field number order.
 
-        Raises CallError.
+        Raises CRICallError.
         """
         send: Any = self._get_channel().unary_unary(f"/runtime.v1.{method}")
         try:
@@ -72,7 +72,7 @@ class ContainerdClient:
         return response
 
     async def stream(self, method: str) -> AsyncIterator[bytes]:
-        """Yields the messages of a parameterless streaming method until the connection closes. Raises CallError."""
+        """Yields the messages of a parameterless streaming method until the connection closes. Raises CRICallError."""
         listen: Any = self._get_channel().unary_stream(f"/runtime.v1.{method}")
         call = listen(b"")
         try:
@@ -88,10 +88,10 @@ class ContainerdClient:
             await self._channel.close()
 
 
-def _to_call_error(error: grpc.aio.AioRpcError) -> CallError:
+def _to_call_error(error: grpc.aio.AioRpcError) -> CRICallError:
     code = error.code()
     name = "Canceled" if code is grpc.StatusCode.CANCELLED else code.name.title().replace("_", "")
     detail = error.details() or ""
     if code is grpc.StatusCode.DEADLINE_EXCEEDED and detail == "Deadline Exceeded":
         detail = "context deadline exceeded"
-    return (UnknownIdError if code is grpc.StatusCode.NOT_FOUND else CallError)(name, detail)
+    return (UnknownIdError if code is grpc.StatusCode.NOT_FOUND else CRICallError)(name, detail)

@@ -8,7 +8,7 @@ from typing import Final
 
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
-from kube.cri.containerd.client import CallError, ContainerdClient
+from kube.cri.containerd.client import ContainerdClient, CRICallError
 from kube.cri.containerd.fields import Container
 from kube.cri.containerd.messages import decode, decode_first_field
 from kube.cri.interface import ContainerEvent, ContainerState, EventListener, EventType
@@ -53,7 +53,7 @@ class ContainerEvents:
         has_events = True
         while True:
             try:
-                known = self._emit_differences(known, await self._list_containers())
+                known = self._emit_state_change_events(known, await self._list_containers())
                 if has_events:
                     async for message in self._client.stream("RuntimeService/GetContainerEvents"):
                         event = decode(ContainerEvent, message)
@@ -62,7 +62,7 @@ class ContainerEvents:
                         else:
                             known[event.container_id] = event.pod_uid, event.type
                         self._notify(event)
-            except CallError as error:
+            except CRICallError as error:
                 has_events = error.code != "Unimplemented"
             await self._clock.sleep(RELIST_SECONDS)
 
@@ -73,7 +73,7 @@ class ContainerEvents:
             for each in decode_first_field(tuple[Container, ...], response)
         }
 
-    def _emit_differences(self, known: Known, found: Known) -> Known:
+    def _emit_state_change_events(self, known: Known, found: Known) -> Known:
         """Emits an event for each container whose state differs between ``known`` and ``found``, and returns
         ``found``.
         """

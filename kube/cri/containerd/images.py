@@ -4,7 +4,7 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from kube.apimachinery.gofmt import quote
-from kube.cri.containerd.client import CallError, ContainerdClient
+from kube.cri.containerd.client import ContainerdClient, CRICallError
 from kube.cri.containerd.messages import decode, decode_first_field
 from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
 from kube.cri.stats import ImageFsInfo
@@ -31,7 +31,7 @@ class CRIImages:
             await self._before_pull(spec.image)
         try:
             response = await self._client.call("ImageService/PullImage", spec, auth, seconds=None)
-        except CallError as error:
+        except CRICallError as error:
             if error.code == "Unknown":
                 raise RuntimeServiceError(error.detail) from None
             raise

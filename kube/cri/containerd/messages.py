@@ -15,11 +15,11 @@ import msgspec
 from kube.base.wire.protowire import (
     Value,
     WireError,
-    bytes_field,
     decode_varint,
+    encode_bytes_field,
+    encode_number_field,
+    encode_string_field,
     iter_fields,
-    number_field,
-    string_field,
     to_signed,
 )
 from kube.cri.containerd.fields import FIELDS, NAMES
@@ -69,7 +69,7 @@ def encode(message: msgspec.Struct) -> bytes:
             value = NAMES[name].index(value)
         part = _encode_field(number, encode_fields(value) if kind == int | None else value)
         for each in reversed(outer):
-            part = bytes_field(each, part)
+            part = encode_bytes_field(each, part)
         parts.append(part)
     return b"".join(parts)
 
@@ -78,17 +78,19 @@ def _encode_field(number: int, value: Any) -> bytes:
     """Encodes one field, repeating it for lists and maps. A pair is encoded as a message with two fields."""
     match value:
         case str():  # replace invalid UTF-8, as containerd passes environment variables in JSON
-            return string_field(number, value.encode("utf-8", "surrogateescape").decode("utf-8", "replace"))
+            return encode_string_field(
+                number, value.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
+            )
         case bytes():
-            return bytes_field(number, value)
+            return encode_bytes_field(number, value)
         case int():
-            return number_field(number, value)
+            return encode_number_field(number, value)
         case float():
-            return number_field(number, round(value * _NANOSECONDS))
+            return encode_number_field(number, round(value * _NANOSECONDS))
         case Enum():
-            return number_field(number, list(type(value)).index(value))
+            return encode_number_field(number, list(type(value)).index(value))
         case msgspec.Struct():
-            return bytes_field(number, encode(value))
+            return encode_bytes_field(number, encode(value))
         case Mapping():
             value = tuple(value.items())
     items = (encode_fields(*item) if isinstance(item, tuple) else item for item in value)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.time import duration_from_seconds
 from kube.base.clock import Clock
-from kube.cri.containerd.client import REQUEST_SECONDS, CallError, ContainerdClient
+from kube.cri.containerd.client import REQUEST_SECONDS, ContainerdClient, CRICallError
 from kube.cri.containerd.events import POD_UID, ContainerEvents
 from kube.cri.containerd.fields import (
     Container,
@@ -37,7 +37,7 @@ from kube.cri.interface import (
     PodStatus,
     RuntimeHandler,
     RuntimeServiceError,
-    check_user_namespaces,
+    require_user_namespace_support,
 )
 from kube.cri.linux import LinuxContainerResources
 from kube.cri.stats import PodSandboxStats
@@ -117,7 +117,7 @@ class CRIRuntime:
         try:
             await self._send_pod_cidr()  # the network is not ready without a pod CIDR
             status = decode_first_field(bytes, await self._call("Status"))
-        except CallError:
+        except CRICallError:
             return "container runtime is down"
         for condition in decode_first_field(tuple[RuntimeCondition, ...], status):
             if condition.type in _NOT_READY and not condition.status:
@@ -135,7 +135,7 @@ class CRIRuntime:
 
     async def run_pod_sandbox(self, config: PodSandboxConfig, runtime_handler: str = "") -> str:
         if not config.host_users:
-            check_user_namespaces(self.handlers, runtime_handler)
+            require_user_namespace_support(self.handlers, runtime_handler)
         await self._send_pod_cidr()
         config = _with_pod_labels(config)
         response = await self._call("RunPodSandbox", config, runtime_handler, seconds=2 * REQUEST_SECONDS)
@@ -227,7 +227,7 @@ class CRIRuntime:
         seconds = REQUEST_SECONDS + timeout if timeout else None
         try:
             response = await self._call("ExecSync", container_id, list(cmd), ceil(timeout), seconds=seconds)
-        except CallError as error:
+        except CRICallError as error:
             if error.code != "DeadlineExceeded":
                 raise
             after = duration_from_seconds(timeout)
@@ -263,5 +263,5 @@ def _strip_grpc_status() -> Iterator[None]:
     """
     try:
         yield
-    except CallError as error:
+    except CRICallError as error:
         raise RuntimeServiceError(error.detail) from None

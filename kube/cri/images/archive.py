@@ -57,11 +57,13 @@ class Archive:
             if each.issparse():  # a sparse file could fill the disk with zeros
                 raise ImageError(f"{each.name} is a sparse file: pack the archive without --sparse")
             attributes = sum(100 + len(key) + len(value) for key, value in each.pax_headers.items())
-            self._charge_metadata_bytes(tarfile.BLOCKSIZE + len(each.name) + len(each.linkname) + attributes)
+            self._enforce_metadata_size_limit(
+                tarfile.BLOCKSIZE + len(each.name) + len(each.linkname) + attributes
+            )
             if not each.isdir():
                 self._members[each.name.removeprefix("./")] = each
 
-    def _charge_metadata_bytes(self, size: int) -> None:
+    def _enforce_metadata_size_limit(self, size: int) -> None:
         self._metadata_bytes_left -= size
         if self._metadata_bytes_left < 0:
             raise ImageError(f"the archive has more than {_MAX_METADATA >> 20} MiB of headers and manifests")
@@ -125,7 +127,7 @@ class Archive:
             content = file.read(DOCUMENT_MAX + 1)
         if len(content) > DOCUMENT_MAX:
             raise ImageError(f"rejecting {name}, which has more than {DOCUMENT_MAX} bytes")
-        self._charge_metadata_bytes(len(content))
+        self._enforce_metadata_size_limit(len(content))
         return content
 
     def _open_file(self, name: str) -> IO[bytes]:

@@ -139,10 +139,8 @@ def read_configuration(content: bytes) -> Configuration:
     return Configuration(config, diff_ids)
 
 
-def check_layers(configuration: Configuration, layers: int) -> None:
-    """Raises ImageError if the number of layers in the image configuration differs from that in
-    ``layers``.
-    """
+def verify_layer_count(configuration: Configuration, layers: int) -> None:
+    """Raises ImageError if the number of layers in the image configuration differs from that in ``layers``."""
     if len(configuration.diff_ids) != layers:
         raise ImageError(
             f"mismatched image rootfs and manifest layers: {len(configuration.diff_ids)} and {layers}"

@@ -56,7 +56,7 @@ class Layer:
         )
 
 
-def get_shown_and_wanted_attrs(layers: list[Layer], path: str) -> tuple[Attributes, Attributes] | None:
+def get_actual_and_correct_attrs(layers: list[Layer], path: str) -> tuple[Attributes, Attributes] | None:
     """Returns the attributes that overlayfs shows for a directory and the attributes that it should show, or
     None if the directory is hidden.
     """
@@ -77,7 +77,7 @@ def fix_directory_attributes(target: str, layers: list[Layer]) -> int:
     """Creates the corrected directories in ``target`` and returns their count."""
     number = 0
     for path in sorted({path for layer in layers for path in layer.implied}):
-        pair = get_shown_and_wanted_attrs(layers, path)
+        pair = get_actual_and_correct_attrs(layers, path)
         if pair is not None and pair[0] != pair[1]:
             number += 1
             parts = path.split("/")
@@ -87,7 +87,7 @@ def fix_directory_attributes(target: str, layers: list[Layer]) -> int:
 
 
 def _create_directory(target: str, layers: list[Layer], path: str) -> None:
-    pair = get_shown_and_wanted_attrs(layers, path)
+    pair = get_actual_and_correct_attrs(layers, path)
     if pair is None or os.path.lexists(target + path):
         return
     mode, user, group, extended = pair[1]

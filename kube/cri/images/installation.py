@@ -22,7 +22,7 @@ PARALLEL: Final = 3
 """The maximum number of an image's layers that are fetched and unpacked concurrently, as in containerd."""
 
 
-class Progress(msgspec.Struct, frozen=True):
+class LayerProgress(msgspec.Struct, frozen=True):
     """The state of one layer. ``size`` and ``received`` count its compressed bytes.
 
     ``state`` is ``exists``, ``downloading``, ``unpacking`` or ``done``.
@@ -34,7 +34,7 @@ class Progress(msgspec.Struct, frozen=True):
     received: int = 0
 
 
-Watcher = Callable[[Progress], None]
+Watcher = Callable[[LayerProgress], None]
 Fetch = Callable[[int, Path, Received], Awaitable[None]]
 """Writes the compressed layer with the given index to a file."""
 
@@ -139,7 +139,7 @@ class ImageInstaller:
 
     def _report_progress(self, layer: str, size: int, state: str, received: int) -> None:
         if self._watcher is not None:
-            self._watcher(Progress(layer, state, size, received))
+            self._watcher(LayerProgress(layer, state, size, received))
 
 
 @contextmanager

@@ -15,10 +15,10 @@ from kube.cri.images.documents import (
     Descriptor,
     ImageError,
     Index,
-    check_layers,
     read_configuration,
     read_manifest,
     select_platform_manifest,
+    verify_layer_count,
 )
 from kube.cri.images.download import Received, download
 from kube.cri.images.folder import ImageDirectory, ImageRecord
@@ -145,7 +145,7 @@ class ImageStore:
             raise ImageError("nested image indexes are not supported")
         layers = manifest.layers
         configuration = read_configuration(await repository.fetch_small_blob(manifest.config))
-        check_layers(configuration, len(layers))
+        verify_layer_count(configuration, len(layers))
         contents = ImageContents(
             manifest.config.digest,
             configuration,
@@ -178,7 +178,7 @@ class ImageStore:
                 for image in images:
                     tags = tuple(qualify_image_name(each, name) for each in image.names or ("",))
                     digests = [f"{each.rpartition(':')[0]}@{image.digest}" for each in tags if image.digest]
-                    check_layers(image.configuration, len(image.layers))
+                    verify_layer_count(image.configuration, len(image.layers))
                     layers = tuple((each, 0) for each in image.configuration.diff_ids)
                     contents = ImageContents(image.id, image.configuration, layers, image.size)
                     turn = asyncio.Lock()  # layers share one open file, so extract one at a time

@@ -182,7 +182,7 @@ class LayerExtractor:
         path = _normalize_path(entry.name)
         if path == "/":
             return
-        self._enforce_quota(entry)
+        self._enforce_disk_space_limit(entry)
         folder, _, name = path.rpartition("/")
         folder = self._ensure_directory(folder or "/")
         if name == OPAQUE:
@@ -200,7 +200,7 @@ class LayerExtractor:
             if os.path.isdir(path) and not os.path.islink(path):  # noqa: PTH112, PTH114  # faster than pathlib
                 os.utime(path, ns=(time, time))
 
-    def _enforce_quota(self, entry: tarfile.TarInfo) -> None:
+    def _enforce_disk_space_limit(self, entry: tarfile.TarInfo) -> None:
         self.inodes += 1
         self.size += max(entry.size, 0)
         if self.size > self._size_max or self.inodes > self._inodes_max:

@@ -53,7 +53,7 @@ MAX_FLOWS: Final = 1024
 IDLE_SECONDS: Final = 60.0
 
 
-class _Flow:
+class _PacketFlow:
     """The traffic between one client and one server. ``first`` is the flow's first packet."""
 
     def __init__(self, first: Packet) -> None:
@@ -101,7 +101,7 @@ class _Flow:
 class OutboundPacketRelay:
     def __init__(self) -> None:
         self._links: list[socket.socket] = []
-        self._flows: dict[Packet, _Flow] = {}
+        self._flows: dict[Packet, _PacketFlow] = {}
         """The open flows, keyed by the packet without its payload, least recently used first."""
         self._count = 0
 
@@ -133,19 +133,19 @@ class OutboundPacketRelay:
                     with suppress(OSError):  # drop the packet if the server is unreachable or rejects it
                         self._get_or_create_flow(packet, link).send(packet.payload)
 
-    def _get_or_create_flow(self, packet: Packet, link: socket.socket) -> _Flow:
+    def _get_or_create_flow(self, packet: Packet, link: socket.socket) -> _PacketFlow:
         """Returns the packet's flow, creating it if needed. Raises OSError."""
         key, loop = packet._replace(payload=b""), asyncio.get_running_loop()
         flow, now = self._flows.pop(key, None), loop.time()
         if flow is None:
             self._close_idle_flows(now)
-            flow = _Flow(key)
+            flow = _PacketFlow(key)
             loop.add_reader(flow.socket, self._forward_reply, flow, link)
         self._flows[key] = flow
         flow.used = now
         return flow
 
-    def _forward_reply(self, flow: _Flow, link: socket.socket) -> None:
+    def _forward_reply(self, flow: _PacketFlow, link: socket.socket) -> None:
         with suppress(OSError):
             payload = flow.receive()
             if payload is not None:
@@ -161,7 +161,7 @@ class OutboundPacketRelay:
                 return
             self._close_flow(flow)
 
-    def _close_flow(self, flow: _Flow) -> None:
+    def _close_flow(self, flow: _PacketFlow) -> None:
         del self._flows[flow.first]
         asyncio.get_running_loop().remove_reader(flow.socket)
         flow.socket.close()

@@ -37,12 +37,10 @@ In nftables, ``accept`` ends only the current base chain, so a packet must be ac
 the ingress chain.
 """
 _LONGEST_NAME: Final = 200
-"""The maximum length of a generated chain name, which is safely below the nftables limit of 255
-characters.
-"""
+"""The maximum length of a generated chain name, which is safely below the nftables limit of 255 characters."""
 
 
-class PolicyTable:
+class NetworkPolicyTableBuilder:
     """Tracks changes to pods, namespaces and policies incrementally. ``build_table`` returns the resulting
     nftables rules.
 
@@ -114,7 +112,7 @@ class PolicyTable:
                 continue
             self._members[wanted] = {}
             for key, pod in self._pods.items():
-                self._update_membership(wanted, key, pod)
+                self._update_pod_in_address_set(wanted, key, pod)
         self._invalidate_chains(policy.metadata.namespace)
 
     def remove_policy(self, namespace: str, name: str) -> None:
@@ -175,9 +173,9 @@ class PolicyTable:
 
     def _update_set_memberships(self, key: Key, pod: PolicyPod) -> None:
         for wanted in self._members:
-            self._update_membership(wanted, key, pod)
+            self._update_pod_in_address_set(wanted, key, pod)
 
-    def _update_membership(self, wanted: AddressSet, key: Key, pod: PolicyPod) -> None:
+    def _update_pod_in_address_set(self, wanted: AddressSet, key: Key, pod: PolicyPod) -> None:
         members = self._members[wanted]
         elements = tuple(wanted.elements(pod, self._namespaces.get(pod.namespace, EMPTY_MAP)))
         if elements != members.get(key, ()):

@@ -57,7 +57,7 @@ def to_policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
     return PolicyPod(pod.metadata.namespace, pod.metadata.labels, ips, ports)
 
 
-class PeerSet(msgspec.Struct, frozen=True):
+class PeerIPSet(msgspec.Struct, frozen=True):
     """The IPs of the pods that a policy peer selects. ``namespace`` is empty if the peer has a namespace selector."""
 
     family: Family
@@ -82,7 +82,7 @@ class PeerSet(msgspec.Struct, frozen=True):
             yield from (ip for ip in pod.ips if ip_family(ip) == self.family)
 
 
-class PortSet(msgspec.Struct, frozen=True):
+class NamedPortSet(msgspec.Struct, frozen=True):
     """The set of (pod IP, port number) pairs that a named port resolves to."""
 
     family: Family
@@ -103,10 +103,10 @@ class PortSet(msgspec.Struct, frozen=True):
                 yield from (f"{ip} . {number}" for ip in pod.ips if ip_family(ip) == self.family)
 
 
-AddressSet = PeerSet | PortSet
+AddressSet = PeerIPSet | NamedPortSet
 
 
-class Match(msgspec.Struct, frozen=True):
+class NftMatch(msgspec.Struct, frozen=True):
     """A match expression in an nftables rule. If ``family`` is None, it matches both IPv4 and IPv6."""
 
     text: str = ""
@@ -114,7 +114,7 @@ class Match(msgspec.Struct, frozen=True):
     sets: tuple[AddressSet, ...] = ()
 
 
-ALL: Final = (Match(),)
+ALL: Final = (NftMatch(),)
 
 
 class CompiledPolicy(msgspec.Struct, frozen=True):
@@ -156,7 +156,7 @@ def compile_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> Compi
 
 def _compile_peers(
     peers: Iterable[NetworkPolicyPeer], side: str, namespace: str, families: tuple[Family, ...]
-) -> Iterator[Match]:
+) -> Iterator[NftMatch]:
     for peer in peers:
         if peer.ip_block is not None:
             yield from _compile_ip_block(peer.ip_block, side)
@@ -166,11 +166,11 @@ def _compile_peers(
         if peer.namespace_selector is not None:
             within, namespaces = "", from_stored_selector(peer.namespace_selector)
         for family in families if pods.selectable and namespaces.selectable else ():
-            selected = PeerSet(family, within, namespaces, pods)
-            yield Match(f"{family} {side} @{selected.name}", family, (selected,))
+            selected = PeerIPSet(family, within, namespaces, pods)
+            yield NftMatch(f"{family} {side} @{selected.name}", family, (selected,))
 
 
-def _compile_ip_block(block: IPBlock, side: str) -> Iterator[Match]:
+def _compile_ip_block(block: IPBlock, side: str) -> Iterator[NftMatch]:
     network = parse_cidr(block.cidr)
     networks: list[Any] = list(map(parse_cidr, block.except_))
     if network is None or any(type(each) is not type(network) for each in networks):
@@ -180,10 +180,10 @@ def _compile_ip_block(block: IPBlock, side: str) -> Iterator[Match]:
     if networks:
         excluded = ipaddress.collapse_addresses(networks)
         text += f" {family} {side} != {{ {', '.join(map(str, excluded))} }}"
-    yield Match(text, family)
+    yield NftMatch(text, family)
 
 
-def _compile_ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> Iterator[Match]:
+def _compile_ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, ...]) -> Iterator[NftMatch]:
     """Yields one match per protocol for numeric ports, and one match per named port and IP family."""
     ranges: dict[str, list[tuple[int, int]]] = {}
     for port in ports:
@@ -192,9 +192,9 @@ def _compile_ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, .
             continue
         if isinstance(port.port, str):
             for family in () if check_port_name(port.port) else families:
-                named = PortSet(family, protocol, port.port)
+                named = NamedPortSet(family, protocol, port.port)
                 text = f"{family} daddr . {protocol.lower()} dport @{named.name}"
-                yield Match(text, family, (named,))
+                yield NftMatch(text, family, (named,))
         else:
             first = port.port or 0
             last = port.end_port or port.port or _MAX_PORT
@@ -204,7 +204,7 @@ def _compile_ports(ports: Iterable[NetworkPolicyPort], families: tuple[Family, .
         merged = ", ".join(
             f"{first}-{last}" if first < last else str(first) for first, last in _merge_ranges(numbers)
         )
-        yield Match(f"{protocol.lower()} dport {{ {merged} }}")
+        yield NftMatch(f"{protocol.lower()} dport {{ {merged} }}")
 
 
 def _merge_ranges(ranges: Iterable[tuple[int, int]]) -> list[tuple[int, int]]:

@@ -101,7 +101,7 @@ class VxlanTunnels:
             return
         await self._ensure_interface(next(iter(routes.values()), self.own))
         hosts, gone = set(routes.values()), set(old.values()) - set(routes.values())
-        await self._run_batch("bridge", (f"fdb replace {_fdb_entry(host)}" for host in hosts))
+        await self._run_batch("bridge", (f"fdb replace {_format_bridge_fdb_entry(host)}" for host in hosts))
         changes = [
             f"neigh replace {host.gateway} lladdr {host.mac_address} nud permanent dev {DEVICE}"
             for host in hosts
@@ -117,7 +117,7 @@ class VxlanTunnels:
                 "ip", (f"route del {cidr} dev {DEVICE}" for cidr in old.keys() - routes.keys())
             )
             await self._run_batch("ip", (f"neigh del {host.gateway} dev {DEVICE}" for host in gone))
-            await self._run_batch("bridge", (f"fdb del {_fdb_entry(host)}" for host in gone))
+            await self._run_batch("bridge", (f"fdb del {_format_bridge_fdb_entry(host)}" for host in gone))
         self._routes = routes
 
     async def _ensure_interface(self, other: TunnelEndpoint) -> None:
@@ -137,7 +137,7 @@ class VxlanTunnels:
             await self._router.run(program, "-force", "-batch", "-", stdin=lines.encode())
 
 
-def _fdb_entry(host: TunnelEndpoint) -> str:
+def _format_bridge_fdb_entry(host: TunnelEndpoint) -> str:
     return f"{host.mac_address} dev vxlan dst {host.ip} vni {host.number}"
 
 

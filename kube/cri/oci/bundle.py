@@ -16,12 +16,12 @@ from kube.cri.oci.records import ContainerRecord, SandboxRecord
 from kube.cri.oci.sandbox import SandboxManager
 from kube.cri.oci.spec import (
     CAPABILITIES,
-    HostContext,
+    NodeSpecInputs,
     build_runtime_spec,
     container_capabilities,
     stop_signal,
 )
-from kube.cri.oci.user_namespace import root_path
+from kube.cri.oci.user_namespace import container_rootfs_path
 from kube.cri.oci.users import resolve_container_user
 
 
@@ -58,9 +58,9 @@ class BundleWriter:
             namespaces["pid"] = f"/proc/{target_pid}/ns/pid"
         parent = pod.linux.cgroup_parent or self._machine.cgroup
         capabilities = container_capabilities(config, self._capabilities)
-        place = HostContext(
+        place = NodeSpecInputs(
             hostname=pod.hostname or self._machine.name,
-            rootfs=root_path(container_id, self._shared.get_user_namespace(sandbox_id, pod)),
+            rootfs=container_rootfs_path(container_id, self._shared.get_user_namespace(sandbox_id, pod)),
             namespaces=namespaces,
             files=tuple(self._shared.shared_mounts(sandbox_id, pod, readonly=context.readonly_rootfs)),
             cgroup=f"{parent}/{container_id}" if self._machine.is_root else "",

@@ -116,7 +116,7 @@ class Conmon:
             return errors.read()
 
 
-class ConmonWatch:
+class ConmonExitWatcher:
     """Calls ``ended`` once, on the event loop, when a bundle's conmon process exits.
 
     The exit is detected through conmon's control FIFO, which conmon keeps open for reading. This class opens

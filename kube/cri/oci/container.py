@@ -13,7 +13,7 @@ from kube.base.tasks import TaskOwner
 from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.linux import NamespaceMode
 from kube.cri.oci import cgroups, records
-from kube.cri.oci.conmon import ConmonWatch
+from kube.cri.oci.conmon import ConmonExitWatcher
 from kube.cri.oci.engine import Engine
 from kube.cri.oci.records import ContainerRecord
 
@@ -44,7 +44,7 @@ class Container:
         self._clock = clock
         self._tasks = tasks
         self._on_exit = on_exit
-        self._watch: ConmonWatch | None = None
+        self._watch: ConmonExitWatcher | None = None
         self.exited = asyncio.Event()
         if self.state is ContainerState.EXITED:
             self.exited.set()
@@ -63,7 +63,7 @@ class Container:
 
     def start_monitoring(self) -> None:
         """Watches conmon and reads the exit code when it exits."""
-        self._watch = ConmonWatch(self.bundle, self._on_conmon_exit)
+        self._watch = ConmonExitWatcher(self.bundle, self._on_conmon_exit)
 
     def stop_monitoring(self) -> None:
         if self._watch is not None:

@@ -31,7 +31,7 @@ from kube.cri.oci.engine import Engine
 from kube.cri.oci.exec_sync import exec_sync
 from kube.cri.oci.records import ContainerRecord, SandboxRecord, translate_os_errors
 from kube.cri.oci.rootfs import (
-    copy_declared_volumes,
+    copy_image_declared_volumes,
     create_missing_mount_sources,
     mount_image_volumes,
     mount_rootfs,
@@ -176,7 +176,9 @@ class ContainerManager:
                     pairs = zip(given.mounts, config.mounts, strict=True)
                     volumes = [(old.host_path, new.host_path) for old, new in pairs if old is not new]
                     await mount_idmapped(self._machine, folder, image.layers, users, volumes)
-                config = await copy_declared_volumes(self._machine, folder, image.config.volumes, config)
+                config = await copy_image_declared_volumes(
+                    self._machine, folder, image.config.volumes, config
+                )
                 record = self._bundler.write(
                     container_id,
                     sandbox,

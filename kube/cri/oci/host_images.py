@@ -27,9 +27,7 @@ from kube.cri.stats import ImageFsInfo
 PREFIX: Final = "host-image://"
 """The ID of a host image is this prefix followed by the image name."""
 INHERITED: Final = ("PATH", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONHOME", "LANG", "LC_ALL", "LC_CTYPE")
-"""The only environment variables that containers inherit from this process. Other variables may hold
-credentials.
-"""
+"""The only environment variables that containers inherit from this process. Other variables may hold credentials."""
 
 
 class MountableImageService(ImageService, RootFileSystems, Protocol):

@@ -66,7 +66,7 @@ class _RootfsBuilder:
             _mount("tmpfs", folder, "tmpfs", 0, "mode=755")
             _mount("none", folder, "", _PRIVATE)
         for entry in _ROOT.iterdir():
-            self._expose_entry(entry)
+            self._mirror_host_entry(entry)
         self._create_if_missing(Path(HOME), 0o777)
         for path, source in self._targets.items():
             with suppress(OSError):  # crun or runc will retry and report a clearer error
@@ -79,7 +79,7 @@ class _RootfsBuilder:
     def _path_in_rootfs(self, path: Path) -> Path:
         return self._root / path.relative_to(_ROOT)
 
-    def _expose_entry(self, path: Path) -> None:
+    def _mirror_host_entry(self, path: Path) -> None:
         """Recreates a host file, symlink or directory in the container's tmpfs root."""
         place = self._path_in_rootfs(path)
         # The entry may be deleted concurrently. An unreadable entry is left empty or omitted.
@@ -91,11 +91,11 @@ class _RootfsBuilder:
                 place.touch()
                 _bind_read_only(path, place)
             elif stat.S_ISDIR(mode):
-                self._create_matching_directory(path, place)
+                self._create_dir_with_host_attrs(path, place)
                 if path not in _EMPTY and os.access(path, os.X_OK):
-                    self._expose_directory(path)
+                    self._mirror_host_directory(path)
 
-    def _expose_directory(self, path: Path) -> None:
+    def _mirror_host_directory(self, path: Path) -> None:
         inner = sorted(each for each in self._mounts if path in each.parents)
         try:
             self._mount_overlay(path)
@@ -104,22 +104,22 @@ class _RootfsBuilder:
                 _bind_read_only(path, self._path_in_rootfs(path))
                 return
             for entry in path.iterdir():
-                self._expose_entry(entry)
+                self._mirror_host_entry(entry)
             return
         # An overlay does not include nested mounts, so mount them separately.
         shown = [each for each in inner if each in self._shown and each.is_dir()]
         for each in shown:
             if not any(parent in shown for parent in each.parents):
                 self._create_if_missing(each, 0o755)
-                self._expose_directory(each)
+                self._mirror_host_directory(each)
 
     def _mount_overlay(self, path: Path) -> None:
         own = self._scratch / str(next(self._numbers))
         (own / "work").mkdir(parents=True)
-        self._create_matching_directory(path, own / "upper")
+        self._create_dir_with_host_attrs(path, own / "upper")
         for folder in self._writable:
             if path in folder.parents and os.path.isdir(folder):  # noqa: PTH112  # os.path.isdir never raises
-                self._create_matching_directory(folder, own / "upper" / folder.relative_to(path))
+                self._create_dir_with_host_attrs(folder, own / "upper" / folder.relative_to(path))
         os.chdir(own)
         # Pass a descriptor, as a path would need escaping in mount options.
         lower = os.open(path, os.O_RDONLY)
@@ -130,7 +130,7 @@ class _RootfsBuilder:
             os.close(lower)
         self._overlays.append(self._path_in_rootfs(path))
 
-    def _create_matching_directory(self, path: Path, place: Path) -> None:
+    def _create_dir_with_host_attrs(self, path: Path, place: Path) -> None:
         found = path.stat()
         place.mkdir(parents=True, exist_ok=True)
         with suppress(OSError):  # if chown fails, the container's root user stays the owner

@@ -21,13 +21,13 @@ from kube.cri.machine import Machine
 from kube.cri.network.pod_network import PodNetwork
 from kube.cri.node_runtime import TRIAL_LIMITS, NodeOptions, NodeRuntime
 from kube.cri.oci.bundle import get_process_privileges
-from kube.cri.oci.conmon import SEARCH, ConmonWatch
+from kube.cri.oci.conmon import SEARCH, ConmonExitWatcher
 from kube.cri.oci.containers import ContainerManager
 from kube.cri.oci.engine import Engine, find_engines
 from kube.cri.oci.host_images import HostImageService, MountableImageService
 from kube.cri.oci.rootfs import overlay_options_suffix
 from kube.cri.oci.runtime import OciRuntime
-from kube.cri.oci.spec import HostContext, build_runtime_spec, container_capabilities
+from kube.cri.oci.spec import NodeSpecInputs, build_runtime_spec, container_capabilities
 from kube.cri.oci.streams import OciStreams
 from kube.cri.streaming import StreamingService
 
@@ -138,7 +138,7 @@ async def _run_test_container(machine: Machine, engine: Engine, *, in_memory: bo
         mounts=_host_program_mounts(),
         linux=TRIAL_LIMITS,
     )
-    place = HostContext(
+    place = NodeSpecInputs(
         hostname="trial",
         rootfs="rootfs",
         namespaces={},
@@ -159,7 +159,7 @@ async def _run_test_container(machine: Machine, engine: Engine, *, in_memory: bo
         cwd=bundle,
     )
     await engine.conmon.create_container("trial", bundle, "", has_input=False, has_terminal=False, once=False)
-    with closing(ConmonWatch(bundle, ended.set)):
+    with closing(ConmonExitWatcher(bundle, ended.set)):
         await engine.run("start", "trial")
         await ended.wait()
     if (code := (bundle / "exit").read_text()) != "0":

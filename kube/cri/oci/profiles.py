@@ -11,7 +11,7 @@ import msgspec
 
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.linux import LinuxContainerSecurityContext, ProfileType
-from kube.cri.oci.seccomp import default_profile
+from kube.cri.oci.seccomp import default_seccomp_profile
 
 APPARMOR: Final = Path("/sys/kernel/security/apparmor/profiles")
 _DEFAULTS: Final = ("cri-containerd.apparmor.d", "crio-default", "docker-default")
@@ -25,7 +25,7 @@ def seccomp_profile(
     if context.privileged or wanted.profile_type is ProfileType.UNCONFINED:
         return None
     if wanted.profile_type is ProfileType.RUNTIME_DEFAULT:
-        return default_profile(machine, capabilities)
+        return default_seccomp_profile(machine, capabilities)
     path = wanted.localhost_ref.removeprefix("localhost/")
     try:
         return msgspec.json.decode(Path(path).read_bytes(), type=dict[str, Any])

@@ -101,7 +101,7 @@ def overlay_options_suffix(machine: Machine) -> str:
     return "" if machine.is_root and not in_user_namespace() else ",userxattr"
 
 
-async def copy_declared_volumes(
+async def copy_image_declared_volumes(
     machine: Machine, bundle: Path, volumes: Iterable[str], config: ContainerConfig
 ) -> ContainerConfig:
     """Copies each of the image's ``volumes`` that no mount overrides, and returns the config with mounts for
@@ -151,13 +151,13 @@ async def mount_image_volumes(
 
 async def create_missing_mount_sources(machine: Machine, mounts: Iterable[Mount]) -> None:
     """Creates missing mount sources as directories on the node, as containerd does. Raises RuntimeServiceError."""
-    paths = [mount.host_path for mount in mounts if _may_be_missing(machine, mount.host_path)]
+    paths = [mount.host_path for mount in mounts if _may_be_missing_on_node(machine, mount.host_path)]
     if paths:
         script = 'for path; do [ -e "$path" ] || mkdir -p -m 755 "$path"; done'
         await machine.run("sh", "-ec", script, "sh", *paths)
 
 
-def _may_be_missing(machine: Machine, path: str) -> bool:
+def _may_be_missing_on_node(machine: Machine, path: str) -> bool:
     """Returns whether a path may be missing on the node. The node has its own /run, so a path there is looked
     up through the node's root directory.
     """

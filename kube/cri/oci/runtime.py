@@ -23,7 +23,7 @@ from kube.cri.interface import (
     RuntimeHandler,
     RuntimeServiceError,
     SandboxState,
-    check_user_namespaces,
+    require_user_namespace_support,
 )
 from kube.cri.machine import MACHINE_STOPPED_MESSAGE, Machine
 from kube.cri.network.pod_network import PodNetwork
@@ -184,7 +184,7 @@ class OciRuntime:
         if runtime_handler not in self._engines:
             raise RuntimeServiceError(f'no runtime for "{runtime_handler}" is configured')
         if not config.host_users:
-            check_user_namespaces(self.handlers, runtime_handler)
+            require_user_namespace_support(self.handlers, runtime_handler)
         sandbox_id = self._new_id()
         try:
             ips: tuple[str, ...] = ()

@@ -88,7 +88,7 @@ _NEW_NAMESPACES: Final = 0x7E020000
 _ENOSYS: Final = 38
 
 
-def default_profile(machine: str, capabilities: Collection[str]) -> dict[str, Any]:
+def default_seccomp_profile(machine: str, capabilities: Collection[str]) -> dict[str, Any]:
     """Returns the default ``linux.seccomp`` for an OCI spec. ``machine`` is the ``uname -m`` value, such as
     ``x86_64``.
     """

@@ -43,7 +43,7 @@ _PROPAGATION: Final = {
 }
 
 
-class HostContext(msgspec.Struct, frozen=True, kw_only=True):
+class NodeSpecInputs(msgspec.Struct, frozen=True, kw_only=True):
     """The node-specific inputs to a container's OCI spec.
 
     ``namespaces`` maps each OCI namespace type to the path of the shared namespace to join. ``cgroup`` is
@@ -70,7 +70,7 @@ def build_runtime_spec(
     config: ContainerConfig,
     image: ImageConfig,
     user: LinuxContainerUser,
-    place: HostContext,
+    place: NodeSpecInputs,
 ) -> dict[str, Any]:
     """Builds the container's ``config.json``. Raises RuntimeServiceError."""
     context = config.linux.security_context
@@ -200,7 +200,7 @@ def container_capabilities(config: ContainerConfig, held: Collection[str]) -> li
     return [name for name in names if name in held and name.removeprefix("CAP_") not in dropped]
 
 
-def _build_namespaces(config: ContainerConfig, place: HostContext) -> Iterator[dict[str, str]]:
+def _build_namespaces(config: ContainerConfig, place: NodeSpecInputs) -> Iterator[dict[str, str]]:
     options = config.linux.security_context.namespace_options
     yield {"type": "mount"}
     if options.pid is NamespaceMode.CONTAINER:
@@ -211,7 +211,7 @@ def _build_namespaces(config: ContainerConfig, place: HostContext) -> Iterator[d
         yield {"type": kind, "path": path}
 
 
-def _build_mounts(config: ContainerConfig, place: HostContext) -> Iterator[dict[str, Any]]:
+def _build_mounts(config: ContainerConfig, place: NodeSpecInputs) -> Iterator[dict[str, Any]]:
     """Yields the OCI mounts, parent directories first. A container mount replaces the default mount at the
     same path.
     """

@@ -18,9 +18,7 @@ FOLDER: Final = Path("/run/specifications")
 """The tmpfs directory on the node that holds the specs, with a subdirectory for each container."""
 CONFIG: Final = "config.json"
 _ORIGINAL: Final = "original.json"
-"""The file that keeps a container's original process spec, if the spec given to crun or runc had to be
-rewritten.
-"""
+"""The file that keeps a container's original process spec, if the spec given to crun or runc had to be rewritten."""
 
 
 def write_spec(

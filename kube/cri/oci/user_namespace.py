@@ -63,7 +63,7 @@ def format_id_maps(users: UserNamespace) -> tuple[str, ...]:
     )
 
 
-def root_path(container_id: str, users: PodUserNamespace | None) -> str:
+def container_rootfs_path(container_id: str, users: PodUserNamespace | None) -> str:
     """Returns the rootfs path for the OCI spec. A pod with its own user namespace gets a different path,
     because its users may not enter the runtime's directories.
     """

@@ -19,10 +19,10 @@ from kube.cri.oci.containers import ContainerManager
 from kube.cri.oci.host_files import find_data_mount_points
 from kube.cri.oci.records import translate_os_errors
 from kube.cri.process.stand_in import SCRIPT, ExternalProgramBridge
-from kube.cri.programs.file_names import is_renamed_file
+from kube.cri.programs.file_names import mount_changes_file_name
 from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.cri.programs.references import HOST
-from kube.cri.programs.rewriting import HostRewriter, is_safe_env_var
+from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostPrograms
 
@@ -53,7 +53,7 @@ class ProgramContainers(ContainerManager):
         if rule is None:
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
         environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
-        files = [mount for mount in config.mounts if is_renamed_file(mount)]
+        files = [mount for mount in config.mounts if mount_changes_file_name(mount)]
         possible = build_program_config(config, rule, environment, str(Path.cwd()), files)
         possible = replace(possible, mounts=(*_host_disk_mounts(), *possible.mounts))
         container_id = await super().create_container(sandbox_id, possible, sandbox_config)
@@ -132,7 +132,7 @@ def build_program_config(
         for number, mount in enumerate(config.mounts)
         if mount.container_path not in _SYSTEM_FILES
     }
-    rewrite = HostRewriter((), int, folders)
+    rewrite = PortAndPathRewriter((), int, folders)
     own = {name: rewrite(value) for name, value in config.envs if is_safe_env_var(name)}
     return replace(
         config,

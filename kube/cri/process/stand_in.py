@@ -55,9 +55,7 @@ class ExternalProgramBridge:
         self._tasks = TaskOwner("stand-in", on_error=lambda *_: None)
 
     async def start(self, sandbox: SandboxRecord, config: ContainerConfig, rule: ImageRule) -> None:
-        """Starts the coroutine, and opens the ports that the container declares. Raises
-        RuntimeServiceError.
-        """
+        """Starts the coroutine, and opens the ports that the container declares. Raises RuntimeServiceError."""
         if rule.run is not None:
             client = connect_unix_socket(self._container.bundle / "attach")
             client.setblocking(False)

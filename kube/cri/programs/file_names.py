@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.cri.interface import ContainerConfig, Mount
 
 
-def is_renamed_file(mount: Mount) -> bool:
+def mount_changes_file_name(mount: Mount) -> bool:
     """Returns whether a mount is a file whose name on the host differs from its name in the container."""
     return Path(mount.host_path).name != Path(mount.container_path).name and os.path.isfile(mount.host_path)  # noqa: PTH113  # os.path.isfile never raises
 
@@ -19,7 +19,7 @@ def symlink_renamed_files(container: ContainerConfig, pod_folder: Path) -> Conta
     """Replaces each renamed file mount with a symlink that has the in-container file name. Raises OSError."""
     mounts = list(container.mounts)
     for number, mount in enumerate(mounts):
-        if is_renamed_file(mount):
+        if mount_changes_file_name(mount):
             link = pod_folder / f"{container.name}.files" / str(number) / Path(mount.container_path).name
             link.parent.mkdir(parents=True, exist_ok=True)
             link.unlink(missing_ok=True)

@@ -19,7 +19,7 @@ _UNSAFE: Final = re.compile(
 """Environment variables that pods may not set, because they could make the host run other programs."""
 
 
-class HostRewriter:
+class PortAndPathRewriter:
     """Rewrites ports and paths in strings. ``folders`` maps each mount path to its host directory. ``port``
     maps a pod port to a host port.
     """

@@ -114,11 +114,11 @@ def parse_rules(data: Any, source: str = "") -> tuple[ImageRule, ...]:
     """Parses a list of mappings with ImageRule's fields, given as YAML bytes or as Python values. Raises ValueError."""
     return tuple(
         each.to_image_rule()
-        for each in config_files.ConfigFile(data, source, verbatim=True).decode(list[_FileRule])
+        for each in config_files.ConfigFile(data, source, verbatim=True).decode(list[_ImageRuleInFile])
     )
 
 
-class _FileRule(msgspec.Struct):
+class _ImageRuleInFile(msgspec.Struct):
     """A rule as written in a file, where ``run`` is not available."""
 
     image: str
@@ -137,7 +137,7 @@ class _FileRule(msgspec.Struct):
         )
 
 
-def parse_short_rule(text: str) -> ImageRule:
+def parse_rule_shorthand(text: str) -> ImageRule:
     """Parses ``IMAGE=COMMAND``, ``IMAGE=HOST:PORT``, ``host://PROGRAM`` or ``python://MODULE:FUNCTION``.
     Raises ValueError.
     """

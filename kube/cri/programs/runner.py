@@ -23,7 +23,7 @@ from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeService
 from kube.cri.programs import guard, launcher
 from kube.cri.programs.listeners import is_session_listening
 from kube.cri.programs.program import MAX_LINE, LaunchHooks, PodProgram, ProgramLog
-from kube.cri.programs.rewriting import HostRewriter, is_safe_env_var
+from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule, find_rule
 
 _LAST_OUTPUT_SECONDS: Final = 1.0
@@ -162,7 +162,7 @@ class HostPrograms:
         ports = [number for _, number in container.ports]
         folders = {mount.container_path: mount.host_path for mount in container.mounts}
         host_port = partial(self._allocate_host_port, pod.uid)
-        rewrite = HostRewriter(ports, host_port, folders)
+        rewrite = PortAndPathRewriter(ports, host_port, folders)
         variables = {
             rewrite.rewrite_env_name(name): rewrite(value)
             for name, value in container.envs

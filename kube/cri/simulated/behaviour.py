@@ -123,16 +123,16 @@ _EXITS_IMMEDIATELY: Final = Behaviour(run_time=0.0)
 _PRESENT: Final = PullBehaviour()
 
 
-def is_scripted(annotations: Mapping[str, str]) -> bool:
+def has_simulation_annotations(annotations: Mapping[str, str]) -> bool:
     """Returns whether any annotation configures the simulated runtime."""
     return any(key.startswith((PREFIX, USAGE)) for key in annotations)
 
 
-def has_script(annotations: Mapping[str, str], container: str) -> bool:
+def container_has_script(annotations: Mapping[str, str], container: str) -> bool:
     return any(_find_annotation(annotations, key, container) is not None for key in KEYS)
 
 
-def strict_mode_failure(image: str) -> Behaviour:
+def strict_mode_failing_behaviour(image: str) -> Behaviour:
     """Returns the behaviour that strict mode gives to a container without a script, which is to fail with an
     explanatory message.
     """
@@ -180,7 +180,7 @@ def resolve_behaviour(
     """Returns a container's behaviour for its ``attempt``-th start, counted from 0. ``who`` is the pod name,
     which is combined with the ``seed`` annotation to make random values repeatable. Raises BehaviourError.
     """
-    if not annotations or not is_scripted(annotations):
+    if not annotations or not has_simulation_annotations(annotations):
         return default
     chance = _get_seeded_rng(annotations, chance, who, container, attempt)
     changes: dict[str, object] = {}
@@ -220,7 +220,7 @@ def has_pull_annotations(annotations: Mapping[str, str]) -> bool:
     return f"{PREFIX}{_PULL_DELAY}" in annotations or f"{PREFIX}{_PULL_FAILURES}" in annotations
 
 
-def pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> PullBehaviour:
+def resolve_pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> PullBehaviour:
     """Returns the image pull behaviour that the annotations specify. Raises BehaviourError."""
     if not has_pull_annotations(annotations):
         return _PRESENT
@@ -253,7 +253,7 @@ def has_readiness_annotation(annotations: Mapping[str, str], container: str) -> 
     """Returns whether an annotation controls the container's readiness. Such a container is probed even if it
     has no readiness probe.
     """
-    if not annotations or not is_scripted(annotations):
+    if not annotations or not has_simulation_annotations(annotations):
         return False
     return any(
         _find_annotation(annotations, key, container) is not None for key in ("readiness", "readiness-delay")

@@ -12,7 +12,12 @@ from kube.base.cache import LruCache, memoize
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
-from kube.cri.simulated.behaviour import BehaviourError, PullBehaviour, has_pull_annotations, pull_behaviour
+from kube.cri.simulated.behaviour import (
+    BehaviourError,
+    PullBehaviour,
+    has_pull_annotations,
+    resolve_pull_behaviour,
+)
 from kube.cri.simulated.image_rules import ImageScript, find_image_script, find_pull_behaviour
 from kube.cri.stats import ImageFsInfo
 
@@ -61,7 +66,7 @@ class SimulatedImages:
     def _get_pull_behaviour(self, spec: ImageSpec) -> PullBehaviour:
         """Returns the pull behaviour. Pod annotations take precedence over rules. Raises RuntimeServiceError."""
         try:
-            found = pull_behaviour(spec.annotations, self._rng)
+            found = resolve_pull_behaviour(spec.annotations, self._rng)
         except BehaviourError as error:
             raise RuntimeServiceError(str(error)) from None
         if found.absent:
@@ -75,7 +80,9 @@ class SimulatedImages:
         tried = self._pulls.get(image, 0)
         if 0 <= tried < failures:
             self._pulls[image] = tried + 1
-            raise RuntimeServiceError(f'failed to pull and unpack image "{full_name(image)}": not found')
+            raise RuntimeServiceError(
+                f'failed to pull and unpack image "{full_image_name(image)}": not found'
+            )
         self._pulls[image] = -1
 
     async def list_images(self) -> tuple[Image, ...]:
@@ -104,7 +111,7 @@ def is_nonexistent_image(image: str) -> bool:
 
 
 @memoize(256)
-def full_name(image: str) -> str:
+def full_image_name(image: str) -> str:
     """Returns the fully qualified image name, such as ``docker.io/library/nginx:latest``."""
     name = parse_image_name(image)
     if name is None:
@@ -115,7 +122,7 @@ def full_name(image: str) -> str:
 @memoize(256)
 def build_fake_image(image: str) -> Image:
     """Builds a fake image, deriving its digest and a size of 10 to 200 MB from its name."""
-    full = full_name(image)
+    full = full_image_name(image)
     digest = sha256(full.encode()).hexdigest()
     name = parse_image_name(image)
     repository = name.repository if name is not None else image

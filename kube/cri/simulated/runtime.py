@@ -39,14 +39,14 @@ from kube.cri.simulated.behaviour import (
     Behaviour,
     BehaviourError,
     default_behaviour,
-    is_scripted,
+    has_simulation_annotations,
     resolve_behaviour,
-    strict_mode_failure,
+    strict_mode_failing_behaviour,
     update_behaviour,
     validate_annotation_keys,
 )
 from kube.cri.simulated.files import SimulatedFiles
-from kube.cri.simulated.images import full_name
+from kube.cri.simulated.images import full_image_name
 from kube.cri.simulated.pod import After, SimulatedContainer, SimulatedPod
 from kube.cri.simulated.processes import KILLED_EXIT_CODE, SimulatedProcesses
 from kube.cri.stats import PodSandboxStats
@@ -222,7 +222,7 @@ class SimulatedRuntime:
             attempt=config.attempt,
             state=ContainerState.CREATED,
             created_at=self._clock.now(),
-            image=full_name(config.image),
+            image=full_image_name(config.image),
             image_ref=config.image_ref,
             user_specified_image=config.image,
         )
@@ -266,7 +266,7 @@ class SimulatedRuntime:
             raise RuntimeServiceError(behaviour.create_error)
         is_refused = UNSCRIPTED in pod.annotations and config.name in pod.annotations[UNSCRIPTED].split(",")
         if is_refused and (self._programs is None or self._programs.find_rule(config.image) is None):
-            return strict_mode_failure(config.image)
+            return strict_mode_failing_behaviour(config.image)
         return behaviour
 
     def apply_annotations(
@@ -282,7 +282,7 @@ class SimulatedRuntime:
         if pod is None or pod.annotations == annotations:
             return False
         before, pod.annotations, pod.container_names = pod.annotations, annotations, container_names
-        if not is_scripted(before) and not is_scripted(annotations):
+        if not has_simulation_annotations(before) and not has_simulation_annotations(annotations):
             return False
         validate_annotation_keys(annotations, container_names)
         alive = [each for each in pod.containers if each.status.state is not ContainerState.EXITED]

@@ -33,11 +33,11 @@ class ValueType(Struct, frozen=True):
             raise ValueError(f'"{shown}" is not {self.allowed}') from None
 
 
-def _pick_for_attempt(steps: tuple[Any, ...], attempt: int, chance: random.Random) -> object:
+def _pick_value_for_attempt(steps: tuple[Any, ...], attempt: int, chance: random.Random) -> object:
     return sample_value(steps[min(attempt, len(steps) - 1)], chance)
 
 
-def _pick_unchanged(value: object, _: int, __: random.Random) -> object:
+def _pick_constant_value(value: object, _: int, __: random.Random) -> object:
     return value
 
 
@@ -64,36 +64,36 @@ def _make_timeline_parser(plain: Callable[[str], float]) -> Callable[[str], Time
 _OVER_TIME: Final = "or such values over time, as in {0} for 30s, {1} for 1m, repeat"
 DURATION: Final = ValueType(
     _parse_durations,
-    _pick_for_attempt,
+    _pick_value_for_attempt,
     "a duration (500ms, 1m30s, 5 for seconds, forever), a range (1s..5s), a distribution (exponential(30s)) or a list of "
     "these, one for each start",
 )
 EXIT_CODE: Final = ValueType(
     _parse_exit_codes,
-    _pick_for_attempt,
+    _pick_value_for_attempt,
     "a number from 0 to 255, a signal such as SIGKILL, weighted(0: 9, 1: 1) or a list of these, one for each start",
 )
-COUNT: Final = ValueType(annotation_values.parse_count, _pick_unchanged, "a number of times or forever")
+COUNT: Final = ValueType(annotation_values.parse_count, _pick_constant_value, "a number of times or forever")
 OUTCOME: Final = ValueType(
     _make_timeline_parser(annotation_values.parse_bool),
-    _pick_unchanged,
+    _pick_constant_value,
     f"true or false, {_OVER_TIME.format('true', 'false')}",
 )
-TEXT: Final = ValueType(str, _pick_unchanged, "a text")
+TEXT: Final = ValueType(str, _pick_constant_value, "a text")
 PROCESSORS: Final = ValueType(
     _make_timeline_parser(annotation_values.parse_nano_quantity),
-    _pick_unchanged,
+    _pick_constant_value,
     f"a CPU quantity such as 250m or 1.5, {_OVER_TIME.format('100m', '100m..2')}",
 )
 BYTES: Final = ValueType(
     _make_timeline_parser(annotation_values.parse_whole_quantity),
-    _pick_unchanged,
+    _pick_constant_value,
     f"an amount of memory such as 64Mi, {_OVER_TIME.format('64Mi', '64Mi..1Gi')}",
 )
 
 TRANSCRIPT: Final = ValueType(
     transcript.parse_transcript,
-    _pick_unchanged,
+    _pick_constant_value,
     "a transcript: lines with a $ and a command, each followed by the command's output and, where needed, "
     "[exit CODE], [sleep DURATION] or [stdin]",
 )

@@ -25,7 +25,7 @@ class LogScript(NamedTuple):
     times: float = 1
 
 
-def evenly_spaced_script(text: str, interval: float, times: float) -> LogScript:
+def build_periodic_log_script(text: str, interval: float, times: float) -> LogScript:
     """Returns a script that writes one line of ``text`` every ``interval`` seconds."""
     texts = text.splitlines()
     if times == inf:

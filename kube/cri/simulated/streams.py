@@ -33,7 +33,7 @@ class SimulatedStreams:
         behaviour = container.behaviour
         script = scripted_log.LogScript(behaviour.output)
         if behaviour.logs:
-            script = scripted_log.evenly_spaced_script(
+            script = scripted_log.build_periodic_log_script(
                 behaviour.logs, behaviour.log_interval, behaviour.log_repeat
             )
         return scripted_log.ScriptedLog(

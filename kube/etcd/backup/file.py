@@ -74,7 +74,7 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
 
     Each iteration takes at most a few milliseconds, and yields b"" if no chunk is ready yet.
     """
-    state = _state_or_empty(snapshot)
+    state = _get_snapshot_state(snapshot)
     preparing = build_buckets(snapshot, state)
     while True:
         try:
@@ -83,7 +83,7 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
             writer = BulkWriter(done.value)
             break
         yield b""
-    for _ in writer.lay_out():
+    for _ in writer.assign_pages():
         yield b""
     digest = hashlib.sha256()
     waiting: list[bytes] = []
@@ -112,7 +112,7 @@ def read_backup_size(piece: bytes) -> int:
     return meta.pages * meta.page_bytes + DIGEST_BYTES
 
 
-def _state_or_empty(snapshot: Snapshot) -> StateSnapshot:
+def _get_snapshot_state(snapshot: Snapshot) -> StateSnapshot:
     if isinstance(snapshot.data, StateSnapshot):
         return snapshot.data
     return StateMachine(lambda: 0.0).snapshot()
@@ -124,7 +124,7 @@ def replay_storage(storage: Storage) -> Snapshot:
     Does blocking I/O.
     """
     snapshot = storage.snapshot()
-    machine = StateMachine.restore(_state_or_empty(snapshot), lambda: 0.0)
+    machine = StateMachine.restore(_get_snapshot_state(snapshot), lambda: 0.0)
     last = storage.last_index()
     for entry in storage.entries(snapshot.index + 1, last + 1):
         if isinstance(entry.data, ConfChange):

@@ -107,7 +107,7 @@ class EtcdClient:
             except StoreError as error:
                 pause = _RETRY.delay(attempt // len(self.endpoints))
                 if not self.is_retryable(error, is_write=is_write) or clock.monotonic() + pause >= deadline:
-                    raise self.finalize_error(error) from None
+                    raise self.error_after_last_retry(error) from None
             else:
                 self._mark_reachable()
                 return response
@@ -206,7 +206,7 @@ class EtcdClient:
             return False
         return error.maybe_applied or isinstance(error, (*_NOT_APPLIED, TooManyRequestsError))
 
-    def finalize_error(self, error: StoreError) -> StoreError:
+    def error_after_last_retry(self, error: StoreError) -> StoreError:
         """Returns the error to raise after the last retry. An UnreachableError is replaced by one whose
         message lists all endpoints.
         """

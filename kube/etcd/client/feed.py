@@ -62,11 +62,11 @@ class FeedSubscription(Subscription):
         first, unwanted = self.next_revision, self.unwanted
         new = tuple(each for each in events if each.kv.mod_revision >= first and each.type not in unwanted)
         if new:
-            self.deliver_safely(WatchBatch(new, revision))
+            self.deliver_or_end_watch(WatchBatch(new, revision))
         elif revision >= first:
             self.next_revision = revision + 1
 
-    def deliver_safely(self, batch: WatchBatch) -> None:
+    def deliver_or_end_watch(self, batch: WatchBatch) -> None:
         try:
             self.deliver(batch)
         except Exception:
@@ -126,8 +126,8 @@ class Feed:
         if revision >= self.position:
             # The replay may already have passed the requested revision.
             if 0 < subscription.wanted <= revision:
-                self._stop_waiting(subscription)
-                subscription.deliver_safely(WatchBatch((), revision))
+                self._clear_progress_request(subscription)
+                subscription.deliver_or_end_watch(WatchBatch((), revision))
             self._mark_caught_up(subscription)
         return subscription.joined or subscription.over
 
@@ -162,7 +162,7 @@ class Feed:
             subscription.deliver_events(mine, revision)
             if subscription.over:
                 self.remove(subscription)
-        for subscription in self.awaiting_progress():
+        for subscription in self.watches_awaiting_progress():
             if subscription.joined:
                 self.request_progress(subscription, subscription.wanted)
 
@@ -179,19 +179,19 @@ class Feed:
     def request_progress(self, subscription: FeedSubscription, target: int) -> None:
         """Sends a progress notification as soon as the watch has reached ``target``."""
         if subscription.joined and self.position >= target:
-            self._stop_waiting(subscription)
+            self._clear_progress_request(subscription)
             # As in etcd, a watch that starts at a future revision gets no progress notification.
             if subscription.next_revision <= self.position + 1:
-                subscription.deliver_safely(WatchBatch((), self.position))
+                subscription.deliver_or_end_watch(WatchBatch((), self.position))
         elif subscription in self._all:
             subscription.wanted = max(target, 1)
             self._waiting[subscription] = None
 
-    def _stop_waiting(self, subscription: FeedSubscription) -> None:
+    def _clear_progress_request(self, subscription: FeedSubscription) -> None:
         subscription.wanted = 0
         self._waiting.pop(subscription, None)
 
-    def awaiting_progress(self) -> list[FeedSubscription]:
+    def watches_awaiting_progress(self) -> list[FeedSubscription]:
         """Returns the watches that are waiting for a progress notification."""
         return list(self._waiting)
 

@@ -22,25 +22,25 @@ from kube.store.errors import CompactedError, RequestTimeoutError, StoppedError,
 from kube.store.kv import Event, WatchFilter, WatchSink, WatchStream
 from kube.store.subscriptions import Subscription, create_stream
 
-SWEEP = 0.5
+SWEEP_INTERVAL = 0.5
 """The interval in seconds between checks for idle watches."""
 PROGRESS_SWEEPS = 19
-"""A watch with progress_notify gets a progress notification after it has been idle for this many ``SWEEP``
-intervals.
+"""A watch with progress_notify gets a progress notification after it has been idle for this many
+``SWEEP_INTERVAL`` intervals.
 """
-TIMEOUT = 0.02
+FORCE_PROGRESS_DELAY = 0.02
 """How many seconds a progress request waits for an event before the client writes a dummy key. Without that
 write, the watch would not advance while nothing changes under the key prefix.
 """
-LONG_TIMEOUT = 1.0
-"""Replaces ``TIMEOUT`` when there is no key prefix. The client then receives the events of every revision, so
-a missing revision is probably just late.
+UNPREFIXED_PROGRESS_DELAY = 1.0
+"""Replaces ``FORCE_PROGRESS_DELAY`` when there is no key prefix. The client then receives the events of every
+revision, so a missing revision is probably just late.
 """
 
 log = get_logger(__name__)
 
 
-def _progress_marker(subscription: FeedSubscription) -> tuple[int, int]:
+def _watch_and_feed_revisions(subscription: FeedSubscription) -> tuple[int, int]:
     return subscription.next_revision, 0 if subscription.feed is None else subscription.feed.position
 
 
@@ -121,7 +121,7 @@ class WatchManager:
             if (error := await asyncio.shield(opening)) is not None:
                 raise error
 
-    def _finish_opening(self, error: StoreError | None, *, prev_kv: bool) -> None:
+    def _notify_feed_waiters(self, error: StoreError | None, *, prev_kv: bool) -> None:
         """Wakes the callers that are waiting for the feed to open, passing them ``error`` if it failed."""
         if error is not None:
             self._readers.pop(prev_kv, None)
@@ -149,14 +149,14 @@ class WatchManager:
                 async with asyncio.timeout(self._client.config.request_timeout):
                     await anext(batches)
             except TimeoutError:
-                error = self._client.finalize_error(following.error or RequestTimeoutError())
-                self._finish_opening(error, prev_kv=prev_kv)
+                error = self._client.error_after_last_retry(following.error or RequestTimeoutError())
+                self._notify_feed_waiters(error, prev_kv=prev_kv)
                 return
             except StoreError as error:
-                self._finish_opening(error, prev_kv=prev_kv)
+                self._notify_feed_waiters(error, prev_kv=prev_kv)
                 return
             feed = self._feeds[prev_kv] = Feed(following.next_revision - 1)
-            self._finish_opening(None, prev_kv=prev_kv)
+            self._notify_feed_waiters(None, prev_kv=prev_kv)
             try:
                 async for batch in batches:
                     feed.receive(self._convert_events(batch), batch[-1].kv.mod_revision)
@@ -198,7 +198,7 @@ class WatchManager:
         for feed in tuple(self._feeds.values()):
             self._close_feed(feed, error)
         for prev_kv in tuple(self._opening):
-            self._finish_opening(error, prev_kv=prev_kv)
+            self._notify_feed_waiters(error, prev_kv=prev_kv)
 
     def on_store_replaced(self, error: StoreError) -> None:
         """Ends all watches because etcd was replaced, so the revisions that they wait for will never arrive."""
@@ -235,11 +235,13 @@ class WatchManager:
         """
         everywhere = not self._convert.prefix
         try:
-            while waiting := [sub for feed in self._feeds.values() for sub in feed.awaiting_progress()]:
-                before = [(sub, _progress_marker(sub)) for sub in waiting]
-                await self._clock.sleep(LONG_TIMEOUT if everywhere else TIMEOUT)
+            while waiting := [
+                sub for feed in self._feeds.values() for sub in feed.watches_awaiting_progress()
+            ]:
+                before = [(sub, _watch_and_feed_revisions(sub)) for sub in waiting]
+                await self._clock.sleep(UNPREFIXED_PROGRESS_DELAY if everywhere else FORCE_PROGRESS_DELAY)
                 if any(
-                    sub.wanted and at == _progress_marker(sub)
+                    sub.wanted and at == _watch_and_feed_revisions(sub)
                     for sub, at in before
                     if not (everywhere and sub.joined)
                 ):
@@ -260,7 +262,7 @@ class WatchManager:
     async def _run_sweep_loop(self) -> None:
         """Periodically sends bookmarks to idle watches that want them, and closes feeds that have no watches."""
         while True:
-            await self._clock.sleep(SWEEP)
+            await self._clock.sleep(SWEEP_INTERVAL)
             for flag, feed in tuple(self._feeds.items()):
                 feed.remove_ended_watches()
                 if not feed:

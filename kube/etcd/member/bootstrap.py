@@ -103,7 +103,7 @@ class MemberTableClient:
             connection.abort("answered")
             await connection.wait_closed()
 
-    async def find_matching_table(
+    async def fetch_matching_members(
         self, urls: Iterable[str], wanted: Callable[[MembersResponse], bool]
     ) -> MembersResponse | None:
         """Returns the first response that satisfies ``wanted``, or else the last response. Returns None if no
@@ -133,7 +133,7 @@ async def check_not_bootstrapped(new: NewMember, cluster: InitialCluster, asker:
         started = any(each.id == new.member and each.name for each in answer.members)
         return started or new.member in answer.removed
 
-    found = await asker.find_matching_table(cluster.other_urls, was_started_before)
+    found = await asker.fetch_matching_members(cluster.other_urls, was_started_before)
     if found is not None and was_started_before(found):
         raise BootstrapError(_already_started_message(cluster.name, new.member))
 
@@ -147,7 +147,9 @@ async def join_existing_cluster(cluster: InitialCluster, asker: MemberTableClien
     def find_own_entries(answer: MembersResponse) -> list[MemberInfo]:
         return [each for each in answer.members if each.peer_urls == cluster.advertised]
 
-    found = await asker.find_matching_table(cluster.other_urls, lambda answer: bool(find_own_entries(answer)))
+    found = await asker.fetch_matching_members(
+        cluster.other_urls, lambda answer: bool(find_own_entries(answer))
+    )
     if found is None:
         raise BootstrapError(
             f"none of {', '.join(cluster.other_urls)} answers, and only the running members know the "

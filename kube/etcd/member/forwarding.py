@@ -21,7 +21,7 @@ MAX_FORWARD_BYTES = 1 << 20
 """The approximate maximum size of a batch in bytes. A single proposal may be larger."""
 
 
-class _Batch(msgspec.Struct, frozen=True):
+class _ProposalBatch(msgspec.Struct, frozen=True):
     leader: int
     term: int
     proposals: list[Proposal]
@@ -48,7 +48,7 @@ class ProposalForwarder:
         self._send_message = say
         self._proposals = proposals
         self._retry = retry
-        self._batches: dict[int, _Batch] = {}
+        self._batches: dict[int, _ProposalBatch] = {}
         """The batches that are waiting for the leader's response, keyed by batch number."""
         self._number = first_number
 
@@ -80,7 +80,7 @@ class ProposalForwarder:
             return
         for proposal in proposals:
             proposal.term = term  # marks the proposal as sent, so it may take effect
-        self._batches[self._number] = _Batch(leader, term, proposals)
+        self._batches[self._number] = _ProposalBatch(leader, term, proposals)
 
     def handle_response(self, answer: Forwarded, applied_index: int, applied_term: int) -> None:
         """Handles the leader's response to a batch. ``applied_index`` and ``applied_term`` describe this
@@ -98,9 +98,11 @@ class ProposalForwarder:
         elif not answer.first:
             self._retry_lost_proposals(waiting)
         else:
-            self._record_appended(batch, answer.first, applied_index, applied_term)
+            self._record_log_indexes(batch, answer.first, applied_index, applied_term)
 
-    def _record_appended(self, batch: _Batch, first: int, applied_index: int, applied_term: int) -> None:
+    def _record_log_indexes(
+        self, batch: _ProposalBatch, first: int, applied_index: int, applied_term: int
+    ) -> None:
         self._proposals.record_appended(batch.proposals, batch.term, first)
         # This member may already have applied the proposals' indexes by installing a snapshot, which uses a
         # separate connection and can overtake the response. Their results are then unknown, so fail them.
@@ -133,7 +135,7 @@ class ProposalForwarder:
             del self._batches[number]
 
 
-def propose_forwarded(node: RawNode, forward: Forward) -> Forwarded:
+def handle_forwarded_batch(node: RawNode, forward: Forward) -> Forwarded:
     """Handles a forwarded batch on the leader. Proposes it only if this member is the leader in the batch's term."""
     raft = node.raft
     first, error = 0, None

@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from kube.base.clock import Clock
-from kube.etcd.member.forwarding import ProposalForwarder, propose_forwarded
+from kube.etcd.member.forwarding import ProposalForwarder, handle_forwarded_batch
 from kube.etcd.member.linearizable import LinearizableReads
 from kube.etcd.member.questions import PeerRequestClient
 from kube.etcd.peer.messages import (
@@ -238,8 +238,8 @@ class StandaloneFrontend(StoreFrontend):
         self._leader = self._local_replica if member is not None and member.leads else None
         self.serving = member if member is not None and member.serving_term else None
         if leader:
-            self._submit_unsent()
-        self._wake_all()
+            self._submit_unsent_proposals()
+        self._wake_all_waiters()
 
     def members_changed(self, member: Member) -> None:
         self._set_member_table(member.machine.members)
@@ -277,7 +277,7 @@ class StandaloneFrontend(StoreFrontend):
         else:
             proposal.owner = None
             if not self._to_forward:
-                self._loop.call_soon(self._forward_pending)
+                self._loop.call_soon(self._forward_pending_proposals)
             self._to_forward.append(proposal)
 
     def _submit_locally(self, proposal: Proposal) -> None:
@@ -287,7 +287,7 @@ class StandaloneFrontend(StoreFrontend):
             proposal.owner = None
             self._unsent.append(proposal)
 
-    def _forward_pending(self) -> None:
+    def _forward_pending_proposals(self) -> None:
         proposals, self._to_forward = self._to_forward, []
         waiting = [proposal for proposal in proposals if not proposal.future.done()]
         leader, member = self._raft_leader, self._local_replica.member
@@ -310,7 +310,7 @@ class StandaloneFrontend(StoreFrontend):
         new log entries, so the response is sent immediately.
         """
         if self._has_disk_space(forward.items):
-            answer = propose_forwarded(self._member.node, forward)
+            answer = handle_forwarded_batch(self._member.node, forward)
         else:
             refusal = serialize_error(NoSpaceError())
             answer = Forwarded(forward.from_, self.id, forward.number, 0, refusal)
@@ -448,7 +448,7 @@ class StandaloneFrontend(StoreFrontend):
                     raise LeaseNotFoundError(lease)
                 return member.machine.lessor.remaining_ttl(lease)
             case PromoteMember(learner):
-                await self._promote_as_leader(learner)
+                await self._promote_learner_as_leader(learner)
                 return 0
 
     # ---- corruption check
@@ -484,7 +484,7 @@ class StandaloneFrontend(StoreFrontend):
             await self._clock.sleep(pause)
         return made
 
-    async def _promote_as_leader(self, learner: int) -> None:
+    async def _promote_learner_as_leader(self, learner: int) -> None:
         """Raises MemberNotFoundError, MemberNotLearnerError, LearnerNotReadyError, NotEnoughStartedError."""
         member = self._member
         change = ConfChange((ConfChangeSingle(ConfChangeType.ADD_NODE, learner),))
@@ -510,7 +510,7 @@ class StandaloneFrontend(StoreFrontend):
         now = self._clock.monotonic()
         if not self._is_disk_full() or now < self._stays_until:
             return
-        target = self._pick_successor()
+        target = self._pick_next_leader()
         if target:
             self._stays_until = now + STEP_DOWN_INTERVAL
             self._log.warning("the disk is full: leadership is being transferred", to=f"{target:x}")
@@ -520,7 +520,7 @@ class StandaloneFrontend(StoreFrontend):
         storage = self._local_replica.storage
         return isinstance(storage, WalStorage) and storage.full
 
-    def _pick_successor(self) -> int:
+    def _pick_next_leader(self) -> int:
         """Returns the connected voter with the longest log, or 0 if there is no such voter or this member is
         not the leader.
         """
@@ -538,7 +538,7 @@ class StandaloneFrontend(StoreFrontend):
         """Call this before stopping. If this member is the leader, transfers leadership to the voter with the
         longest log and waits up to ``seconds``.
         """
-        target = self._pick_successor()
+        target = self._pick_next_leader()
         if not target:
             return
         self._local_replica.submit(TransferLeadership(target))

@@ -1,6 +1,4 @@
-"""A connection to a peer. It splits the received bytes into frames, and passes them to a
-``ConnectionOwner``.
-"""
+"""A connection to a peer. It splits the received bytes into frames, and passes them to a ``ConnectionOwner``."""
 
 import asyncio
 from collections.abc import Callable

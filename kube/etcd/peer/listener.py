@@ -107,7 +107,7 @@ class InboundConnection:
         elif kind is FrameKind.PING:
             connection.send(FrameKind.PONG)
         elif hello.channel is Channel.MESSAGES and kind is FrameKind.MESSAGES:
-            self._receiver.deliver(self, self._validate_addressing(hello, decode_messages(payload)))
+            self._receiver.deliver(self, self._check_sender_and_recipient(hello, decode_messages(payload)))
         elif hello.channel is Channel.SNAPSHOT and kind in _SNAPSHOT_FRAMES:
             self._handle_snapshot_frame(connection, kind, payload)
         else:
@@ -154,7 +154,7 @@ class InboundConnection:
     # ---- messages
 
     @staticmethod
-    def _validate_addressing(hello: Hello, messages: list[PeerMessage]) -> list[PeerMessage]:
+    def _check_sender_and_recipient(hello: Hello, messages: list[PeerMessage]) -> list[PeerMessage]:
         """Raises ProtocolError if a message's sender or recipient does not match the handshake."""
         for message in messages:
             if message.from_ != hello.from_ or message.to != hello.to:
@@ -181,7 +181,7 @@ class InboundConnection:
             self._header, self._decoder = None, SnapshotDecoder()
             message = InstallSnapshot(header.to, header.from_, header.term, snapshot)
             assert self.hello is not None
-            self._validate_addressing(self.hello, [message])
+            self._check_sender_and_recipient(self.hello, [message])
             if not self._receiver.install_snapshot(message):
                 raise ProtocolError("this member cannot accept a snapshot now")
             connection.send(FrameKind.RECEIVED)
@@ -210,9 +210,7 @@ class _FailedHandshakeLogger:
 
 
 class Listener:
-    """Listens on the peer URLs of one member. ``close_idle_connections`` must be called about twice a
-    second.
-    """
+    """Listens on the peer URLs of one member. ``close_idle_connections`` must be called about twice a second."""
 
     def __init__(self, receiver: InboundHandler, clock: Clock, tls: ssl.SSLContext | None) -> None:
         self._receiver = receiver

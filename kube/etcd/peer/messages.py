@@ -231,7 +231,7 @@ def _from_wire(wire: Any) -> PeerMessage:
     kind = type(wire)
     if kind is _Append:
         entries = tuple(decode_entries(wire.entries))
-        _check_entries(wire, entries)
+        _check_entry_indexes_and_terms(wire, entries)
         return AppendEntries(
             wire.to, wire.from_, wire.term, wire.prev_index, wire.prev_term, entries, wire.commit
         )
@@ -244,7 +244,7 @@ def _from_wire(wire: Any) -> PeerMessage:
     return message
 
 
-def _check_entries(wire: _Append, entries: tuple[Entry, ...]) -> None:
+def _check_entry_indexes_and_terms(wire: _Append, entries: tuple[Entry, ...]) -> None:
     """Raises CodecError unless the entries have consecutive indexes and valid terms, which Raft relies on."""
     term = wire.prev_term
     for index, entry in enumerate(entries, wire.prev_index + 1):

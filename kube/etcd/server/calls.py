@@ -280,9 +280,9 @@ class UnaryCall(_Call):
         elif ended:
             whole = bytes(body)
             self._body.clear()
-            self.start_handler(self._serve_when_uncongested(whole))
+            self.start_handler(self._serve_when_not_congested(whole))
 
-    async def _serve_when_uncongested(self, body: bytes) -> None:
+    async def _serve_when_not_congested(self, body: bytes) -> None:
         if not self.connection.is_congested():
             await self._invoke_handler(body)
             return

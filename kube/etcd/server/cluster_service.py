@@ -20,7 +20,7 @@ def to_member_message(info: MemberInfo) -> messages.Member:
 class ClusterService(Service):
     name = "etcdserverpb.Cluster"
 
-    async def _header_and_members(self) -> dict[str, Any]:
+    async def _member_response_fields(self) -> dict[str, Any]:
         """Returns the response header and the local member list. It does not contact the leader, because the
         membership change has already been applied locally, and a member that just removed itself can't reach
         the leader.
@@ -30,19 +30,21 @@ class ClusterService(Service):
 
     async def member_add(self, request: messages.MemberAddRequest) -> messages.MemberAddResponse:
         added = await self.store.add_member(tuple(request.peerURLs), learner=request.isLearner)
-        return messages.MemberAddResponse(member=to_member_message(added), **await self._header_and_members())
+        return messages.MemberAddResponse(
+            member=to_member_message(added), **await self._member_response_fields()
+        )
 
     async def member_remove(self, request: messages.MemberRemoveRequest) -> messages.MemberRemoveResponse:
         await self.store.remove_member(request.ID)
-        return messages.MemberRemoveResponse(**await self._header_and_members())
+        return messages.MemberRemoveResponse(**await self._member_response_fields())
 
     async def member_update(self, request: messages.MemberUpdateRequest) -> messages.MemberUpdateResponse:
         await self.store.update_member(request.ID, tuple(request.peerURLs))
-        return messages.MemberUpdateResponse(**await self._header_and_members())
+        return messages.MemberUpdateResponse(**await self._member_response_fields())
 
     async def member_promote(self, request: messages.MemberPromoteRequest) -> messages.MemberPromoteResponse:
         await self.store.promote_member(request.ID)
-        return messages.MemberPromoteResponse(**await self._header_and_members())
+        return messages.MemberPromoteResponse(**await self._member_response_fields())
 
     async def member_list(self, request: messages.MemberListRequest) -> messages.MemberListResponse:
         found = await self.store.members(linearizable=request.linearizable)

@@ -1,6 +1,4 @@
-"""Serves the health, version and metrics pages over HTTP/2, because probes and curl negotiate HTTP/2 when TLS
-is on.
-"""
+"""Serves the health, version and metrics pages over HTTP/2, because probes and curl negotiate HTTP/2 when TLS is on."""
 
 import asyncio
 

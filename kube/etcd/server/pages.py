@@ -83,11 +83,11 @@ async def _serve_metrics(store: LocalStore, _: Query) -> Page:
     return Page(
         HTTPStatus.OK,
         "text/plain; version=0.0.4; charset=utf-8",
-        "".join([*lines, *_process_metrics()]).encode(),
+        "".join([*lines, *_resident_memory_metric_lines()]).encode(),
     )
 
 
-def _process_metrics() -> list[str]:
+def _resident_memory_metric_lines() -> list[str]:
     """Returns the resident memory metric, which ``etcdctl check datascale`` reads. The result is empty
     without /proc.
     """

@@ -205,7 +205,7 @@ class WatchSession:
         self._progress_wanted = False
         self._work: asyncio.Future[None] | None = None
         self._control_room: asyncio.Future[None] | None = None
-        self._tasks = TaskOwner("watches", self._task_failed)
+        self._tasks = TaskOwner("watches", self._on_task_error)
 
     async def run(self) -> None:
         """Serves the stream until the client closes it. An exception ends all of its watches."""
@@ -221,7 +221,7 @@ class WatchSession:
                 watch.unsubscribe()
             await self._tasks.aclose()
 
-    def _task_failed(self, _task: "asyncio.Task[None]", error: BaseException) -> None:
+    def _on_task_error(self, _task: "asyncio.Task[None]", error: BaseException) -> None:
         if isinstance(error, Exception):
             self._call.cancel(error)
 
@@ -275,7 +275,7 @@ class WatchSession:
         self._watches.pop(watch.id, None)
         self._ready.pop(watch, None)
         for batch, size in watch.pending:
-            self._account_dequeued(batch, size)
+            self._subtract_from_queue_totals(batch, size)
         watch.pending.clear()
         if self._progress_of.pop(watch, self) is None:
             self._on_progress_reported()
@@ -350,7 +350,7 @@ class WatchSession:
             self._weighed = (batch, prev_kv, size)
         return size
 
-    def _account_dequeued(self, batch: WatchBatch, size: int) -> None:
+    def _subtract_from_queue_totals(self, batch: WatchBatch, size: int) -> None:
         self._pending -= len(batch.events)
         self._pending_bytes -= size
 
@@ -409,7 +409,7 @@ class WatchSession:
             if self._control_room is not None and not self._control_room.done():
                 self._control_room.set_result(None)
             for watch in round_:
-                await self._write_pending(watch)
+                await self._write_queued_batches(watch)
             if progress and self._watches:
                 header = self._service.header(progress)
                 await self._call.send(messages.WatchResponse(header=header, watch_id=NO_WATCH))
@@ -418,12 +418,12 @@ class WatchSession:
                 await self._work
                 self._work = None
 
-    async def _write_pending(self, watch: StreamedWatch) -> None:
+    async def _write_queued_batches(self, watch: StreamedWatch) -> None:
         for _ in range(len(watch.pending)):
             if self._watches.get(watch.id) is not watch:
                 return
             batch, size = watch.pending.popleft()
-            self._account_dequeued(batch, size)
+            self._subtract_from_queue_totals(batch, size)
             if batch.error is not None:
                 await self._send_cancellation(watch, batch.error)
             elif not batch.events:

@@ -97,7 +97,7 @@ def oom_score(pod: Pod, container: Container, memory_capacity: int) -> int:
     qos = pod_qos(pod)
     if qos != "Burstable":
         return GUARANTEED_OOM_SCORE if qos == "Guaranteed" else BEST_EFFORT_OOM_SCORE
-    rest = _unassigned_memory(pod)
+    rest = _pod_memory_share_per_container(pod)
     capacity = max(memory_capacity, 1)
     score = 1000 - 1000 * (_scaled_quantity(container.resources.requests, "memory") + rest) // capacity
     if is_sidecar(container) and any(each.name == container.name for each in pod.spec.init_containers):
@@ -115,10 +115,8 @@ def is_critical(pod: Pod) -> bool:
     return is_mirror_pod(pod) or is_static_pod(pod) or (pod.spec.priority or 0) >= _CRITICAL_PRIORITY
 
 
-def _unassigned_memory(pod: Pod) -> int:
-    """Returns the pod-level memory request minus the containers' own requests, divided evenly among the
-    containers.
-    """
+def _pod_memory_share_per_container(pod: Pod) -> int:
+    """Returns the pod-level memory request minus the containers' own requests, divided evenly among the containers."""
     spec = pod.spec
     if spec.resources is None or not is_pod_level_requests_set(spec):
         return 0

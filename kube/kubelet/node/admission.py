@@ -28,7 +28,7 @@ class Rejection(msgspec.Struct, frozen=True):
     message: str
 
 
-class Usage:
+class NodeResourceUsage:
     """The resources and host ports that the admitted pods of a node use."""
 
     def __init__(self) -> None:
@@ -63,7 +63,7 @@ class Usage:
         for port in ports:
             self.ports[port] = pod.metadata.uid
 
-    def find_differences(self, wanted: "Usage", passed_over: Container[str]) -> Iterator[str]:
+    def find_differences(self, wanted: "NodeResourceUsage", passed_over: Container[str]) -> Iterator[str]:
         """Describes each difference between the recorded usage and ``wanted``, ignoring the pods whose UIDs
         are in ``passed_over``.
         """
@@ -104,14 +104,16 @@ def pod_ports(spec: PodSpec) -> tuple[PodPort, ...]:
     return tuple((port.protocol, port.host_ip or ANY_ADDRESS, port.host_port) for port in host_ports(spec))
 
 
-def check_admission(pod: Pod, node: Node, usage: Usage, *, is_room_made: bool = False) -> Rejection | None:
+def check_admission(
+    pod: Pod, node: Node, usage: NodeResourceUsage, *, is_room_made: bool = False
+) -> Rejection | None:
     """Returns a rejection, or None if the pod may run. The caller must add an admitted pod to ``usage``. If
     ``is_room_made`` is true, the check for free resources is skipped.
     """
     os = pod.spec.os
     if os is not None and os.name != node.status.node_info.operating_system:
         return Rejection("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
-    refusal = None if is_room_made else _check_resources(pod, node, usage)
+    refusal = None if is_room_made else _check_free_resources(pod, node, usage)
     return (
         refusal
         or _check_node_affinity(pod, node)
@@ -127,7 +129,7 @@ def _out_of_resource_rejection(name: str, requested: int, used: int, capacity: i
     )
 
 
-def resource_shortfall(pod: Pod, node: Node, usage: Usage) -> Amounts:
+def resource_shortfall(pod: Pod, node: Node, usage: NodeResourceUsage) -> Amounts:
     """Returns the additional amount of each resource that the node would need to fit the pod."""
     allocatable = usage.get_allocatable(node)
     lacking = {
@@ -141,7 +143,7 @@ def resource_shortfall(pod: Pod, node: Node, usage: Usage) -> Amounts:
     return {"pods": count, **lacking} if count > 0 else lacking
 
 
-def _check_resources(pod: Pod, node: Node, usage: Usage) -> Rejection | None:
+def _check_free_resources(pod: Pod, node: Node, usage: NodeResourceUsage) -> Rejection | None:
     lacking = resource_shortfall(pod, node, usage)
     if not lacking:
         return None
@@ -174,7 +176,7 @@ def _check_node_affinity(pod: Pod, node: Node) -> Rejection | None:
     return _predicate_rejection("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
 
 
-def _check_host_ports(pod: Pod, usage: Usage) -> Rejection | None:
+def _check_host_ports(pod: Pod, usage: NodeResourceUsage) -> Rejection | None:
     if usage.ports:
         for protocol, address, number in pod_ports(pod.spec):
             for other_protocol, other_address, other_number in usage.ports:

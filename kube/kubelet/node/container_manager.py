@@ -42,7 +42,7 @@ from kube.kubelet.containers.security_context import (
 )
 from kube.kubelet.containers.service_environment import MASTER, build_service_env_vars
 from kube.kubelet.containers.termination import termination_message
-from kube.kubelet.node.devices import check_devices
+from kube.kubelet.node.devices import reject_if_devices_needed
 
 HOSTS: Final = "/etc/hosts"
 _IN_MEMORY: Final = Path("/run/kubelet/pods")
@@ -133,11 +133,9 @@ class ContainerManager:
         )
         return complete, warning
 
-    async def check_devices(self, pod: Pod) -> None:
-        """Raises an error if the pod needs a DRA driver or a device plugin. See
-        ``kube.kubelet.node.devices``.
-        """
-        await check_devices(self._client, pod)
+    async def reject_if_devices_needed(self, pod: Pod) -> None:
+        """Raises an error if the pod needs a DRA driver or a device plugin. See ``kube.kubelet.node.devices``."""
+        await reject_if_devices_needed(self._client, pod)
 
     def prepare_pod(self, pod: Pod, config: PodSandboxConfig) -> None:
         """Creates the pod's directories and cgroup. Raises OSError."""
@@ -264,7 +262,9 @@ class ContainerManager:
         parent, whole = cgroup_parent(self._cgroup_root, pod), pod_resources(pod)
         if not changed and not waiting and (not parent or self._pod_cgroup_limits.get(uid) == whole):
             return
-        await self._check_memory(uid, {key[1]: limits.memory_limit_in_bytes for _, key, limits in changed})
+        await self._check_usage_below_memory_limit(
+            uid, {key[1]: limits.memory_limit_in_bytes for _, key, limits in changed}
+        )
         if parent and self._pod_cgroup_limits.get(uid, whole) is not None:
             self._cgroups.create(parent, LinuxContainerResources(cpu_shares=whole.cpu_shares))
             self._pod_cgroup_limits[uid] = None
@@ -278,7 +278,7 @@ class ContainerManager:
             self._cgroups.create(parent, whole)
             self._pod_cgroup_limits[uid] = whole
 
-    async def _check_memory(self, uid: str, limits: Mapping[str, int]) -> None:
+    async def _check_usage_below_memory_limit(self, uid: str, limits: Mapping[str, int]) -> None:
         """Raises RuntimeServiceError if a container uses more memory than its new limit, because the kernel
         would kill it.
         """

@@ -13,7 +13,7 @@ from kube.client.typed import TypedClient
 from kube.kubelet.container import ResourceClaimError
 
 
-async def check_devices(client: TypedClient, pod: Pod) -> None:
+async def reject_if_devices_needed(client: TypedClient, pod: Pod) -> None:
     """Raises ResourceClaimError if the pod needs a DRA driver, ValueError if it needs a device plugin, or
     ApiError if a request fails.
 
@@ -27,7 +27,7 @@ async def check_devices(client: TypedClient, pod: Pod) -> None:
     if pod.status.extended_resource_claim_status is not None:
         names.append(pod.status.extended_resource_claim_status.resource_claim_name)
     for name in filter(None, names):
-        await _check_claim(client, name, pod.metadata.namespace)
+        await _reject_if_claim_needs_driver(client, name, pod.metadata.namespace)
     wanted = {name for name, amount in pod_requests(pod).items() if amount and is_device(name)}
     if wanted:
         node = await client.get(Node, pod.spec.node_name)
@@ -38,7 +38,7 @@ async def check_devices(client: TypedClient, pod: Pod) -> None:
             )
 
 
-async def _check_claim(client: TypedClient, name: str, namespace: str) -> None:
+async def _reject_if_claim_needs_driver(client: TypedClient, name: str, namespace: str) -> None:
     try:
         allocation = (await client.get(ResourceClaim, name, namespace=namespace)).status.allocation
     except ApiError as error:

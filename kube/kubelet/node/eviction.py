@@ -35,7 +35,7 @@ _SIGNALS: Final = {
 """Maps each eviction signal to the resource to reclaim and the node condition. Memory has the highest priority."""
 
 
-class Observation(msgspec.Struct, frozen=True):
+class SignalObservation(msgspec.Struct, frozen=True):
     """The observed value of an eviction signal, in bytes, inodes or processes."""
 
     available: int
@@ -65,7 +65,7 @@ def check_node_pressure(pod: Pod, pressures: Collection[str]) -> Rejection | Non
 
 
 def find_starved_resources(
-    observed: Mapping[str, Observation], thresholds: Mapping[str, str]
+    observed: Mapping[str, SignalObservation], thresholds: Mapping[str, str]
 ) -> list[StarvedResource]:
     found = []
     for signal, (resource, condition) in _SIGNALS.items():

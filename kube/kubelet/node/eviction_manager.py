@@ -24,7 +24,7 @@ from kube.kubelet.node.eviction import (
     INODES,
     MEMORY,
     STORAGE,
-    Observation,
+    SignalObservation,
     StarvedResource,
     eviction_message,
     find_starved_resources,
@@ -106,11 +106,11 @@ class EvictionManager:
         thresholds = {**DEFAULT_EVICTION_HARD, **self._state.config.eviction_hard}
         return find_starved_resources(await self._observe_signals(), thresholds)
 
-    async def _observe_signals(self) -> dict[str, Observation]:
+    async def _observe_signals(self) -> dict[str, SignalObservation]:
         amounts, (running, most) = read_meminfo(), read_pid_usage()
         found = {
-            "memory.available": Observation(amounts["MemAvailable"], amounts["MemTotal"]),
-            "pid.available": Observation(most - running, most),
+            "memory.available": SignalObservation(amounts["MemAvailable"], amounts["MemTotal"]),
+            "pid.available": SignalObservation(most - running, most),
             **_observe_filesystem("nodefs", self._manager.root),
         }
         for each in (await self._state.images.image_fs_info()).image_filesystems[:1]:
@@ -173,12 +173,12 @@ class EvictionManager:
         self._host.evict(pod, events.EVICTED, message, message if is_disruption else "")
 
 
-def _observe_filesystem(name: str, path: Path) -> dict[str, Observation]:
-    observed: dict[str, Observation] = {}
+def _observe_filesystem(name: str, path: Path) -> dict[str, SignalObservation]:
+    observed: dict[str, SignalObservation] = {}
     if sys.platform != "win32":
         found = os.statvfs(path)
         size = found.f_frsize
-        observed[f"{name}.available"] = Observation(found.f_bavail * size, found.f_blocks * size)
+        observed[f"{name}.available"] = SignalObservation(found.f_bavail * size, found.f_blocks * size)
         if found.f_files:  # some file systems have no inode limit
-            observed[f"{name}.inodesFree"] = Observation(found.f_ffree, found.f_files)
+            observed[f"{name}.inodesFree"] = SignalObservation(found.f_ffree, found.f_files)
     return observed

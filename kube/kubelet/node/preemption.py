@@ -39,12 +39,16 @@ def select_victims(pod: Pod, others: Iterable[Pod], lacking: Amounts) -> list[Po
             f"(res: {name}, q: {-(-amount // resource_unit(name))}), " for name, amount in missing.items()
         )
         raise NoVictimsError(f"no set of running pods found to reclaim resources: [{shown}]")
-    of_guaranteed = _select_by_distance(guaranteed, _remaining_shortfall(lacking, (*best_effort, *burstable)))
-    of_burstable = _select_by_distance(
+    of_guaranteed = _select_victims_greedily(
+        guaranteed, _remaining_shortfall(lacking, (*best_effort, *burstable))
+    )
+    of_burstable = _select_victims_greedily(
         burstable, _remaining_shortfall(lacking, (*best_effort, *of_guaranteed))
     )
     return [
-        *_select_by_distance(best_effort, _remaining_shortfall(lacking, (*of_burstable, *of_guaranteed))),
+        *_select_victims_greedily(
+            best_effort, _remaining_shortfall(lacking, (*of_burstable, *of_guaranteed))
+        ),
         *of_burstable,
         *of_guaranteed,
     ]
@@ -67,7 +71,7 @@ def _remaining_shortfall(lacking: Amounts, pods: Iterable[Pod]) -> Amounts:
     return {name: amount for name, amount in left.items() if amount > 0}
 
 
-def _select_by_distance(pods: Iterable[Pod], lacking: Amounts) -> list[Pod]:
+def _select_victims_greedily(pods: Iterable[Pod], lacking: Amounts) -> list[Pod]:
     """Greedily selects pods until enough is freed. Each step picks the pod that leaves the least to free, and
     the smallest pod on a tie.
     """

@@ -79,7 +79,7 @@ class RuntimeHelper:
         """
         return status
 
-    def update_script(self, pod: Pod) -> bool:
+    def update_simulation_annotations(self, pod: Pod) -> bool:
         """Passes the pod's updated annotations to a simulated runtime. Returns whether the update affects the
         pod's containers. Raises ValueError.
         """
@@ -95,7 +95,7 @@ class RuntimeHelper:
                     known.id, container_resources(pod, container, 0)
                 )
 
-    async def restore_limits(self, pod: Pod, status: PodStatus) -> None:
+    async def finish_interrupted_resize(self, pod: Pod, status: PodStatus) -> None:
         """Finishes a resize that a previous kubelet process started."""
 
     def on_pod_terminated(self, pod: Pod) -> None:
@@ -118,7 +118,7 @@ class RuntimeHelper:
         """Adds environment variables, mounts and limits to a config that has only the image and command.
         Raises VolumeError.
         """
-        if not _needs_full_config(container, self._script(pod)):
+        if not _needs_full_container_config(container, self._script(pod)):
             return config
         return replace(
             config,
@@ -184,7 +184,7 @@ def _container_names(pod: Pod) -> tuple[str, ...]:
     return tuple(each.name for each in all_containers(pod.spec))
 
 
-def _needs_full_config(container: Container, script: Mapping[str, str]) -> bool:
+def _needs_full_container_config(container: Container, script: Mapping[str, str]) -> bool:
     """Returns whether a simulated container needs more than its image, command and literal environment variables."""
     return (
         (bool(script) and "memory" in container.resources.limits)

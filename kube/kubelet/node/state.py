@@ -15,7 +15,7 @@ from kube.cri.interface import ImageService, PodStatus, RuntimeService, RuntimeS
 from kube.kubelet.backoff import RESTART_BACKOFF_RESET, Backoff
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.containers.prober import ProbeRunner
-from kube.kubelet.node.admission import Rejection, Usage, check_admission
+from kube.kubelet.node.admission import NodeResourceUsage, Rejection, check_admission
 from kube.kubelet.node.eviction import check_node_pressure
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.sysctls import check_sysctls
@@ -84,7 +84,7 @@ class NodeState:
         self.runtime_version = f"{runtime.name}://{runtime.version}"
         self.node = NO_NODE
         """The newest known version of the Node."""
-        self.usage = Usage()
+        self.usage = NodeResourceUsage()
         self.deferred: dict[str, tuple[int, bool]] = {}
         """The pods that are waiting for free node resources in order to start or be resized. Maps each pod's
         UID to its sort key in the queue.
@@ -103,7 +103,7 @@ class NodeState:
     def on_kubelet_start(self, objects: ObjectManager) -> None:
         """Resets the resource accounting when a kubelet starts."""
         self.objects = objects
-        self.usage = Usage()
+        self.usage = NodeResourceUsage()
 
     def record_event(self, about: ObjectReference, reason: str, message: str) -> None:
         self.recorder.event(about, NORMAL, reason, message)
@@ -190,9 +190,7 @@ class NodeState:
         return {*self._container_backoffs, *self._image_backoffs}
 
     def defer_pod(self, pod: Pod) -> None:
-        """Queues the pod until the node has enough free resources. A pod that is already queued keeps its
-        position.
-        """
+        """Queues the pod until the node has enough free resources. A pod that is already queued keeps its position."""
         rank = -(pod.spec.priority or 0), pod_qos(pod) != GUARANTEED
         self.deferred[pod.metadata.uid] = rank
 

@@ -87,7 +87,7 @@ class PodAllocation:
         resize, node = self.resize, self._node
         try:
             if resize is None:
-                await node.helper.restore_limits(pod, status)
+                await node.helper.finish_interrupted_resize(pod, status)
                 return None
             waiting = resize.containers_to_restart(pod, status)
             await node.helper.resize(pod, status, waiting)

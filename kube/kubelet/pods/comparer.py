@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 
 from kube.api.helpers.pods import is_mirror_pod
 from kube.api.types.core_v1 import Pod
-from kube.kubelet.node.admission import Usage, uses_node_resources
+from kube.kubelet.node.admission import NodeResourceUsage, uses_node_resources
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.worker import PodWorker
 
@@ -21,7 +21,7 @@ def find_differences(
     ``workers``, ``sandboxes`` and ``static`` identify pods by UID.
     """
     busy = {uid for uid, worker in workers.items() if worker.busy}
-    usage, wanted = Usage(), set(busy)
+    usage, wanted = NodeResourceUsage(), set(busy)
     for pod in (
         *[each for each in pods if not is_mirror_pod(each)],
         *[workers[uid].pod_with_latest_status for uid in static],

@@ -16,7 +16,7 @@ from kube.api.helpers.pods import (
     POD_SCHEDULED,
     SUCCEEDED,
 )
-from kube.api.helpers.restarts import could_restart_all
+from kube.api.helpers.restarts import has_restart_all_rule
 from kube.api.types.core_v1 import ContainerStatus, Pod, PodCondition, PodSpec
 from kube.apimachinery.time import Time
 from kube.base.cache import memoize
@@ -79,7 +79,7 @@ def pod_conditions(
         containers_ready,
         TRUE,
     )
-    if could_restart_all(pod.spec):
+    if has_restart_all_rule(pod.spec):
         verdicts = (*verdicts, _restart_all_condition(phase, resetting=resetting))
     before = tuple(each for each in old if each.type in KUBELET_CONDITIONS)
     own = _build_kubelet_conditions(verdicts, before, pod.metadata.generation, now)

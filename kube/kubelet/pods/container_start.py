@@ -103,7 +103,7 @@ class ContainerStarter:
             config = await helper.complete_config(config, container, pod, status)
         except VolumeError as error:
             self._node.record_warning(events.pod_reference(pod), events.FAILED_MOUNT_VOLUME, str(error))
-            self._delay_retry(container)
+            self._delay_container_retry(container)
             return False
         except (ValueError, OSError, RuntimeServiceError) as error:
             self._report_start_failure(container, reference, CREATE_CONTAINER_CONFIG_ERROR, str(error))
@@ -183,7 +183,7 @@ class ContainerStarter:
                 return None
         image = await self._ensure_image(pod, container, reference, background)
         if image is not None and self._images is not None:
-            self._images.mark_used([container.image, *[source.reference for source in volumes]])
+            self._images.discard_pull_results([container.image, *[source.reference for source in volumes]])
             if self._images.is_idle:
                 self._images = None
         return image
@@ -254,9 +254,9 @@ class ContainerStarter:
 
     def _mark_waiting(self, container: Container, reason: str, message: str) -> None:
         self.waiting[container.name] = reason, message
-        self._delay_retry(container)
+        self._delay_container_retry(container)
 
-    def _delay_retry(self, container: Container) -> None:
+    def _delay_container_retry(self, container: Container) -> None:
         self._retry_times[container.name] = again = self._node.clock.now() + RETRY_SECONDS
         self._schedule_retry(again)
 

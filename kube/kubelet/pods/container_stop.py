@@ -35,7 +35,7 @@ class ContainerStopper:
     def kill(self, pod: Pod, status: PodStatus, kill: KillAction, background: BackgroundRunner) -> bool:
         """Stops a container after a failed probe or an image change. Returns False if it is already being stopped."""
         container = kill.status
-        if not self._mark_killing(pod, container, kill.message):
+        if not self._record_killing_event_once(pod, container, kill.message):
             return False
         seconds = pod.spec.termination_grace_period_seconds if kill.grace is None else kill.grace
         background(
@@ -67,7 +67,7 @@ class ContainerStopper:
         end = clock.monotonic() + grace
         running, sidecars = _containers_to_stop(pod, status)
         for each in (*running, *sidecars):
-            self._mark_killing(pod, each, f"Stopping container {each.name}")
+            self._record_killing_event_once(pod, each, f"Stopping container {each.name}")
         if len(running) == 1:
             await self._stop_container(pod, status, running[0], grace)
         elif running:
@@ -84,7 +84,7 @@ class ContainerStopper:
         grace -= await self._node.helper.pre_stop(pod, status, container, grace)
         await self._node.runtime.stop_container(container.id, max(grace, MIN_GRACE))
 
-    def _mark_killing(self, pod: Pod, container: ContainerStatus, message: str) -> bool:
+    def _record_killing_event_once(self, pod: Pod, container: ContainerStatus, message: str) -> bool:
         """Records a Killing event and returns True, unless the container is already being stopped."""
         if container.id in self._killing:
             return False

@@ -48,7 +48,8 @@ class ImagePuller:
         """Returns (image ID, None) if the node has the image. Otherwise returns (None, retry time), where the
         time is None while a pull is in progress.
 
-        With the Always pull policy, an image is pulled again after ``mark_used``. Raises RuntimeServiceError.
+        With the Always pull policy, an image is pulled again after ``discard_pull_results``. Raises
+        RuntimeServiceError.
         """
         if container.image in self._pulling:
             return None, None
@@ -70,7 +71,7 @@ class ImagePuller:
                 )
                 return image.id, None
             if policy == "Never":
-                return None, self._report_never_pull(container, reference)
+                return None, self._report_err_image_never_pull(container, reference)
         # Pulling inline avoids a status update that says "waiting".
         if self._node.helper.pulls_instantly(spec):
             await self._begin_pull(pod, container.name, spec, reference)
@@ -80,12 +81,12 @@ class ImagePuller:
     def _is_host_program(self, image: str) -> bool:
         return self._node.runtime.name == PROCESS and is_program_reference(image)
 
-    def mark_used(self, images: Iterable[str]) -> None:
+    def discard_pull_results(self, images: Iterable[str]) -> None:
         """Discards the pull results for these images, because a container is starting with them."""
         for image in images:
             self._pulled.pop(image, None)
 
-    def _report_never_pull(self, container: Container, reference: ObjectReference) -> float:
+    def _report_err_image_never_pull(self, container: Container, reference: ObjectReference) -> float:
         message = f'Container image "{container.image}" is not present with pull policy of Never'
         if self._waiting.get(container.name) != ("ErrImageNeverPull", message):
             self._node.record_warning(reference, events.ERR_IMAGE_NEVER_PULL, message)
@@ -113,7 +114,7 @@ class ImagePuller:
         name, image = container.name, container.image
         now = self._node.clock.now()
         backoff = self._node.image_backoff(pod.metadata.uid)
-        due = backoff.next_attempt_since_update(image, now)
+        due = backoff.retry_time_after_last_attempt(image, now)
         if due > now:
             shown = self._waiting.get(name, ("", ""))[0]
             failed_at = due - backoff.get(image)

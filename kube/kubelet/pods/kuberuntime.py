@@ -80,7 +80,7 @@ class PodRuntime:
             self._own_stopper = ContainerStopper(self._node)
         return self._own_stopper
 
-    def release_idle_state(self) -> None:
+    def discard_idle_helpers(self) -> None:
         """Discards the pod's ContainerStarter and ContainerStopper if they are idle, to save memory."""
         if self._starter is not None and self._starter.is_idle:
             self._starter = None
@@ -104,7 +104,7 @@ class PodRuntime:
             await self.refresh_status()
             if self.resetting or (started and self._all_containers_running()):
                 break
-            probed = self.probes.is_needed(self.pod)
+            probed = self.probes.pod_needs_probing(self.pod)
             if probed:
                 self._schedule_sync(await self.probes.run(self.pod, self.status, background))
             actions = compute_pod_actions(

@@ -62,11 +62,11 @@ def _volumes_to_check(pod: Pod, objects: ObjectManager) -> list[Volume]:
     return [
         volume
         for volume in pod.spec.volumes
-        if not (_has_only_root_ca(volume) and objects.reader.has_root_ca(pod.metadata.namespace))
+        if not (_refers_only_to_root_ca(volume) and objects.reader.has_root_ca(pod.metadata.namespace))
     ]
 
 
-def _has_only_root_ca(volume: Volume) -> bool:
+def _refers_only_to_root_ca(volume: Volume) -> bool:
     if volume.projected is None:
         return False
     for source in volume.projected.sources:

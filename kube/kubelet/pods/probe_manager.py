@@ -35,7 +35,7 @@ class ProbeManager:
         self._node = node
         self._generation = -1
         self._needed = False
-        """The cached result of ``is_needed`` for the pod generation in ``_generation``."""
+        """The cached result of ``pod_needs_probing`` for the pod generation in ``_generation``."""
         self.probes: dict[str, ContainerProbes] = {}
         self._is_terminating = False
 
@@ -87,7 +87,7 @@ class ProbeManager:
             and not probes_may_fail_later(self._node.script(pod))
         )
 
-    def is_needed(self, pod: Pod) -> bool:
+    def pod_needs_probing(self, pod: Pod) -> bool:
         """Returns whether any container has probes. Most pods have no probes."""
         if self._generation != pod.metadata.generation:
             self._generation = pod.metadata.generation

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import FAILED, is_phase_terminal
 from kube.api.helpers.qos import pod_qos
-from kube.api.helpers.resources import missing_pod_limits, pod_requests, to_amounts, to_quantities
+from kube.api.helpers.resources import derive_missing_pod_limits, pod_requests, to_amounts, to_quantities
 from kube.api.types.core_v1 import (
     Container,
     HostIP,
@@ -48,7 +48,7 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: PodStatusInputs, now: f
     ]
     init: list[ApiStatus] = []
     by_name = {each.name: each for each in regular}
-    initialized = _any_started(regular)
+    initialized = _any_container_started(regular)
     if spec.init_containers:
         init = [
             container_status(
@@ -124,7 +124,9 @@ def _compute_pod_resources(
                 break
         else:
             return _NO_RESOURCES
-    limits = missing_pod_limits(spec) | to_amounts({} if spec.resources is None else spec.resources.limits)
+    limits = derive_missing_pod_limits(spec) | to_amounts(
+        {} if spec.resources is None else spec.resources.limits
+    )
     return _intern_requirements(tuple(pod_requests(pod).items()), tuple(limits.items()))
 
 
@@ -139,9 +141,7 @@ def _intern_requirements(
 def _ephemeral_statuses(
     pod: Pod, old: PodStatus, initial: ApiState, facts: PodStatusInputs
 ) -> tuple[ApiStatus, ...]:
-    """Returns the statuses of the ephemeral containers. They are never ready, and don't affect the pod's
-    phase.
-    """
+    """Returns the statuses of the ephemeral containers. They are never ready, and don't affect the pod's phase."""
     if not pod.spec.ephemeral_containers:
         return ()
     found = [
@@ -178,11 +178,11 @@ def terminated_status(status: PodStatus) -> PodStatus:
     containers are terminated, with ContainerStatusUnknown if the runtime reported no result.
     """
     containers, init = status.container_statuses, status.init_container_statuses
-    if _any_started(containers):
+    if _any_container_started(containers):
         containers = tuple(_mark_terminated(each) for each in containers)
         init = tuple(_mark_terminated(each) for each in init)
     elif init:
-        reached = max((i for i, each in enumerate(init) if _has_run(each)), default=-1)
+        reached = max((i for i, each in enumerate(init) if _has_container_run(each)), default=-1)
         init = tuple(_mark_terminated(each) if i <= reached else each for i, each in enumerate(init))
     phase = status.phase if is_phase_terminal(status.phase) else FAILED
     return replace(status, container_statuses=containers, init_container_statuses=init, phase=phase)
@@ -194,15 +194,15 @@ def _mark_terminated(status: ApiStatus) -> ApiStatus:
     return replace(status, state=LOST, ready=False, started=False)
 
 
-def _has_run(status: ApiStatus) -> bool:
+def _has_container_run(status: ApiStatus) -> bool:
     state = status.state
     return (
         state.running is not None or state.terminated is not None or status.last_state.terminated is not None
     )
 
 
-def _any_started(statuses: Sequence[ApiStatus]) -> bool:
-    return any(_has_run(status) for status in statuses)
+def _any_container_started(statuses: Sequence[ApiStatus]) -> bool:
+    return any(_has_container_run(status) for status in statuses)
 
 
 def _sandbox_condition(facts: PodStatusInputs) -> ConditionState:

@@ -98,7 +98,7 @@ class PodWorker:
             await self._sync()
         if self.stage is PodWorkerStage.TERMINATING:
             self._terminate()
-            await self._sync_terminating_readiness()
+            await self._sync_readiness_while_stopping()
         elif self.stage is PodWorkerStage.TERMINATED:
             await self._sync_terminated_pod()
 
@@ -163,7 +163,7 @@ class PodWorker:
             self.stage = PodWorkerStage.TERMINATING
             return
         await self._write_status(status)
-        self._runtime.release_idle_state()
+        self._runtime.discard_idle_helpers()
         if self._runtime.wake_at is not None and not self._dirty:
             self._schedule_sync(self._runtime.wake_at - node.clock.now())
 
@@ -187,10 +187,10 @@ class PodWorker:
         self._runtime.probes.keep_only_readiness()
         self._kill = self._host.start(self._kill_pod(grace), f"kill {self.pod.metadata.name}")
 
-    async def _sync_terminating_readiness(self) -> None:
+    async def _sync_readiness_while_stopping(self) -> None:
         """Write the status when the readiness of a container changes while it is being stopped."""
         runtime = self._runtime
-        if self.removed or not runtime.probes.is_needed(self.pod):
+        if self.removed or not runtime.probes.pod_needs_probing(self.pod):
             return
         await runtime.refresh_status()
         due = await runtime.probes.run(runtime.pod, runtime.status, self._run_in_background)
@@ -293,7 +293,7 @@ class PodWorker:
         """Handles a new version of the pod. The worker's own writes do not trigger a sync."""
         old = self.pod
         if pod.metadata.resource_version == old.metadata.resource_version:
-            self._deduplicate_pod(pod)
+            self._keep_watch_copy_of_pod(pod)
             return
         if _resource_version(pod) < _resource_version(old):
             return
@@ -310,7 +310,7 @@ class PodWorker:
         """
         helper = self._node.helper
         try:
-            if helper.update_script(self.pod):
+            if helper.update_simulation_annotations(self.pod):
                 self._runtime.probes.reset()
                 self.request_sync()
         except ValueError as error:
@@ -327,7 +327,7 @@ class PodWorker:
         self.pod = pod
         self._runtime.pod = self.with_allocated_resources(pod)
 
-    def _deduplicate_pod(self, same: Pod) -> None:
+    def _keep_watch_copy_of_pod(self, same: Pod) -> None:
         """Saves memory by keeping only the watch's copy of a pod version. Over HTTP, the write response and
         the watch event are decoded into two equal objects.
         """

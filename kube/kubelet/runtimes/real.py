@@ -68,7 +68,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
         starts unprotected. May also raise ResourceClaimError and VolumeError.
         """
         config, manager, runtime = self._sandbox_config(pod, attempt), self._manager, self._runtime
-        await manager.check_devices(pod)
+        await manager.reject_if_devices_needed(pod)
         manager.prepare_pod(pod, config)
         await self._volumes.set_up_all(self._downward_api_inputs(pod, NO_STATUS), self._node.objects)
         sandbox_id = await runtime.run_pod_sandbox(config, await manager.runtime_handler(pod))
@@ -92,7 +92,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
     async def resize(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
         await self._manager.resize(pod, status, restarting)
 
-    async def restore_limits(self, pod: Pod, status: PodStatus) -> None:
+    async def finish_interrupted_resize(self, pod: Pod, status: PodStatus) -> None:
         await self._manager.resize(pod, status, ())
 
     async def refresh_volumes(self, pod: Pod, status: PodStatus, *, changed: bool) -> float | None:

@@ -96,7 +96,7 @@ class KubeletServer:
             return await self._serve_log_path(path.removeprefix("/logs/"))
         if path.startswith(("/metrics", "/stats/")):
             self._stats = self._stats or self._create_stats_handler()
-            return await self._stats.page(path, query)
+            return await self._stats.render_endpoint(path, query)
         return None
 
     def _create_stats_handler(self) -> "StatsHandler":

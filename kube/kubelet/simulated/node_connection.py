@@ -41,9 +41,11 @@ class NodeConnection:
             await old.aclose()
 
     def call(self, request: Request) -> Coroutine[Any, Any, Any]:
-        return self._inner.call(request) if self._changed is None else self._call_when_possible(request)
+        return (
+            self._inner.call(request) if self._changed is None else self._call_with_injected_faults(request)
+        )
 
-    async def _call_when_possible(self, request: Request) -> Any:
+    async def _call_with_injected_faults(self, request: Request) -> Any:
         await self._apply_faults(request)
         return await self._inner.call(request)
 

@@ -73,7 +73,7 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Existing nodes with these labels, such as nodes from a dump, also belong to the group."""
 
     def __post_init__(self) -> None:
-        self._check_scaling()
+        self._validate_autoscaling_fields()
         for field in ("capacity", "reserved"):
             amounts = {
                 resource: _parse_quantity(field, resource, given)
@@ -87,7 +87,7 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             _validate_node_settings("zones", labels={ZONE_LABEL: zone})
         _validate_node_settings("name", node_name=f"{self.name}-0")
 
-    def _check_scaling(self) -> None:
+    def _validate_autoscaling_fields(self) -> None:
         force_setattr(self, "boot", parse_time_field("boot", self.boot))
         if isinstance(self.boot, int | float) and self.boot >= MAX_BOOT:
             raise FieldError("boot", "the autoscaler gives up on a node after 15m, so it must boot sooner")
@@ -123,7 +123,7 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             taints=self.taints,
         )
 
-    def emptiest_zones(self, nodes: Counter[str]) -> list[str]:
+    def zones_by_fewest_nodes(self, nodes: Counter[str]) -> list[str]:
         """Returns the group's zones, sorted by fewest nodes first. A group without zones returns one empty string."""
         return sorted(self.zones or ("",), key=nodes.__getitem__)
 

@@ -12,7 +12,7 @@ from kube.apimachinery import labels
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.programs.rules import image_name_variants
-from kube.cri.simulated.behaviour import POD_LEVEL_KEYS, PREFIX, SEED, USAGE, has_script
+from kube.cri.simulated.behaviour import POD_LEVEL_KEYS, PREFIX, SEED, USAGE, container_has_script
 from kube.cri.simulated.scripts import Script
 from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.container import all_containers
@@ -117,7 +117,7 @@ def find_unscripted_containers(pod: Pod, rules: Sequence[PodRule]) -> list[Conta
     return [
         each
         for each in all_containers(pod.spec)
-        if not has_script(pod.metadata.annotations, each.name)
+        if not container_has_script(pod.metadata.annotations, each.name)
         and not any(rule.applies_to_container(each) for rule in own)
     ]
 

@@ -15,7 +15,7 @@ from kube.kubelet.stats.cadvisor_metrics import render_cadvisor_metrics
 from kube.kubelet.stats.kubelet_metrics import render_kubelet_metrics, render_volume_metrics
 from kube.kubelet.stats.probe_metrics import render_probe_metrics
 from kube.kubelet.stats.resource_metrics import render_resource_metrics
-from kube.kubelet.stats.summary import build_summary, only_cpu_and_memory, simulated_node_stats
+from kube.kubelet.stats.summary import build_summary, reduce_to_cpu_and_memory, simulated_node_stats
 from kube.kubelet.stats.types import NodeStats, PodStats, Summary
 from kube.kubelet.stats.usage import NodeUsage, UsageCollector
 
@@ -34,7 +34,9 @@ class StatsHandler:
         self._probers = probers
         self._collector = self._collector_type(node)
 
-    async def page(self, path: str, query: Mapping[str, Sequence[str]]) -> tuple[str, bytes] | None:
+    async def render_endpoint(
+        self, path: str, query: Mapping[str, Sequence[str]]
+    ) -> tuple[str, bytes] | None:
         """Returns the content type and body for a path, or None for an unknown path. Raises RuntimeServiceError."""
         match path.rstrip("/"):
             case "/stats/summary":
@@ -83,7 +85,7 @@ class StatsHandler:
         usage = await self._collect_usage()
         try:
             found = build_summary(await self._get_node_stats(), usage)
-            return only_cpu_and_memory(found) if short else await self._add_disk_stats(found, usage)
+            return reduce_to_cpu_and_memory(found) if short else await self._add_disk_stats(found, usage)
         except (RuntimeServiceError, OSError) as error:
             raise RuntimeServiceError(f"Internal Error: failed to get imageFs stats: {error}") from error
 

@@ -76,7 +76,7 @@ def simulated_node_stats(
     return NodeStats(config.node_name, since, fs=disk, runtime=RuntimeStats(disk, disk))
 
 
-def only_cpu_and_memory(whole: Summary) -> Summary:
+def reduce_to_cpu_and_memory(whole: Summary) -> Summary:
     """Reduces a summary to CPU and memory, for clients that poll frequently."""
     node, pods = whole.node, whole.pods
     return Summary(
@@ -127,10 +127,10 @@ def _build_pod_stats(pod: Pod, stats: PodSandboxStats) -> PodStats:
 def _convert_usage(kind: type[S], usage: CpuUsage | MemoryUsage | None) -> S | None:
     if usage is None:
         return None
-    return kind(from_seconds(usage.timestamp), **_matching_fields(kind, usage))
+    return kind(from_seconds(usage.timestamp), **_select_values_for_struct(kind, usage))
 
 
-def _matching_fields(kind: type[Struct], measured: Struct) -> dict[str, Any]:
+def _select_values_for_struct(kind: type[Struct], measured: Struct) -> dict[str, Any]:
     """Returns the measured values for which ``kind`` has a field. The other values appear only in the metrics
     endpoints.
     """
@@ -147,5 +147,7 @@ def network_stats(usage: NetworkUsage | None) -> NetworkStats | None:
     if usage is None or usage.default_interface is None:
         return None
     interfaces = usage.default_interface, *usage.interfaces
-    default, *others = (InterfaceStats(**_matching_fields(InterfaceStats, each)) for each in interfaces)
+    default, *others = (
+        InterfaceStats(**_select_values_for_struct(InterfaceStats, each)) for each in interfaces
+    )
     return NetworkStats(time=from_seconds(usage.timestamp), interfaces=(default, *others), **asdict(default))

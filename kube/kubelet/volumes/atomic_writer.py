@@ -51,7 +51,7 @@ def write_files(
         target.chmod(_DIRECTORY_MODE)
     is_changed = old is None or _read_existing_files(old) != {path: file.data for path, file in files.items()}
     if is_changed:
-        _replace_data(target, files, now, finish)
+        _swap_data_directory(target, files, now, finish)
     # Create the symlinks even if nothing changed, because the previous process may have exited before
     # creating them.
     names = {path.partition("/")[0] for path in files}
@@ -77,7 +77,7 @@ def make_directories(base: Path, path: str) -> None:
             base.chmod(_DIRECTORY_MODE)
 
 
-def _replace_data(target: Path, files: Files, now: float, finish: Callable[[Path], None]) -> None:
+def _swap_data_directory(target: Path, files: Files, now: float, finish: Callable[[Path], None]) -> None:
     moment = datetime.fromtimestamp(now, UTC).strftime("..%Y_%m_%d_%H_%M_%S.")
     new = Path(mkdtemp(prefix=moment, dir=target))
     try:

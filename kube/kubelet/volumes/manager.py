@@ -257,7 +257,7 @@ class VolumeManager(ABC):
         ]
         try:
             for reference, found in seen:
-                _check_required_source(reference, found)
+                _require_source_object_and_keys(reference, found)
             files, expires = await self._projections.build_files(volume, facts)
         finally:
             for (
@@ -388,7 +388,9 @@ class ContainerVolumeManager(VolumeManager):
             shutil.rmtree(self._pod_directory(pod.metadata.uid) / "volumes" / volume.name, ignore_errors=True)
 
 
-def _check_required_source(reference: references.Reference, found: references.Referable | None) -> None:
+def _require_source_object_and_keys(
+    reference: references.Reference, found: references.Referable | None
+) -> None:
     if found is None and not reference.optional:
         raise ValueError(references.not_found_message(reference))
     if found is not None and (key := references.find_missing_key(reference, found, binary=True)):

@@ -93,9 +93,7 @@ class AssignedTerm(Struct, frozen=True, eq=False):
     """
 
     name: tuple[Key, int]
-    """Identifies the term by the ``Key`` of the set of terms that it belongs to, and its index in that
-    set.
-    """
+    """Identifies the term by the ``Key`` of the set of terms that it belongs to, and its index in that set."""
     term: Term
     forbids: bool
     """Whether this is required anti-affinity."""
@@ -192,7 +190,7 @@ class AffinityTerms:
         rows = self._rows.get(terms.key)
         if rows is None:
             rows = self._rows[terms.key] = {}
-            for placed, label in _index_entries(terms, rows):
+            for placed, label in _terms_with_index_labels(terms, rows):
                 self.by_label.setdefault(label, {})[placed.name] = placed
         number = rows.get(row, 0) + sign
         if number:
@@ -201,7 +199,7 @@ class AffinityTerms:
         del rows[row]
         if not rows:
             del self._rows[terms.key]
-            for placed, label in _index_entries(terms, rows):
+            for placed, label in _terms_with_index_labels(terms, rows):
                 del self.by_label[label][placed.name]
                 if not self.by_label[label]:
                     del self.by_label[label]
@@ -218,14 +216,12 @@ class AffinityTerms:
             if self.matches_pod(placed.term, pod)
         ]
 
-    def counts_on_row(self, row: int) -> dict[Key, int]:
-        """Returns the number of pods on the node at index ``row`` for each set of terms. This scans all
-        terms.
-        """
+    def pod_counts_on_node(self, row: int) -> dict[Key, int]:
+        """Returns the number of pods on the node at index ``row`` for each set of terms. This scans all terms."""
         return {key: rows[row] for key, rows in self._rows.items() if row in rows}
 
 
-def _index_entries(
+def _terms_with_index_labels(
     terms: PodTerms, rows: Mapping[int, int]
 ) -> Iterator[tuple[AssignedTerm, tuple[str, str] | None]]:
     """Yields each term with every label under which it is indexed. A term whose selector matches nothing is skipped."""

@@ -116,9 +116,7 @@ class Cache:
         return was_assumed
 
     def _refresh_pod_facts(self, known: AssignedPod, pod: Pod) -> PodFacts:
-        """Returns the pod's cached ``PodFacts``, or new ones if its resource requests or host ports
-        changed.
-        """
+        """Returns the pod's cached ``PodFacts``, or new ones if its resource requests or host ports changed."""
         before, spec = known.pod, pod.spec
         if (
             before.spec.containers is spec.containers

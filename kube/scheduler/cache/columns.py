@@ -25,7 +25,7 @@ from kube.scheduler.cache.labels import LabelColumns
 from kube.scheduler.cache.pod_facts import PodFacts, to_scheduler_units
 from kube.scheduler.cache.pod_groups import PodGroups, is_same_group
 from kube.scheduler.cache.ports import PortColumns
-from kube.scheduler.cache.resource_columns import Cells, ResourceColumns, to_cell_view
+from kube.scheduler.cache.resource_columns import AmountsByNode, ResourceColumns, to_fast_read_view
 from kube.scheduler.cache.taints import TaintSets
 
 Ints = npt.NDArray[np.int64]
@@ -162,7 +162,7 @@ class NodeColumns:
         row = self.row_of.get(name)
         old: Node | None = None
         if row is None:
-            row = self._allocate_row(name)
+            row = self._allocate_node_index(name)
             self.structure += 1
         else:
             old = self.nodes[row]
@@ -175,14 +175,14 @@ class NodeColumns:
             or old.spec.unschedulable != node.spec.unschedulable
         ):
             self._set_unschedulable(row, node.spec.unschedulable)
-            self.taints.update_row(row, node.spec.taints)
+            self.taints.update_node(row, node.spec.taints)
             self.structure += 1
         if old is None or old.metadata.labels != node.metadata.labels:
-            self.labels.update_row(row, old.metadata.labels if old is not None else {}, node.metadata.labels)
+            self.labels.update_node(row, old.metadata.labels if old is not None else {}, node.metadata.labels)
             self.topology[row] = topology_labels(node)
             self.structure += 1
         if old is None or old.status.images != node.status.images:
-            self.images.update_row(row, old.status.images if old is not None else (), node.status.images)
+            self.images.update_node(row, old.status.images if old is not None else (), node.status.images)
             self.structure += 1
         self.nodes[row] = node
         return row
@@ -194,10 +194,10 @@ class NodeColumns:
             return None
         node = self.nodes[row]
         assert node is not None
-        self.labels.update_row(row, node.metadata.labels, {})
-        self.images.update_row(row, node.status.images, ())
+        self.labels.update_node(row, node.metadata.labels, {})
+        self.images.update_node(row, node.status.images, ())
         self._set_unschedulable(row, False)
-        self.taints.update_row(row, ())
+        self.taints.update_node(row, ())
         self._set_allocatable(row, node.status.allocatable, {})
         self.resources.drop_unused(node.status.allocatable)
         self.nodes[row] = None
@@ -208,7 +208,7 @@ class NodeColumns:
         self.structure += 1
         return row
 
-    def _allocate_row(self, name: str) -> int:
+    def _allocate_node_index(self, name: str) -> int:
         if self._free:
             row = self._free.pop()
         else:
@@ -265,15 +265,15 @@ class NodeColumns:
             self.structure += 1
         return self.resources.common[name]
 
-    def amounts(self, requested: Iterable[str]) -> list[Cells]:
+    def amounts(self, requested: Iterable[str]) -> list[AmountsByNode]:
         """Returns every column that determines how much of the requested resources a node has free. The
         result becomes stale when ``structure`` changes.
         """
-        found: list[Cells] = []
+        found: list[AmountsByNode] = []
         for name in {*self.resources.common, *requested}:
-            found += self.resources.cell_views(name)
+            found += self.resources.live_amount_views(name)
         others = self.non_zero_cpu, self.non_zero_memory, self.pod_count, self.allowed_pods
-        return found + [to_cell_view(column) for column in others]
+        return found + [to_fast_read_view(column) for column in others]
 
     # Pods
 

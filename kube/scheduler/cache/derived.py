@@ -1,6 +1,4 @@
-"""Caches the nodes' resource usage as floats, so that scoring does not convert it again for each new kind of
-pod.
-"""
+"""Caches the nodes' resource usage as floats, so that scoring does not convert it again for each new kind of pod."""
 
 from typing import Final
 
@@ -14,7 +12,7 @@ Floats = npt.NDArray[np.float64]
 _MAX_INCREMENTAL_ROWS: Final = 16
 
 
-class FloatUsage:
+class FloatResourceUsage:
     """The allocatable and the used amount of some resources.
 
     ``whole`` holds the allocatable amounts, with 0 replaced by 1 to avoid division by zero. ``lacking`` is

@@ -23,13 +23,11 @@ class ImageStates:
     def get(self, name: str) -> ImageState | None:
         return self._states.get(name)
 
-    def names_on_row(self, row: int) -> set[str]:
-        """Returns the names of the images on the node at index ``row``. This scans all images of all
-        nodes.
-        """
+    def image_names_on_node(self, row: int) -> set[str]:
+        """Returns the names of the images on the node at index ``row``. This scans all images of all nodes."""
         return {name for name, state in self._states.items() if row in state.rows}
 
-    def update_row(self, row: int, old: Sequence[ContainerImage], new: Sequence[ContainerImage]) -> None:
+    def update_node(self, row: int, old: Sequence[ContainerImage], new: Sequence[ContainerImage]) -> None:
         states = self._states
         kept = {name for image in new for name in image.names}
         for image in old:

@@ -40,7 +40,7 @@ class LabelColumns:
         self._by_key: dict[str, dict[int, str]] = {}
         self._capacity = 64
 
-    def update_row(self, row: int, old: Mapping[str, str], new: Mapping[str, str]) -> None:
+    def update_node(self, row: int, old: Mapping[str, str], new: Mapping[str, str]) -> None:
         for key in old:
             if key not in new:
                 del self._by_key[key][row]
@@ -61,13 +61,13 @@ class LabelColumns:
             missing = capacity - len(column.codes)
             column.codes = np.concatenate([column.codes, np.zeros(missing, np.int64)])
 
-    def labels_on_row(self, row: int) -> dict[str, str]:
+    def labels_on_node(self, row: int) -> dict[str, str]:
         """Returns the labels of the node at index ``row``. This scans all keys of all nodes."""
         return {key: rows[row] for key, rows in self._by_key.items() if row in rows}
 
     def labels_from_columns(self, row: int) -> dict[str, str | None]:
         """Returns a node's labels as stored in the NumPy columns. A consistency check compares them with
-        ``labels_on_row``.
+        ``labels_on_node``.
         """
         return {key: column.values[column.codes.item(row)] for key, column in self._columns.items()}
 

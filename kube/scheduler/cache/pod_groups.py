@@ -56,7 +56,7 @@ class PodGroups:
         for groups in self.namespaces.values():
             yield from groups.values()
 
-    def matching_row_counts(
+    def matching_pod_counts_by_node(
         self, namespace: str, matches: Callable[[Pod], bool]
     ) -> Iterator[Mapping[int, int]]:
         """Yields, for each matching group, a mapping from node index to pod count."""
@@ -67,12 +67,12 @@ class PodGroups:
     def count_pods(self, namespace: str, matches: Callable[[Pod], bool], size: int) -> npt.NDArray[np.int64]:
         """Returns the number of matching pods on each node, as an array of length ``size``."""
         counts = np.zeros(size, np.int64)
-        for rows in self.matching_row_counts(namespace, matches):
+        for rows in self.matching_pod_counts_by_node(namespace, matches):
             number = len(rows)
             counts[np.fromiter(rows, np.int64, number)] += np.fromiter(rows.values(), np.int64, number)
         return counts
 
-    def counts_on_row(self, row: int) -> dict[Any, int]:
+    def pod_counts_on_node(self, row: int) -> dict[Any, int]:
         """Returns each group's pod count on the node at index ``row``. This scans all groups."""
         return {
             (group.pod.metadata.namespace, _group_key(group.pod)): group.rows[row]

@@ -35,10 +35,10 @@ class PodVolumes:
         for changed in self._followers:
             changed.add(row)
 
-    def rows_using_pvc(self, claim: str) -> Iterable[int]:
+    def nodes_using_pvc(self, claim: str) -> Iterable[int]:
         return self._users.get(claim, _NOWHERE)
 
-    def track_changed_rows(self) -> set[int]:
+    def track_changed_nodes(self) -> set[int]:
         """Returns a set to which a node's index is added whenever its pods with storage change. The set
         initially holds all nodes that have such pods.
         """

@@ -39,7 +39,7 @@ class PortColumns:
         for key, column in self._columns.items():
             self._columns[key] = np.concatenate([column, np.zeros(capacity - len(column), np.int64)])
 
-    def counts_on_row(self, row: int) -> dict[HostPort, int]:
+    def port_counts_on_node(self, row: int) -> dict[HostPort, int]:
         """Returns the number of pods that use each host port on the node at index ``row``."""
         return {port: count for port, column in self._columns.items() if (count := column.item(row))}
 

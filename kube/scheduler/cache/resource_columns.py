@@ -19,7 +19,7 @@ _DENSE_FRACTION: Final = 1 / 16
 """If more than this fraction of the nodes has a resource, an array takes less memory than a dictionary."""
 
 
-class Cells(Protocol):
+class AmountsByNode(Protocol):
     """Read access to a resource's amount by node index."""
 
     def __getitem__(self, row: int, /) -> int: ...
@@ -30,7 +30,7 @@ class _SparseColumn(dict[int, int]):
         return 0
 
 
-def to_cell_view(column: Ints) -> memoryview:
+def to_fast_read_view(column: Ints) -> memoryview:
     """Returns a view of the column that reads single values more than twice as fast as the array."""
     return memoryview(column)  # type: ignore[arg-type]  # numpy's arrays have the buffer protocol
 
@@ -97,31 +97,35 @@ class ResourceColumns:
 
     def ensure_dense(self, name: str) -> bool:
         """Converts a resource to dense columns, and returns whether it was sparse before. The conversion
-        invalidates earlier results of ``cell_views``.
+        invalidates earlier results of ``live_amount_views``.
         """
         if name in self.common:
             return False
-        self.common[name] = self.amounts_for_rows(name, slice(0, self._capacity))
+        self.common[name] = self.amounts_for_nodes(name, slice(0, self._capacity))
         self._rare.pop(name, None)
         return True
 
     def drop_unused(self, names: Iterable[str]) -> None:
         """Drops those of the named resources that no node has any more. This invalidates their
-        ``cell_views``.
+        ``live_amount_views``.
         """
         for name in names:
             pair = self._rare.get(name)
             if pair is not None and not any(pair):
                 del self._rare[name]
 
-    def cell_views(self, name: str) -> tuple[Cells, Cells]:
+    def live_amount_views(self, name: str) -> tuple[AmountsByNode, AmountsByNode]:
         """Returns live views of a resource's allocatable and requested amounts. The views become invalid when
         the columns grow, or when the resource is converted to dense columns or dropped.
         """
         pair = self.common.get(name)
-        return self._sparse_columns(name) if pair is None else (to_cell_view(pair[0]), to_cell_view(pair[1]))
+        return (
+            self._sparse_columns(name)
+            if pair is None
+            else (to_fast_read_view(pair[0]), to_fast_read_view(pair[1]))
+        )
 
-    def amounts_for_rows(self, name: str, rows: slice | Ints) -> tuple[Ints, Ints]:
+    def amounts_for_nodes(self, name: str, rows: slice | Ints) -> tuple[Ints, Ints]:
         pair = self.common.get(name)
         if pair is not None:
             return pair[0][rows], pair[1][rows]

@@ -1,6 +1,4 @@
-"""Node taints. There are few distinct sets of taints, so each set is stored once and nodes refer to it by
-index.
-"""
+"""Node taints. There are few distinct sets of taints, so each set is stored once and nodes refer to it by index."""
 
 import numpy as np
 import numpy.typing as npt
@@ -23,7 +21,7 @@ class TaintSets:
     def is_empty(self) -> bool:
         return self._users == 0
 
-    def update_row(self, row: int, taints: tuple[Taint, ...]) -> None:
+    def update_node(self, row: int, taints: tuple[Taint, ...]) -> None:
         key = tuple((taint.key, taint.value, taint.effect) for taint in taints)
         code = self._codes.get(key)
         if code is None:

@@ -62,9 +62,7 @@ class AllocatedDevices:
         return bool(group) and self._decided[uid].group == group
 
     def retain_in_flight(self, uid: str) -> None:
-        """Adds a reference to an in-flight allocation, which the pod must later drop with
-        ``release_in_flight``.
-        """
+        """Adds a reference to an in-flight allocation, which the pod must later drop with ``release_in_flight``."""
         if uid in self._decided:
             self._decided[uid].holders += 1
 

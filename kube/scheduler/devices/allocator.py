@@ -136,7 +136,7 @@ class _AllocationSearch:
         found = self._all_matching_devices(claim, request)
         if len(self._choice.chosen[claim]) + len(found) > MAX_DEVICES_PER_CLAIM:
             raise _TooManyDevicesError
-        return bool(found) and self._allocate_all(claim, number, request, found)
+        return bool(found) and self._allocate_all_matching(claim, number, request, found)
 
     def _allocate_exact_count(
         self, claim: int, number: int, request: ResolvedRequest, missing: int, start: int
@@ -158,7 +158,7 @@ class _AllocationSearch:
                 known.certain[position] = known.open[position] = self._is_candidate(claim, request, device)
                 if not known.open[position]:
                     continue
-            self._count_step()
+            self._count_search_step()
             rest = partial(self._allocate_exact_count, claim, number, request, missing - 1, position + 1)
             if not self._choice.is_already_chosen(claim, request, device.id) and self._try_device(
                 claim, request, device, rest
@@ -181,14 +181,14 @@ class _AllocationSearch:
             yield position
             position = known.open.find(1, position + 1)
 
-    def _allocate_all(
+    def _allocate_all_matching(
         self, claim: int, number: int, request: ResolvedRequest, devices: Sequence[PooledDevice]
     ) -> bool:
         if not devices:
             return self._allocate_request(claim, number + 1)
-        rest = partial(self._allocate_all, claim, number, request, devices[1:])
+        rest = partial(self._allocate_all_matching, claim, number, request, devices[1:])
         first = devices[0]
-        is_in_use = self._has_owner(request, first.id) or self._choice.is_already_chosen(
+        is_in_use = self._is_owned_by_other_claim(request, first.id) or self._choice.is_already_chosen(
             claim, request, first.id
         )
         return not (is_in_use or self._is_tainted(first, request)) and self._try_device(
@@ -210,7 +210,7 @@ class _AllocationSearch:
 
     # Conditions
 
-    def _count_step(self) -> None:
+    def _count_search_step(self) -> None:
         self._steps += 1
         if self._steps > MAX_SEARCH_STEPS:
             raise AllocationError(f"node {self._node.metadata.name}: timed out trying to allocate devices")
@@ -220,14 +220,14 @@ class _AllocationSearch:
         already chosen.
         """
         return (
-            not self._has_owner(request, pooled.id)
+            not self._is_owned_by_other_claim(request, pooled.id)
             and self._matches_selectors(claim, request, pooled)
             and not self._is_tainted(pooled, request)
             and self._choice.compute_share(request, pooled, alone=True) is not None
             and self._choice.has_free_counters(pooled)
         )
 
-    def _has_owner(self, request: ResolvedRequest, key: DeviceId) -> bool:
+    def _is_owned_by_other_claim(self, request: ResolvedRequest, key: DeviceId) -> bool:
         """Returns whether another claim owns the device exclusively. Requests with admin access ignore ownership."""
         return not request.has_admin_access and self._allocated.has_owner(key)
 

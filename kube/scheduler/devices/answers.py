@@ -73,7 +73,7 @@ class NodeAllocationResults(Struct, eq=False):
     """The change log positions up to which the results are valid."""
 
     @property
-    def has_alternatives(self) -> bool:
+    def has_first_available_requests(self) -> bool:
         return any(options[0].parent for of_claim in self.requests for options in of_claim)
 
     def score(self, row: int) -> int:
@@ -129,7 +129,7 @@ class AllocationCache:
         if pools.changes.is_complete_since(nodes) and allocated.changes.is_complete_since(devices):
             changed = set(pools.changes.keys_changed_since(nodes))
             for device in allocated.changes.keys_changed_since(devices):
-                home = pools.exclusive_node(device[:2])
+                home = pools.only_node_with_access(device[:2])
                 if home:
                     changed.add(home)
                 else:
@@ -147,7 +147,7 @@ class AllocationCache:
                 known.devices.pop(row, None)
                 known.states[row] = _UNKNOWN
 
-    def allocate_on_row(
+    def allocate_on_node(
         self, row: int, claims: Sequence[ResourceClaim], answers: NodeAllocationResults
     ) -> list[list[ChosenDevice]] | None:
         """Returns the devices for each claim on the node at index ``row``, or None if the node can't satisfy
@@ -163,7 +163,7 @@ class AllocationCache:
         if found is None:
             is_invalid = node is not None and self._allocator.pools.get_inventory(node).has_invalid
             answers.states[row] = HAS_INVALID if is_invalid else _LACKS
-        elif answers.has_alternatives:
+        elif answers.has_first_available_requests:
             answers.devices[row] = found
         return found
 
@@ -181,7 +181,7 @@ class AllocationCache:
             known.is_known = True
         return known.devices
 
-    def rows_lacking_devices(
+    def nodes_lacking_devices(
         self, claims: Sequence[ResourceClaim], answers: NodeAllocationResults, view: RowView, asked: Bools
     ) -> Bools:
         """Returns a mask of the nodes that can't satisfy the claims. Only the nodes in ``asked`` are checked.
@@ -191,12 +191,12 @@ class AllocationCache:
         is_free = ~self._columns.valid[rows]
         unknown = rows[asked & ~is_free & (answers.states[rows] == _UNKNOWN)]
         if len(unknown):
-            numbers = self._numbers.numbers_by_row()[unknown]
+            numbers = self._numbers.numbers_by_node()[unknown]
             for row in unknown[numbers == 0].tolist():
-                self.allocate_on_row(row, claims, answers)
+                self.allocate_on_node(row, claims, answers)
             for number in np.flatnonzero(np.bincount(numbers)[1:]) + 1:
                 alike = unknown[numbers == number]
-                devices = self.allocate_on_row(int(alike[0]), claims, answers)
+                devices = self.allocate_on_node(int(alike[0]), claims, answers)
                 answers.states[alike] = answers.states[alike[0]]
                 if alike[0] in answers.devices:
                     answers.devices.update(dict.fromkeys(alike.tolist(), devices))

@@ -9,9 +9,7 @@ MAX_ENTRIES: Final = 100_000
 
 
 class ChangeLog(Generic[K]):
-    """A log that keeps only the latest change of each key. Beyond ``MAX_ENTRIES`` keys, the oldest are
-    dropped.
-    """
+    """A log that keeps only the latest change of each key. Beyond ``MAX_ENTRIES`` keys, the oldest are dropped."""
 
     def __init__(self) -> None:
         self.position = 0

@@ -20,7 +20,7 @@ class InventoryNumbers:
         self._numbers: Ints = np.zeros(0, np.int64)
         self._position = 0
 
-    def numbers_by_row(self) -> Ints:
+    def numbers_by_node(self) -> Ints:
         """Returns each node's ``Inventory.number``, which is 0 if the node's inventory is not shared."""
         columns, log = self._columns, self._pools.changes
         changed = (

@@ -17,7 +17,7 @@ class ClaimAvailability(Struct, frozen=True, eq=False):
     handle: Handle
     readiness: BindingConditionWaiter
 
-    def usable_rows(self, claim: ResourceClaim, view: RowView) -> Bools:
+    def usable_node_mask(self, claim: ResourceClaim, view: RowView) -> Bools:
         """Returns a mask of the nodes on which pods can use an allocated claim."""
         assert claim.status.allocation is not None
         if binding_failure_message(claim) or self.readiness.has_timed_out(claim):
@@ -32,7 +32,7 @@ class ClaimAvailability(Struct, frozen=True, eq=False):
         if not all(self._is_unscheduled_consumer(user, pod) for user in claim.status.reserved_for):
             return False
         view = RowView.all_rows(self.handle.columns)
-        return not self.usable_rows(claim, view)[view.columns.valid[view.rows]].all()
+        return not self.usable_node_mask(claim, view)[view.columns.valid[view.rows]].all()
 
     def _is_unscheduled_consumer(self, user: ResourceClaimConsumerReference, pod: Pod) -> bool:
         """Returns whether the consumer is the pod itself, or the pod's PodGroup with no member assigned to a node."""

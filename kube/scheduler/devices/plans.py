@@ -38,7 +38,7 @@ class AllocationPlans(Struct, eq=False):
     key_of: Ints
     """For each node, the key of the allocation plan that applies to it."""
 
-    def plan_for_row(self, row: int) -> AllocationPlan:
+    def plan_for_node(self, row: int) -> AllocationPlan:
         return self.by_key[int(self.key_of[row])]
 
     def __bool__(self) -> bool:
@@ -91,7 +91,7 @@ class AllocationPlanner:
         columns, extended = self._columns, self.extended_resource_classes(pod)
         key_of = np.zeros(columns.size, np.int64)
         for i, name in enumerate(extended):
-            has_no_amount = columns.resources.amounts_for_rows(name, slice(0, columns.size))[0] == 0
+            has_no_amount = columns.resources.amounts_for_nodes(name, slice(0, columns.size))[0] == 0
             key_of |= has_no_amount.astype(np.int64) << i
         plans = {}
         for key in np.unique(key_of).tolist():

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from kube.api.helpers.device_claims import NoClaimError, check_owner, claim_name
+from kube.api.helpers.device_claims import NoClaimError, claim_name, require_claim_owner
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import ResourceClaim
 from kube.client.cache.lister import Lister
@@ -24,11 +24,11 @@ class PodClaims:
             if claim.metadata.deletion_timestamp is not None:
                 raise NoClaimError(f'resourceclaim "{name}" is being deleted')
             if each.resource_claim_template_name is not None:
-                check_owner(pod, claim)
+                require_claim_owner(pod, claim)
             yield claim
 
     @staticmethod
-    def helps_only_users(old: ResourceClaim | None, claim: ResourceClaim) -> bool:
+    def affects_only_claim_users(old: ResourceClaim | None, claim: ResourceClaim) -> bool:
         """Returns whether the change to a claim can make only the pods that use this claim schedulable. That
         is the case unless the change frees devices.
         """
@@ -40,6 +40,6 @@ class PodClaims:
             own = [each.metadata.uid for each in self.iter_claims(pod)]
         except NoClaimError:
             return False
-        if not self.helps_only_users(old, claim):
+        if not self.affects_only_claim_users(old, claim):
             return True
         return claim.metadata.uid in own and (old is None or old.status != claim.status)

@@ -73,18 +73,18 @@ class DevicePools:
         if before is not None:
             self._invalidate_pool(before)
             self._update_node_count(before, -1)
-            for index, key in self._index_entries(before):
+            for index, key in self._indexes_holding_slice(before):
                 del index[key][before.metadata.name]
                 if not index[key]:
                     del index[key]
         if new is not None:
             self._slices[new.metadata.name] = new
-            for index, key in self._index_entries(new):
+            for index, key in self._indexes_holding_slice(new):
                 index.setdefault(key, {})[new.metadata.name] = new
             self._update_node_count(new, 1)
             self._invalidate_pool(new)
 
-    def _index_entries(self, obj: ResourceSlice) -> Iterable[tuple[dict[Any, _Slices], Any]]:
+    def _indexes_holding_slice(self, obj: ResourceSlice) -> Iterable[tuple[dict[Any, _Slices], Any]]:
         """Yields (index, key) for each index that holds the slice."""
         spec = obj.spec
         yield self._by_pool, _pool_id(obj)
@@ -111,7 +111,7 @@ class DevicePools:
     def _invalidate_pool(self, obj: ResourceSlice) -> None:
         key = _pool_id(obj)
         self._built.pop(key, None)
-        name = self.exclusive_node(key)
+        name = self.only_node_with_access(key)
         if name:
             self._known.pop(name, None)
         else:
@@ -150,7 +150,7 @@ class DevicePools:
 
     # Queries
 
-    def exclusive_node(self, pool: PoolId) -> str:
+    def only_node_with_access(self, pool: PoolId) -> str:
         """Returns the only node that can access the pool, or an empty string if there may be several."""
         homes = self._slice_counts_by_node.get(pool, ())
         return next(iter(homes)) if len(homes) == 1 else ""

@@ -21,9 +21,7 @@ DeviceClassLookup = Callable[[str], DeviceClass | None]
 
 
 class AllocationError(Exception):
-    """An error in a claim or device that would occur on any node. The message is the same as in
-    Kubernetes.
-    """
+    """An error in a claim or device that would occur on any node. The message is the same as in Kubernetes."""
 
 
 class ResolvedRequest(Struct, frozen=True, eq=False):

@@ -26,7 +26,7 @@ class PerNodePluginAdapter(VectorPlugin):
         self._normalizes = hasattr(plugin, "normalize_score")
         self.name = plugin.name
 
-    def _call_for_each_row(
+    def _call_for_each_node(
         self,
         ask: Callable[[CycleState, PodInfo, NodeColumns, int], int],
         state: CycleState,
@@ -40,14 +40,12 @@ class PerNodePluginAdapter(VectorPlugin):
         return answers
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
-        return self._call_for_each_row(self.filter_row, state, pod, view)
+        return self._call_for_each_node(self.filter_row, state, pod, view)
 
     codes_of = filter_all
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
-        """Returns 0 if the pod fits, or else an integer that ``status_of`` converts back to the plugin's
-        status.
-        """
+        """Returns 0 if the pod fits, or else an integer that ``status_of`` converts back to the plugin's status."""
         status: Any = self._plugin.filter(state, pod.pod, NodeInfo(columns, row))
         if status is None:
             return 0
@@ -67,7 +65,7 @@ class PerNodePluginAdapter(VectorPlugin):
         return next(islice(statuses, code - 1, None))
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
-        return self._call_for_each_row(self.score_row, state, pod, view)
+        return self._call_for_each_node(self.score_row, state, pod, view)
 
     def score_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         score = self._plugin.score(state, pod.pod, NodeInfo(columns, row))

@@ -35,7 +35,9 @@ class Diagnosis(Struct):
     state: Any = None
     """The cycle state, if a PreFilter plugin has rejected the pod."""
     trial: Any = None
-    """A ``trial.Trial``, with which PostFilter plugins test whether the pod would fit after removing other pods."""
+    """A ``trial.PreemptionDryRun``, with which PostFilter plugins test whether the pod would fit after
+    removing other pods.
+    """
     candidates: Any = ()
     """The preemption candidates that a PostFilter plugin chose from (``default_preemption.Candidate``)."""
     victims: tuple[Pod, ...] = ()
@@ -46,7 +48,7 @@ class Diagnosis(Struct):
         statuses = (self.absent, *(rejection.status for rejection in self.rejections))
         return frozenset(status.plugin for status in statuses if status.code is Code.PENDING)
 
-    def rows_with_code(self, code: Code, columns: NodeColumns) -> Ints:
+    def nodes_rejected_with_code(self, code: Code, columns: NodeColumns) -> Ints:
         """Returns the indexes of the nodes that were rejected with this code, in ascending order."""
         found = [rejection.rows for rejection in self.rejections if rejection.status.code is code]
         if self.absent.code is code:
@@ -54,7 +56,7 @@ class Diagnosis(Struct):
             found.append(np.setdiff1d(np.flatnonzero(columns.valid[: columns.size]), rejected))
         return np.sort(np.concatenate(found)) if found else np.zeros(0, np.int64)
 
-    def status_for_row(self, row: int) -> Status:
+    def status_for_node(self, row: int) -> Status:
         for rejection in self.rejections:
             if np.any(rejection.rows == row):
                 return rejection.status

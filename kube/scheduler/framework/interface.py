@@ -52,11 +52,11 @@ class NodeInfo:
 
     def allocatable(self, resource: str) -> int:
         """Return the node's allocatable amount of a resource. CPU is in millicores."""
-        return self._columns.resources.cell_views(resource)[0][self._row]
+        return self._columns.resources.live_amount_views(resource)[0][self._row]
 
     def requested(self, resource: str) -> int:
         """Return the total that the node's pods request of a resource. CPU is in millicores."""
-        return self._columns.resources.cell_views(resource)[1][self._row]
+        return self._columns.resources.live_amount_views(resource)[1][self._row]
 
 
 class Plugin(Protocol):
@@ -166,9 +166,7 @@ class VectorPlugin:
     rejection: Status
     """The status of rejected nodes, for a plugin that has only one rejection reason."""
     filter_all: Callable[[CycleState, PodInfo, RowView], AnyArray | None]
-    """Returns a code for each node, which is 0 or false if the pod fits. Returns None if the pod fits on all
-    nodes.
-    """
+    """Returns a code for each node, which is 0 or false if the pod fits. Returns None if the pod fits on all nodes."""
     score_all: Callable[[CycleState, PodInfo, RowView], Ints | None]
     """Returns a score for each node, or None if all scores are 0."""
 

@@ -32,9 +32,9 @@ from kube.scheduler.preemption.candidates import (
     sort_by_importance,
     split_by_pdb_violation,
 )
-from kube.scheduler.preemption.gang import GangPreemption, GangPreemptionResult, GangTrial
+from kube.scheduler.preemption.gang import GangPreemption, GangPreemptionInput, GangPreemptionResult
 from kube.scheduler.preemption.units import PreemptionUnitFinder, select_victims_on_node
-from kube.scheduler.trial import Trial
+from kube.scheduler.trial import PreemptionDryRun
 
 GROUPED: Final = "not eligible due to workload aware preemption enabled"
 """The message for a pod in a PodGroup, because preemption handles the whole group at once."""
@@ -51,9 +51,9 @@ def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
     """Returns whether a preempted lower-priority pod is still terminating on the node. Returns False if the
     pod being scheduled would not fit on that node even after preemption.
     """
-    trial: Trial = rejected.trial
+    trial: PreemptionDryRun = rejected.trial
     row = trial.cache.columns.row_of.get(node)
-    if row is None or rejected.status_for_row(row).code is Code.UNSCHEDULABLE_AND_UNRESOLVABLE:
+    if row is None or rejected.status_for_node(row).code is Code.UNSCHEDULABLE_AND_UNRESOLVABLE:
         return False
     priority = priority_of(trial.info.pod)
     return any(priority_of(other) < priority and is_preempted(other) for other in trial.pods_on_node(row))
@@ -103,7 +103,7 @@ class DefaultPreemption:
         return ()
 
     def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[str | None, Status]:  # noqa: ARG002  # required by the interface
-        trial: Trial = rejected.trial
+        trial: PreemptionDryRun = rejected.trial
         self._attempts.inc()
         if pod.spec.scheduling_group is not None and self._pod_group_lister is not None:
             return None, unschedulable(f"preemption: {GROUPED}")
@@ -123,8 +123,8 @@ class DefaultPreemption:
             reasons=(f"preemption: {found}, preempting {len(chosen.victims)} victims",)
         )
 
-    def post_filter_group(self, gang: GangTrial) -> tuple[GangPreemptionResult | None, Status]:
-        units = self._preemption_units(gang.cycle.cache)
+    def post_filter_group(self, gang: GangPreemptionInput) -> tuple[GangPreemptionResult | None, Status]:
+        units = self._get_preemption_unit_finder(gang.cycle.cache)
         assert units is not None
         room, status = GangPreemption(gang, units, self._budgets.list()).run()
         if status.reasons:
@@ -141,7 +141,7 @@ class DefaultPreemption:
         except LookupError:
             return None
 
-    def _preemption_units(self, cache: Cache) -> PreemptionUnitFinder | None:
+    def _get_preemption_unit_finder(self, cache: Cache) -> PreemptionUnitFinder | None:
         """Returns the object that finds which pods must be preempted together. Returns None if no pod has a
         PodGroup, so that pods are preempted individually.
         """
@@ -149,12 +149,14 @@ class DefaultPreemption:
             return None
         return PreemptionUnitFinder(self._pod_group_lister, self._handle.gangs, cache)
 
-    def _find_candidates(self, trial: "Trial", rejected: Diagnosis) -> tuple[list[Candidate], Diagnosis]:
+    def _find_candidates(
+        self, trial: "PreemptionDryRun", rejected: Diagnosis
+    ) -> tuple[list[Candidate], Diagnosis]:
         """Finds enough candidate nodes, starting at a random node, and returns them with a diagnosis of the
         rejected nodes.
         """
         why = Diagnosis(absent=NOT_HELPFUL)
-        rows = rejected.rows_with_code(Code.UNSCHEDULABLE, trial.cache.columns)
+        rows = rejected.nodes_rejected_with_code(Code.UNSCHEDULABLE, trial.cache.columns)
         number = len(rows)
         if not number:
             return [], why
@@ -184,7 +186,7 @@ class DefaultPreemption:
                     break
         return found, why
 
-    def _get_candidate_cache(self, trial: "Trial") -> "_CandidateCache":
+    def _get_candidate_cache(self, trial: "PreemptionDryRun") -> "_CandidateCache":
         """Returns the cached results for equivalent pods. They are valid until nodes or PodDisruptionBudgets change."""
         columns = trial.cache.columns
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
@@ -198,14 +200,14 @@ class DefaultPreemption:
                 self._known[key] = known
         return known
 
-    def _select_victims_on_node(self, trial: "Trial", row: int) -> Candidate | Status:
+    def _select_victims_on_node(self, trial: "PreemptionDryRun", row: int) -> Candidate | Status:
         """Selects victims on a node by removing all lower-priority pods and then reprieving as many as
         possible, most important first.
 
         Returns a rejection status if the pod being scheduled does not fit even after all lower-priority pods
         are removed.
         """
-        units = self._preemption_units(trial.cache)
+        units = self._get_preemption_unit_finder(trial.cache)
         if units is not None:
             return select_victims_on_node(trial, row, units, self._budgets.list())
         lower = [pod for pod in trial.pods_on_node(row) if priority_of(pod) < priority_of(trial.info.pod)]

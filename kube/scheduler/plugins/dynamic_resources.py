@@ -42,7 +42,7 @@ from kube.scheduler.framework.interface import VectorPlugin, default_normalize_s
 from kube.scheduler.framework.status import SKIP, SUCCESS, Code, Status, unresolvable, unschedulable
 
 if TYPE_CHECKING:
-    from kube.scheduler.preemption.gang import GangTrial
+    from kube.scheduler.preemption.gang import GangPreemptionInput
 
 _STATUSES: Final = {
     1: unresolvable("cannot allocate all claims"),
@@ -168,13 +168,13 @@ class DynamicResources(VectorPlugin):
         if claims.left is not None:
             return codes + _LEFT
         for claim in claims.allocated:
-            codes[~self._places.usable_rows(claim, view)] = _ELSEWHERE
+            codes[~self._places.usable_node_mask(claim, view)] = _ELSEWHERE
         for key, plan in claims.plans.by_key.items():
             if not plan.waiting:
                 continue
             asked = (codes == 0) & (claims.plans.key_of[view.rows] == key)
             try:
-                lacking = self._answers.rows_lacking_devices(plan.waiting, plan.answers, view, asked)
+                lacking = self._answers.nodes_lacking_devices(plan.waiting, plan.answers, view, asked)
             except (AllocationError, SelectorError) as error:
                 raise PluginError(f'running "{self.name}" filter plugin: {error}') from None
             codes[lacking] = _NO_DEVICES
@@ -206,7 +206,7 @@ class DynamicResources(VectorPlugin):
                     return None, unschedulable("deallocation of ResourceClaim completed")
         return None, unschedulable("still not schedulable")
 
-    def post_filter_group(self, gang: "GangTrial") -> tuple[None, Status]:
+    def post_filter_group(self, gang: "GangPreemptionInput") -> tuple[None, Status]:
         """Deallocates an unused claim when a PodGroup doesn't fit, as ``post_filter`` does for one pod."""
         for pod in gang.pods:
             try:
@@ -228,11 +228,11 @@ class DynamicResources(VectorPlugin):
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
         claims: _ClaimsState | None = state.data.get(self.name)
         plans = () if claims is None else claims.plans.by_key.values()
-        return SUCCESS if any(plan.answers.has_alternatives for plan in plans) else SKIP
+        return SUCCESS if any(plan.answers.has_first_available_requests for plan in plans) else SKIP
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
         claims: _ClaimsState = state.read(self.name)
-        scores = (claims.plans.plan_for_row(row).answers.score(row) for row in view.row_numbers())
+        scores = (claims.plans.plan_for_node(row).answers.score(row) for row in view.row_numbers())
         return np.fromiter(scores, np.int64, view.size)
 
     def normalize_score(self, scores: Ints) -> Ints:
@@ -248,12 +248,12 @@ class DynamicResources(VectorPlugin):
             self._allocated.retain_in_flight(uid)
             claims.held.append(uid)
         row = self._handle.columns.row_of[node_name]
-        plan = claims.plans.plan_for_row(row)
+        plan = claims.plans.plan_for_node(row)
         if not plan.waiting:
             return SUCCESS
         # Devices may have changed while extenders were being called.
         self._answers.invalidate_changed_nodes(plan.answers)
-        found = self._answers.allocate_on_row(row, plan.waiting, plan.answers)
+        found = self._answers.allocate_on_node(row, plan.waiting, plan.answers)
         if found is None:
             return _STATUSES[_NO_DEVICES]
         claims.plan = plan
@@ -326,7 +326,7 @@ class DynamicResources(VectorPlugin):
         )
         return (
             ClusterEventWithHint(
-                claims, self._pod_claims.may_become_schedulable, self._pod_claims.helps_only_users
+                claims, self._pod_claims.may_become_schedulable, self._pod_claims.affects_only_claim_users
             ),
             ClusterEventWithHint(own, self._all_claims_exist),
             *(ClusterEventWithHint(event, self._all_claims_exist, helps_gated=False) for event in devices),

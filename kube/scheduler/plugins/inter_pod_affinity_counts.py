@@ -1,6 +1,4 @@
-"""Counts of matching pods per topology domain, which InterPodAffinity keeps for each set of equivalent
-pending pods.
-"""
+"""Counts of matching pods per topology domain, which InterPodAffinity keeps for each set of equivalent pending pods."""
 
 from collections.abc import Iterable, Mapping
 from functools import partial
@@ -82,7 +80,7 @@ class AffinityCounts:
         terms = known.get_pod_terms(pod)
         self._matches_itself = terms is not None and known.all_match_pod(terms.affinity, pod)
         if terms is not None:
-            self._count_own_terms(terms)
+            self._count_pods_matching_own_terms(terms)
         ignores = ignores_preferences_of_others and not (terms and terms.preferred)
         for each in known.terms_matching_pod(pod):
             weight = 1 if each.forbids else 0 if ignores else each.term.weight or hard_weight
@@ -111,7 +109,7 @@ class AffinityCounts:
             by_key[key] = DomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight
 
-    def _count_own_terms(self, terms: PodTerms) -> None:
+    def _count_pods_matching_own_terms(self, terms: PodTerms) -> None:
         selected = self._of_selected
         if terms.affinity:
             by_key = {each.topology_key: each for each in terms.affinity}
@@ -125,19 +123,19 @@ class AffinityCounts:
             ((each,), [self._make_contribution(self.liked, each, each.weight)]) for each in terms.preferred
         ]
         for selecting, shares in selected:
-            for rows in self._matching_row_counts(selecting):
+            for rows in self._matching_pod_counts_by_node(selecting):
                 for domains, weight in shares:
                     domains.add_all(rows, weight)
 
-    def _matching_row_counts(self, terms: tuple[Term, ...]) -> Iterable[Mapping[int, int]]:
-        """Yields a mapping from node index to pod count for each group of pods that matches all of these
-        terms.
-        """
+    def _matching_pod_counts_by_node(self, terms: tuple[Term, ...]) -> Iterable[Mapping[int, int]]:
+        """Yields a mapping from node index to pod count for each group of pods that matches all of these terms."""
         first, groups = terms[0], self._columns.groups
         names = groups.namespaces if first.namespace_selector.selectable else first.namespaces
         for namespace in names:
             if self._known.matches_namespace(first, namespace):
-                yield from groups.matching_row_counts(namespace, partial(self._known.all_match_pod, terms))
+                yield from groups.matching_pod_counts_by_node(
+                    namespace, partial(self._known.all_match_pod, terms)
+                )
 
     def update_for_pod(self, pod: Pod, row: int, number: int) -> bool:
         """Counts an added (1) or removed (-1) pod. Returns whether that affects nodes other than its own."""

@@ -48,7 +48,7 @@ class NodeAffinity(VectorPlugin):
         return (frozenset(names), SUCCESS) if names else (None, _CONFLICT)
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray | None:  # noqa: ARG002  # required by the interface
-        rejected = self._unmatched_rows(pod, view)
+        rejected = self._unmatched_node_mask(pod, view)
         if self._required is None:
             return rejected
         enforced = match_selector(self._required, view.columns)[view.rows]
@@ -60,7 +60,7 @@ class NodeAffinity(VectorPlugin):
         return _ENFORCED if code == _NOT_ENFORCED else self.rejection
 
     @staticmethod
-    def _unmatched_rows(pod: PodInfo, view: RowView) -> Bools | None:
+    def _unmatched_node_mask(pod: PodInfo, view: RowView) -> Bools | None:
         facts, columns = pod.facts, view.columns
         fits: Bools | None = None
         for key, value in facts.node_selector.items():

@@ -14,7 +14,7 @@ from msgspec import Struct
 
 from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
 from kube.scheduler.cache.columns import Ints, NodeColumns, RowView
-from kube.scheduler.cache.derived import FloatUsage
+from kube.scheduler.cache.derived import FloatResourceUsage
 from kube.scheduler.cache.pod_facts import PodFacts, PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.interface import VectorPlugin
@@ -22,8 +22,8 @@ from kube.scheduler.framework.status import MAX_NODE_SCORE, SKIP, SUCCESS, Statu
 from kube.scheduler.plugins.resource_allocation import (
     DEFAULT_RESOURCES,
     ResourceSpec,
-    scored_cells,
-    scored_columns,
+    scored_resource_columns,
+    scored_resource_memoryviews,
 )
 
 Floats = npt.NDArray[np.float64]
@@ -47,7 +47,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         self._native = len(self._names) > 1 and all(
             name in (CPU, MEMORY, EPHEMERAL_STORAGE) for name in self._names
         )
-        self._usage = FloatUsage()
+        self._usage = FloatResourceUsage()
         self._before: Ints = np.zeros(0, np.int64)
 
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
@@ -60,11 +60,11 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         if self._native and columns.exact:
             rows = self._usage.refresh(columns, [columns.resource(name) for name in self._names])
             if not self._usage.lacking:
-                self._refresh_baseline(rows)
+                self._refresh_balance_without_pod(rows)
                 return self._score_fast_path(facts, view)
         return self._score_general(state, pod, view)
 
-    def _refresh_baseline(self, rows: list[int] | None) -> None:
+    def _refresh_balance_without_pod(self, rows: list[int] | None) -> None:
         """Precomputes the part of each node's score that does not depend on the pod: a constant minus the
         node's current balance.
         """
@@ -102,7 +102,9 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         after: list[Floats] = []
         before: list[Floats] = []
         special: npt.NDArray[np.bool_] | None = None
-        for _, whole, used, added in scored_columns(pod.facts, columns, self._resources, use_requested=True):
+        for _, whole, used, added in scored_resource_columns(
+            pod.facts, columns, self._resources, use_requested=True
+        ):
             allocatable, requested = whole[rows], used[rows]
             divisor = allocatable
             absent = allocatable == 0
@@ -122,7 +124,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
     def score_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         parts = state.data.get(self.name)
         if parts is None:
-            parts = scored_cells(pod.facts, columns, self._resources, use_requested=True)
+            parts = scored_resource_memoryviews(pod.facts, columns, self._resources, use_requested=True)
             state.write(self.name, parts)
         before, after = [], []
         for _, allocatable, requested, added in parts:

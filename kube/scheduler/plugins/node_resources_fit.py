@@ -15,7 +15,7 @@ from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.quantity import parse_quantity
 from kube.scheduler.cache.columns import EXACT_LIMIT, AnyArray, Bools, Ints, NodeColumns, RowView
-from kube.scheduler.cache.derived import FloatUsage
+from kube.scheduler.cache.derived import FloatResourceUsage
 from kube.scheduler.cache.pod_facts import PodFacts, PodInfo, to_scheduler_units
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
@@ -25,8 +25,8 @@ from kube.scheduler.plugins.resource_allocation import (
     DEFAULT_RESOURCES,
     ResourceSpec,
     percent,
-    scored_cells,
-    scored_columns,
+    scored_resource_columns,
+    scored_resource_memoryviews,
 )
 
 TOO_MANY_PODS: Final = "Too many pods"
@@ -92,11 +92,11 @@ class NodeResourcesFit(VectorPlugin):
         self._args = args or NodeResourcesFitArgs()
         self._resources = self._args.resources
         self._is_default = self._args.strategy == "LeastAllocated" and self._resources == DEFAULT_RESOURCES
-        self._usage = FloatUsage()
+        self._usage = FloatResourceUsage()
 
     # Filter
 
-    def _checked_requests(self, facts: PodFacts) -> Collection[tuple[str, int]]:
+    def _non_ignored_requests(self, facts: PodFacts) -> Collection[tuple[str, int]]:
         args = self._args
         if not args.ignored_resources and not args.ignored_resource_groups:
             return facts.requests.items()
@@ -113,8 +113,8 @@ class NodeResourcesFit(VectorPlugin):
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Bools | None:  # noqa: ARG002  # required by the interface
         columns, rows = view.columns, view.rows
         rejected: Bools = columns.pod_count[rows] >= columns.allowed_pods[rows]
-        for name, amount in self._checked_requests(pod.facts):
-            allocatable, requested = columns.resources.amounts_for_rows(name, rows)
+        for name, amount in self._non_ignored_requests(pod.facts):
+            allocatable, requested = columns.resources.amounts_for_nodes(name, rows)
             lacking = requested > allocatable - amount
             if name in self._devices:
                 lacking &= allocatable > 0
@@ -126,11 +126,11 @@ class NodeResourcesFit(VectorPlugin):
         not fit even on the empty node, and one for each insufficient resource.
         """
         columns, rows = view.columns, view.rows
-        requests = self._checked_requests(pod.facts)
+        requests = self._non_ignored_requests(pod.facts)
         kind = np.int64 if len(requests) <= _BITS else np.object_
         codes: AnyArray = (columns.pod_count[rows] >= columns.allowed_pods[rows]).astype(kind)
         for i, (name, amount) in enumerate(requests):
-            allocatable, requested = columns.resources.amounts_for_rows(name, rows)
+            allocatable, requested = columns.resources.amounts_for_nodes(name, rows)
             lacking = requested > allocatable - amount
             if name in self._devices:
                 lacking &= allocatable > 0
@@ -144,8 +144,8 @@ class NodeResourcesFit(VectorPlugin):
         requests = state.data.get(_REQUESTS)
         if requests is None:
             requests = [
-                (*columns.resources.cell_views(name), name, amount)
-                for name, amount in self._checked_requests(pod.facts)
+                (*columns.resources.live_amount_views(name), name, amount)
+                for name, amount in self._non_ignored_requests(pod.facts)
             ]
             state.write(_REQUESTS, requests)
         for whole, used, name, amount in requests:
@@ -156,7 +156,7 @@ class NodeResourcesFit(VectorPlugin):
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # required by the interface
         reasons = [TOO_MANY_PODS] if code & _PODS_BIT else []
-        for i, (name, _) in enumerate(self._checked_requests(pod.facts)):
+        for i, (name, _) in enumerate(self._non_ignored_requests(pod.facts)):
             if code & (_FIRST_REQUEST_BIT << i):
                 reasons.append(f"Insufficient {name}")
         beyond = bool(code & _UNRESOLVABLE_BIT)
@@ -195,7 +195,7 @@ class NodeResourcesFit(VectorPlugin):
         total = 0
         exact = view.columns.exact
         columns, rows = view.columns, view.rows
-        for weight, whole, used, added in scored_columns(
+        for weight, whole, used, added in scored_resource_columns(
             facts, columns, self._resources, use_requested=False
         ):
             allocatable, requested = whole[rows], used[rows]
@@ -224,7 +224,9 @@ class NodeResourcesFit(VectorPlugin):
                 return percent(allocatable - free, divisor, exact=exact)
             case "RequestedToCapacityRatio":
                 used = percent(allocatable - free, divisor, exact=exact)
-                table = np.array([self._interpolate_shape(i) for i in range(MAX_UTILIZATION + 1)], np.int64)
+                table = np.array(
+                    [self._score_for_utilization(i) for i in range(MAX_UTILIZATION + 1)], np.int64
+                )
                 return table[used]
 
     def _weighted_average(self, score: Ints, weights: int | Ints) -> Ints:
@@ -234,7 +236,7 @@ class NodeResourcesFit(VectorPlugin):
         result: Ints = score // divisor
         return result
 
-    def _interpolate_shape(self, utilization: int) -> int:
+    def _score_for_utilization(self, utilization: int) -> int:
         """Returns the score (0 to 100) at this utilization, by linear interpolation between the points of the
         scoring curve.
         """
@@ -254,7 +256,7 @@ class NodeResourcesFit(VectorPlugin):
         strategy = self._args.strategy
         parts = state.data.get(self.name)
         if parts is None:
-            parts = scored_cells(pod.facts, columns, self._resources, use_requested=False)
+            parts = scored_resource_memoryviews(pod.facts, columns, self._resources, use_requested=False)
             state.write(self.name, parts)
         for weight, total, taken, added in parts:
             allocatable = total[row]
@@ -267,7 +269,7 @@ class NodeResourcesFit(VectorPlugin):
                 part = min(requested, allocatable) * 100 // allocatable
             else:
                 used = MAX_UTILIZATION if requested > allocatable else requested * 100 // allocatable
-                part = self._interpolate_shape(used)
+                part = self._score_for_utilization(used)
                 if part <= 0:
                     continue
             score += part * weight
@@ -285,7 +287,7 @@ class NodeResourcesFit(VectorPlugin):
             ClusterEventWithHint(_POD_GONE, self._pod_change_may_help),
             ClusterEventWithHint(_POD),
             ClusterEventWithHint(_NODE, self._node_change_may_help),
-            ClusterEventWithHint(_DEVICE_CLASS, self._class_change_may_help),
+            ClusterEventWithHint(_DEVICE_CLASS, self._device_class_change_may_help),
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod, new: Pod | None) -> bool:
@@ -296,10 +298,10 @@ class NodeResourcesFit(VectorPlugin):
             return True
         before, after = PodFacts(old).requests, PodFacts(new).requests
         return any(
-            before.get(name, 0) > after.get(name, 0) for name, _ in self._checked_requests(PodFacts(pod))
+            before.get(name, 0) > after.get(name, 0) for name, _ in self._non_ignored_requests(PodFacts(pod))
         )
 
-    def _class_change_may_help(self, pod: Pod, _old: Any, _new: Any) -> bool:
+    def _device_class_change_may_help(self, pod: Pod, _old: Any, _new: Any) -> bool:
         """Returns whether one of the pod's resources may now be available as DRA devices."""
         return any(name in self._devices for name in PodFacts(pod).requests)
 
@@ -307,7 +309,7 @@ class NodeResourcesFit(VectorPlugin):
         """Returns whether the node is large enough for the pod, and either is new or has gained allocatable
         resources that the pod needs.
         """
-        requests = self._checked_requests(PodFacts(pod))
+        requests = self._non_ignored_requests(PodFacts(pod))
         if _allocatable_amount(node, PODS) <= 0 or any(
             amount > _allocatable_amount(node, name) for name, amount in requests
         ):

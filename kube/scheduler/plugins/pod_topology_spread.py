@@ -70,7 +70,7 @@ class SpreadCounts:
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
                 self._least = min(self._sizes)
-            self.verdicts = self._compute_verdicts()
+            self.verdicts = self._compute_filter_codes()
             """The filter result for the nodes of each domain, as an index into ``_STATUSES``."""
 
     def matches_pod(self, pod: Pod) -> bool:
@@ -83,12 +83,12 @@ class SpreadCounts:
         )
 
     @property
-    def _max_allowed_count(self) -> int:
+    def _max_pods_per_domain(self) -> int:
         """The most matching pods that a domain may already have and still accept the pod being scheduled."""
         return self.constraint.max_skew + (self._least or 0) - self.constraint.matches_itself
 
-    def _compute_verdicts(self) -> Ints:
-        verdicts = np.where(self.pods > self._max_allowed_count, _SKEWED, 0)
+    def _compute_filter_codes(self) -> Ints:
+        verdicts = np.where(self.pods > self._max_pods_per_domain, _SKEWED, 0)
         verdicts[0] = _MISSING
         return verdicts
 
@@ -104,24 +104,24 @@ class SpreadCounts:
         domain = self.domains.item(row)
         before = self.pods.item(domain)
         self.pods[domain] = after = before + number
-        return self.constraint.is_hard and self._update_verdicts(domain, before, after)
+        return self.constraint.is_hard and self._update_filter_codes(domain, before, after)
 
-    def _update_verdicts(self, domain: int, before: int, after: int) -> bool:
+    def _update_filter_codes(self, domain: int, before: int, after: int) -> bool:
         """Updates the filter results after a domain's pod count changed by one. Returns whether any node
         other than the changed node is affected.
         """
-        sizes, most = self._sizes, self._max_allowed_count
+        sizes, most = self._sizes, self._max_pods_per_domain
         sizes[after] += 1
         sizes[before] -= 1
         if not sizes[before]:
             del sizes[before]
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
-        now = self._max_allowed_count
+        now = self._max_pods_per_domain
         # The maximum allowed count moves by at most one. So another domain's result can change only if its
         # pod count equals the larger of the old and new maximum.
         if now != most and max(now, most) in sizes:
-            old, self.verdicts = self.verdicts, self._compute_verdicts()
+            old, self.verdicts = self.verdicts, self._compute_filter_codes()
             changed = np.flatnonzero(old != self.verdicts).tolist()
             return any(each != domain or self._domain_sizes.item(domain) > 1 for each in changed)
         verdict = _SKEWED if after > now else 0
@@ -249,7 +249,7 @@ class PodTopologySpread(VectorPlugin):
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
             ClusterEventWithHint(_ASSIGNED_POD, self._pod_change_may_help),
-            ClusterEventWithHint(_POD, self._own_change_may_help),
+            ClusterEventWithHint(_POD, self._pending_pod_update_may_help),
             ClusterEventWithHint(_NODE, self._node_change_may_help),
         )
 
@@ -267,7 +267,7 @@ class PodTopologySpread(VectorPlugin):
 
         return any(matches(each, old) != matches(each, new) for each in self._hard_constraints(pod))
 
-    def _own_change_may_help(self, pod: Pod, old: Pod, new: Pod) -> bool:
+    def _pending_pod_update_may_help(self, pod: Pod, old: Pod, new: Pod) -> bool:
         if old.spec.tolerations != new.spec.tolerations and any(
             each.honors_taints for each in self._hard_constraints(pod)
         ):

@@ -38,7 +38,7 @@ def has_restart_rules(pod: Pod) -> bool:
     return any(container.restart_policy_rules for container in (*spec.init_containers, *spec.containers))
 
 
-def is_in_group(pod: Pod) -> bool:
+def is_in_pod_group(pod: Pod) -> bool:
     return pod.spec.scheduling_group is not None
 
 
@@ -69,5 +69,5 @@ IN_TREE: Final[Mapping[str, PluginFactory]] = {
     "NodeDeclaredFeatures": LazyPluginFactory(
         f"{_HERE}.node_declared_features:NodeDeclaredFeatures", has_restart_rules
     ),
-    "GangScheduling": LazyPluginFactory(f"{_HERE}.gang_scheduling:GangScheduling", is_in_group),
+    "GangScheduling": LazyPluginFactory(f"{_HERE}.gang_scheduling:GangScheduling", is_in_pod_group),
 }

@@ -11,7 +11,7 @@ from msgspec import Struct
 from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
 from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.cache.pod_facts import PodFacts
-from kube.scheduler.cache.resource_columns import to_cell_view
+from kube.scheduler.cache.resource_columns import to_fast_read_view
 
 
 class ResourceSpec(Struct, frozen=True):
@@ -24,7 +24,7 @@ class ResourceSpec(Struct, frozen=True):
 DEFAULT_RESOURCES: Final = (ResourceSpec(CPU), ResourceSpec(MEMORY))
 
 
-def scored_columns(
+def scored_resource_columns(
     facts: PodFacts, columns: NodeColumns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
 ) -> list[tuple[int, Ints, Ints, int]]:
     """Returns (weight, allocatable column, requested column, pod's request) for each scored resource.
@@ -46,14 +46,17 @@ def scored_columns(
     return found
 
 
-def scored_cells(
+def scored_resource_memoryviews(
     facts: PodFacts, columns: NodeColumns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
 ) -> list[tuple[int, memoryview, memoryview, int]]:
-    """Returns the same values as ``scored_columns``, as memoryviews, which are faster for reading a single
-    node.
+    """Returns the same values as ``scored_resource_columns``, as memoryviews, which are faster for reading a
+    single node.
     """
-    found = scored_columns(facts, columns, resources, use_requested=use_requested)
-    return [(weight, to_cell_view(whole), to_cell_view(used), added) for weight, whole, used, added in found]
+    found = scored_resource_columns(facts, columns, resources, use_requested=use_requested)
+    return [
+        (weight, to_fast_read_view(whole), to_fast_read_view(used), added)
+        for weight, whole, used, added in found
+    ]
 
 
 def percent(part: Ints, whole: Ints, *, exact: bool) -> Ints:

@@ -23,7 +23,7 @@ from kube.scheduler.preemption.candidates import (
 )
 from kube.scheduler.preemption.units import PreemptionUnit, PreemptionUnitFinder, reprieve_units
 from kube.scheduler.schedule_one import PlacementResult, SchedulingCycle
-from kube.scheduler.trial import Trial
+from kube.scheduler.trial import PreemptionDryRun
 
 _NO_VICTIMS: Final = unresolvable("No preemption victims found for incoming preemptor")
 
@@ -35,7 +35,7 @@ class GangPreemptionResult(Struct, frozen=True):
     nodes: Mapping[str, str]
 
 
-class GangTrial(Struct, frozen=True):
+class GangPreemptionInput(Struct, frozen=True):
     """The inputs for preemption on behalf of a PodGroup that does not fit."""
 
     cycle: SchedulingCycle
@@ -53,14 +53,14 @@ class GangTrial(Struct, frozen=True):
 class _PlacedMember(Struct, frozen=True):
     info: PodInfo
     row: int
-    trial: Trial
+    trial: PreemptionDryRun
     reaches_far: bool
     """Whether pods on other nodes affect where this pod fits."""
 
 
 class GangPreemption:
     def __init__(
-        self, gang: GangTrial, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
+        self, gang: GangPreemptionInput, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
     ) -> None:
         self._gang = gang
         self._cache = gang.cycle.cache
@@ -122,15 +122,15 @@ class GangPreemption:
 
     def _remove_unit(self, unit: PreemptionUnit) -> None:
         self._removed_units[unit] = None
-        for row, assigned in self._assigned_rows(unit):
+        for row, assigned in self._pods_with_node_indexes(unit):
             self._cache.columns.remove_pod(row, assigned.pod, assigned.facts)
 
     def _restore_unit(self, unit: PreemptionUnit) -> None:
         del self._removed_units[unit]
-        for row, assigned in self._assigned_rows(unit):
+        for row, assigned in self._pods_with_node_indexes(unit):
             self._cache.columns.add_pod(row, assigned.pod, assigned.facts)
 
-    def _assigned_rows(self, unit: PreemptionUnit) -> Iterator[tuple[int, AssignedPod]]:
+    def _pods_with_node_indexes(self, unit: PreemptionUnit) -> Iterator[tuple[int, AssignedPod]]:
         for pod in unit.pods:
             assigned = self._cache.get(pod.metadata.uid)
             assert assigned is not None
@@ -141,13 +141,13 @@ class GangPreemption:
         info = PodInfo(pod, cache.facts.get_facts(pod))
         row = cache.columns.row_of[result.node_name]
         reaches_far = bool(cycle.framework.get_active_filters(result.state.skip_filter).extensions)
-        trial = Trial(cycle.framework, cache, result.state, info)
+        trial = PreemptionDryRun(cycle.framework, cache, result.state, info)
         cache.columns.add_pod(row, pod, info.facts)
         self._members.append(_PlacedMember(info, row, trial, reaches_far))
 
     def _members_still_fit(self, unit: PreemptionUnit) -> bool:
         """Returns whether the group's pods still fit on their nodes after ``unit`` was added back."""
-        rows = {row for row, _ in self._assigned_rows(unit)}
+        rows = {row for row, _ in self._pods_with_node_indexes(unit)}
         return all(
             self._member_fits(member) for member in self._members if member.row in rows or member.reaches_far
         )

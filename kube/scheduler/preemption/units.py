@@ -20,7 +20,7 @@ from kube.scheduler.preemption.candidates import (
     split_by_pdb_violation,
     start_time_sort_key,
 )
-from kube.scheduler.trial import Trial
+from kube.scheduler.trial import PreemptionDryRun
 
 
 class PreemptionUnit(Struct, frozen=True, eq=False):
@@ -106,7 +106,7 @@ def reprieve_units(
 
 
 def select_victims_on_node(
-    trial: Trial, row: int, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
+    trial: PreemptionDryRun, row: int, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
 ) -> Candidate | Status:
     """Selects victims on one node as DefaultPreemption does, but keeps the pods of each ``PreemptionUnit``
     together, because some PodGroups must be evicted as a whole.
@@ -117,7 +117,7 @@ def select_victims_on_node(
         return NO_VICTIMS
     gone: dict[PreemptionUnit, None] = {}
 
-    def assigned_rows(unit: PreemptionUnit) -> Iterable[tuple[int, Pod]]:
+    def pods_with_node_indexes(unit: PreemptionUnit) -> Iterable[tuple[int, Pod]]:
         for pod in unit.pods:
             assigned = trial.cache.get(pod.metadata.uid)
             assert assigned is not None
@@ -125,12 +125,12 @@ def select_victims_on_node(
 
     def remove_unit(unit: PreemptionUnit) -> None:
         gone[unit] = None
-        for place, pod in assigned_rows(unit):
+        for place, pod in pods_with_node_indexes(unit):
             trial.remove_pod(place, pod)
 
     def restore_unit(unit: PreemptionUnit) -> None:
         del gone[unit]
-        for place, pod in assigned_rows(unit):
+        for place, pod in pods_with_node_indexes(unit):
             trial.add_pod(place, pod)
 
     try:

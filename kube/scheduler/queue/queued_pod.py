@@ -46,9 +46,7 @@ class QueuedPod(Struct, eq=False):
     events: int = 0
     """The number of events that the queue had seen when the attempt began."""
     rejectors: frozenset[str] = frozenset()
-    """The plugins that rejected the pod in the last attempt, plus the PreEnqueue plugin that gates the pod,
-    if any.
-    """
+    """The plugins that rejected the pod in the last attempt, plus the PreEnqueue plugin that gates the pod, if any."""
     pending: frozenset[str] = frozenset()
     """The rejecting plugins that returned Pending. Their events requeue the pod without a back-off."""
     gate: str = ""

@@ -159,7 +159,7 @@ class SchedulingQueue:
             self.flush_backoff(now)
         queued = self._failed.pop() or self._active.pop()
         if queued is None and self._rejections < MAX_EARLY_REJECTIONS:
-            queued = self._backoff.pop_early()
+            queued = self._backoff.pop_before_expiry()
         return None if queued is None else self._start_attempt(queued)
 
     def pop_by_uid(self, uid: str) -> QueuedPod | None:
@@ -202,7 +202,7 @@ class SchedulingQueue:
             queued.errors += 1
         if rejectors and not self._missed_helpful_event(queued):
             self._move_pod(queued, UNSCHEDULABLE)
-            self._count_incoming(UNSCHEDULABLE, "ScheduleAttemptFailure")
+            self._record_incoming_pod_metric(UNSCHEDULABLE, "ScheduleAttemptFailure")
         else:
             self._move_to_backoff(queued, "ScheduleAttemptFailure")
 
@@ -312,7 +312,7 @@ class SchedulingQueue:
             return
         self._move_pod(queued, BACKOFF)
         self._backoff.add(queued)
-        self._count_incoming(BACKOFF, why)
+        self._record_incoming_pod_metric(BACKOFF, why)
 
     def _enqueue(self, queued: QueuedPod, why: str) -> None:
         if not self._gate_if_rejected(queued, why):
@@ -329,7 +329,7 @@ class SchedulingQueue:
         if status.is_success:
             return False
         self._move_pod(queued, GATED, status.plugin)
-        self._count_incoming(UNSCHEDULABLE, why)
+        self._record_incoming_pod_metric(UNSCHEDULABLE, why)
         return True
 
     def _activate(self, queued: QueuedPod, why: str) -> None:
@@ -344,7 +344,7 @@ class SchedulingQueue:
             self._failed.push(0, queued)
         else:
             self._active.push(key, queued)
-        self._count_incoming(ACTIVE, why)
+        self._record_incoming_pod_metric(ACTIVE, why)
 
     def _move_pod(self, queued: QueuedPod, place: QueuePart | None, gate: str = "") -> None:
         self.counts[queued.place] -= 1
@@ -361,5 +361,5 @@ class SchedulingQueue:
         if place in _PARKED:
             self._unschedulable.add(queued)
 
-    def _count_incoming(self, queue: str, event: str) -> None:
+    def _record_incoming_pod_metric(self, queue: str, event: str) -> None:
         self.incoming[queue, event] += 1

@@ -47,7 +47,7 @@ class OperatorDeployment(Struct, frozen=True, kw_only=True):
         return ""
 
 
-def _get_nested(value: Any, *path: str) -> Any:
+def _get_nested_field(value: Any, *path: str) -> Any:
     """Returns the value at the path, or None. Tolerates wrong types, because the objects have not been
     validated yet.
     """
@@ -57,14 +57,16 @@ def _get_nested(value: Any, *path: str) -> Any:
 
 
 def _namespace_or_default(obj: Json) -> str:
-    return _get_nested(obj, "metadata", "namespace") or "default"
+    return _get_nested_field(obj, "metadata", "namespace") or "default"
 
 
 def _iter_workload_containers(objects: Sequence[Json]) -> Iterator[tuple[Json, Json]]:
     for obj in objects:
         if obj["apiVersion"] == "apps/v1" and obj["kind"] in ("Deployment", "StatefulSet"):
-            for container in _get_nested(obj, "spec", "template", "spec", "containers") or ():
-                if isinstance(_get_nested(container, "image"), str) and _get_nested(obj, "metadata", "name"):
+            for container in _get_nested_field(obj, "spec", "template", "spec", "containers") or ():
+                if isinstance(_get_nested_field(container, "image"), str) and _get_nested_field(
+                    obj, "metadata", "name"
+                ):
                     yield obj, container
 
 
@@ -103,7 +105,7 @@ def prepare_operator_deployment(
     words = [*(container.get("command") or ()), *(container.get("args") or ())]
     named = {int(address[1]) for word in words if (address := _LISTEN_ADDRESS.search(str(word)))}
     ports = list(container.get("ports") or ())
-    undeclared = sorted(named - {_get_nested(each, "containerPort") for each in ports})
+    undeclared = sorted(named - {_get_nested_field(each, "containerPort") for each in ports})
     container["ports"] = [*ports, *({"containerPort": each} for each in undeclared)]
     return OperatorDeployment(
         namespace=_namespace_or_default(workload),
@@ -120,7 +122,7 @@ def api_group(obj: Json) -> str:
 def missing_add_ons(objects: Sequence[Json]) -> set[str]:
     """Returns the groups in ``ADD_ONS`` that have no CRD among the objects."""
     crds = (each for each in objects if each["kind"] == "CustomResourceDefinition")
-    return {*ADD_ONS} - {_get_nested(each, "spec", "group") for each in crds}
+    return {*ADD_ONS} - {_get_nested_field(each, "spec", "group") for each in crds}
 
 
 def issue_certificates(
@@ -133,14 +135,14 @@ def issue_certificates(
     """
     secrets, bundles, problems = [], {}, []
     given = {
-        (_namespace_or_default(each), _get_nested(each, "metadata", "name"))
+        (_namespace_or_default(each), _get_nested_field(each, "metadata", "name"))
         for each in objects
         if each["kind"] == "Secret"
     }
     for obj in objects:
         if (api_group(obj), obj["kind"]) == ("cert-manager.io", "Certificate"):
-            name = f"{_namespace_or_default(obj)}/{_get_nested(obj, 'metadata', 'name')}"
-            if not (secret := _get_nested(obj, "spec", "secretName")):
+            name = f"{_namespace_or_default(obj)}/{_get_nested_field(obj, 'metadata', 'name')}"
+            if not (secret := _get_nested_field(obj, "spec", "secretName")):
                 raise ValueError(f"the Certificate {name} has no spec.secretName")
             if (_namespace_or_default(obj), secret) in given:
                 continue
@@ -154,13 +156,13 @@ def issue_certificates(
             ] = data["ca.crt"]
     for obj in objects:
         for key in (_INJECT_CA_ANNOTATION, f"{_INJECT_CA_ANNOTATION}-secret"):
-            source = _get_nested(obj, "metadata", "annotations", key)
+            source = _get_nested_field(obj, "metadata", "annotations", key)
             for client in _find_client_configs(obj) if source else ():
                 if (key, source) in bundles:
                     client["caBundle"] = bundles[key, source]
                 elif not client.get("caBundle"):
                     problems.append(
-                        f"the {obj['kind']} {_get_nested(obj, 'metadata', 'name')} asks for the CA of {source} in its annotation "
+                        f"the {obj['kind']} {_get_nested_field(obj, 'metadata', 'name')} asks for the CA of {source} in its annotation "
                         f"{key}, but the set-up has no such Certificate: add it"
                     )
     return secrets, problems
@@ -168,7 +170,7 @@ def issue_certificates(
 
 def _find_client_configs(obj: Json) -> list[Json]:
     """Returns the parts of an object that take a ``caBundle``."""
-    parts = [_get_nested(each, "clientConfig") for each in obj.get("webhooks") or ()]
-    parts.append(_get_nested(obj, "spec", "conversion", "webhook", "clientConfig"))
+    parts = [_get_nested_field(each, "clientConfig") for each in obj.get("webhooks") or ()]
+    parts.append(_get_nested_field(obj, "spec", "conversion", "webhook", "clientConfig"))
     parts.append(obj.get("spec") if obj["kind"] == "APIService" else None)
     return [each for each in parts if isinstance(each, dict)]

@@ -32,9 +32,7 @@ def encode_known_findings(known: KnownFindings, result: ShakeResult) -> bytes:
 
 
 def mark_known_findings(known: KnownFindings, result: ShakeResult) -> None:
-    """Marks each finding as known if the file accepts its differences for every trial that produced the
-    finding.
-    """
+    """Marks each finding as known if the file accepts its differences for every trial that produced the finding."""
     for finding in result.findings:
         whats = {each.what for each in finding.differences}
         finding.is_known = all(whats <= {*known.get(trial, ())} for trial in finding.trials)

@@ -90,7 +90,7 @@ class Command(Enum):
     FINISH = auto()
 
 
-class Limits(Struct, frozen=True, kw_only=True):
+class TrialTimeouts(Struct, frozen=True, kw_only=True):
     """Timeouts in seconds. ``patience`` is how long an idle operator is given to recover from an unexpected state."""
 
     quiet: float
@@ -127,7 +127,7 @@ class RunFailedError(Exception):
 class TrialStateMachine:
     """The state machine of one run. Create it immediately after starting the operator."""
 
-    def __init__(self, limits: Limits, injection: FaultInjection) -> None:
+    def __init__(self, limits: TrialTimeouts, injection: FaultInjection) -> None:
         self.phase = Phase.CONNECTING
         self.tick_seconds = limits.quiet / _TICKS_PER_QUIET_PERIOD
         self.has_passed = False
@@ -206,16 +206,16 @@ class TrialStateMachine:
                 self._enter_phase(Phase.TESTING, self._test_seconds_left)
                 return Command.START_TEST
             case Phase.TESTING if seen.is_at_checkpoint or seen.test_ending is not None:
-                return self._leave_test(seen)
+                return self._finish_testing_phase(seen)
             case Phase.SETTLING if self._has_been_quiet_for(quiet + self._period, seen):
                 return Command.COMPARE
             case Phase.DOUBTING if self._has_been_quiet_for(
                 self._timers + self._recovery_timeout + self._period, seen
             ):
                 self._checked_period = self._period
-                return self._leave_settling()
+                return self._finish_settling_phase()
             case Phase.SETTLED:
-                return self._leave_settling()
+                return self._finish_settling_phase()
         return None
 
     def _enter_phase(self, phase: Phase, timeout: float) -> None:
@@ -225,7 +225,7 @@ class TrialStateMachine:
     def _reset_quiet_timer(self) -> None:
         self._silent_since = max(self._now, self._ready_at)
 
-    def _leave_test(self, seen: Observation) -> Command | None:
+    def _finish_testing_phase(self, seen: Observation) -> Command | None:
         if seen.test_ending and not seen.is_at_checkpoint:
             raise RunFailedError(GAVE_UP if self._has_hidden_long else TEST_FAILS, seen.test_ending)
         self._test_seconds_left = self._deadline - self._now
@@ -233,7 +233,7 @@ class TrialStateMachine:
         self.has_passed = not seen.is_at_checkpoint
         return Command.STOP_TEST if self.has_passed else None
 
-    def _leave_settling(self) -> Command:
+    def _finish_settling_phase(self) -> Command:
         if self._injection.old_revision and not self._is_rewound:
             self._is_rewound = True
             self._injection.start_stale_reads()

@@ -9,7 +9,7 @@ from kube.shake.core.plan import Fault
 from kube.shake.core.report import format_count
 
 
-class NoiseDetector:
+class NoisyFieldDetector:
     def __init__(self) -> None:
         self._faults: dict[str, set[Fault]] = {}
         """Maps each field's ignore pattern to the faults after which the field differed."""
@@ -19,7 +19,7 @@ class NoiseDetector:
         for each in found:
             self._faults.setdefault(each.pattern, set()).add(fault)
 
-    def add_before_fault(self, found: Iterable[Difference]) -> bool:
+    def add_pre_fault_differences(self, found: Iterable[Difference]) -> bool:
         """Records differences seen before a fault was injected. Returns whether any of them is new."""
         new = {Difference(each.what) for each in found} - self._early
         self._early |= new
@@ -28,7 +28,7 @@ class NoiseDetector:
     def suggest_ignores(self) -> list[str]:
         places = {each.pattern: "before the fault of a trial" for each in self._early}
         for pattern, faults in self._faults.items():
-            if any(_are_unrelated(*pair) for pair in combinations(faults, 2)):
+            if any(_are_faults_unrelated(*pair) for pair in combinations(faults, 2)):
                 places[pattern] = f"in {format_count(len(faults), 'trial')} with unrelated faults"
         return [
             f"{pattern} differs {place}. If it may vary, add --ignore {shlex.quote(pattern)}"
@@ -37,7 +37,7 @@ class NoiseDetector:
         ]
 
 
-def _are_unrelated(one: Fault, other: Fault) -> bool:
+def _are_faults_unrelated(one: Fault, other: Fault) -> bool:
     """Returns whether two faults are unlikely to expose the same bug. Faults are considered related if they
     target the same write or if both restart the operator.
     """

@@ -33,7 +33,7 @@ _REJECTION_KEYWORDS: Final = re.compile(
 _CONDITION: Final = re.compile(r" differs in status\.conditions\[")
 
 
-class Experiment(Struct, frozen=True, kw_only=True):
+class SpecChangeRuns(Struct, frozen=True, kw_only=True):
     """The runs that test one change. ``changed`` applies the change to the sample and then reverts it, with a
     checkpoint before each step. ``fresh`` creates the changed sample from scratch; it is None if the server
     rejected the change or the new object.
@@ -46,10 +46,8 @@ class Experiment(Struct, frozen=True, kw_only=True):
     is_taken_back: bool
 
 
-class Oracles:
-    """Evaluates experiments. ``learned`` holds the baseline runs, and ``masks`` must include
-    ``HISTORY_PATTERNS``.
-    """
+class HistoryIndependenceChecker:
+    """Evaluates experiments. ``learned`` holds the baseline runs, and ``masks`` must include ``HISTORY_PATTERNS``."""
 
     def __init__(self, learned: Sequence[RecordedRun], masks: FieldMasks) -> None:
         self._learned = learned
@@ -59,7 +57,7 @@ class Oracles:
         self._noise = {each.what for run in others for each in self._compare_states([first], run, ())}
 
     def find_differences(
-        self, experiments: Sequence[Experiment], beside: Sequence[Experiment] = ()
+        self, experiments: Sequence[SpecChangeRuns], beside: Sequence[SpecChangeRuns] = ()
     ) -> list[Difference]:
         """Returns the differences common to all ``experiments``, which test the same change. The experiments
         in ``beside`` only contribute expected states.
@@ -69,7 +67,9 @@ class Oracles:
             each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
         ]
 
-    def _check_experiment(self, experiment: Experiment, every: Sequence[Experiment]) -> Iterator[Difference]:
+    def _check_experiment(
+        self, experiment: SpecChangeRuns, every: Sequence[SpecChangeRuns]
+    ) -> Iterator[Difference]:
         changed, fresh = experiment.changed, experiment.fresh
         for run in (changed, fresh):
             if run is not None:
@@ -80,7 +80,7 @@ class Oracles:
         if (
             fresh is not None
             and not is_change_rejected(experiment)
-            and not _is_bad_change(experiment.sample, changed, fresh)
+            and not _fails_on_fresh_object(experiment.sample, changed, fresh)
         ):
             expected = [each.fresh for each in every if each.fresh is not None]
             for each in self._compare_states(expected, changed.checkpoints[1], self._noise):
@@ -147,7 +147,7 @@ def _count_rejection_keywords(sample: ObjectRef, run: RecordedRun) -> int:
     return len(_REJECTION_KEYWORDS.findall(msgspec.json.encode(texts)))
 
 
-def is_change_rejected(experiment: Experiment) -> bool:
+def is_change_rejected(experiment: SpecChangeRuns) -> bool:
     """Returns whether the server rejected the change or the operator reported that it will not apply it."""
     if not experiment.is_accepted:
         return True
@@ -157,7 +157,7 @@ def is_change_rejected(experiment: Experiment) -> bool:
     )
 
 
-def is_change_reverted(experiment: Experiment) -> bool:
+def is_change_reverted(experiment: SpecChangeRuns) -> bool:
     """Returns whether the change could be reverted. Some changes, such as scaling up, are allowed by the
     server or the operator in only one direction.
     """
@@ -169,7 +169,7 @@ def is_change_reverted(experiment: Experiment) -> bool:
     )
 
 
-def _is_bad_change(sample: ObjectRef, changed: RecordedRun, fresh: RecordedRun) -> bool:
+def _fails_on_fresh_object(sample: ObjectRef, changed: RecordedRun, fresh: RecordedRun) -> bool:
     """Returns whether the changed spec fails even on a fresh object. In that case the operator may
     legitimately keep the previous state.
     """

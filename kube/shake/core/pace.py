@@ -18,14 +18,14 @@ _MAX_DECLARED_DELAY_SECONDS: Final = 60.0
 """Declared delays longer than this many seconds are not waited for."""
 
 
-def slowest_pace(runs: Sequence[RecordedRun]) -> OperatorTiming:
+def slowest_operator_timing(runs: Sequence[RecordedRun]) -> OperatorTiming:
     return OperatorTiming(
         start=max((run.pace.start for run in runs), default=0.0),
         period=max((run.pace.period for run in runs), default=0.0),
     )
 
 
-def is_slower(pace: OperatorTiming, other: OperatorTiming, margin: float) -> bool:
+def has_longer_polling_period(pace: OperatorTiming, other: OperatorTiming, margin: float) -> bool:
     """Returns whether ``pace`` has a longer polling period than ``other``, beyond measurement noise. Periods
     shorter than ``margin`` are ignored, because every run waits at least that long.
     """
@@ -37,13 +37,13 @@ def drop_premature_runs(runs: Sequence[RecordedRun], margin: float) -> list[Reco
     timing was known. Such a run may have missed some of the operator's work, and the gap would be mistaken
     for normal variation. The run with the slowest timing is always kept, so that later runs use that timing.
     """
-    pace = slowest_pace(runs)
+    pace = slowest_operator_timing(runs)
     if pace.start > margin:  # unlike the trials, these runs started the test before the operator was active
         return [max(runs, key=lambda run: (run.pace.period, run.pace.start))]
-    return [run for run in runs if not is_slower(pace, run.pace, margin)]
+    return [run for run in runs if not has_longer_polling_period(pace, run.pace, margin)]
 
 
-class PaceMeter:
+class OperatorTimingMeter:
     """Measures how long the operator stays idle before sending a request that no change has triggered.
 
     ``known`` is the operator timing measured in earlier runs, or None in the first run.
@@ -101,12 +101,12 @@ class PaceMeter:
                 pause = self._last_pause = self.elapsed - self._active_at
                 self.pauses.append(pause)
                 if self._is_whole:
-                    self._record_whole_pause(pause)
+                    self._detect_recurring_pause(pause)
             self._has_begun |= self._has_called
         self._has_called = self._is_whole = True
         self._active_at, self._idle_ticks = self.elapsed, 0.0
 
-    def _record_whole_pause(self, pause: float) -> None:
+    def _detect_recurring_pause(self, pause: float) -> None:
         # Compare with the last two pauses, because one polling cycle may contain a second pause, such as a
         # connection timeout.
         for earlier in self._whole_pauses[-2:]:

@@ -145,7 +145,7 @@ def _iter_candidate_faults(
     for kind in sorted(run.watches):
         is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
         yield Fault("hold", kind), 1 if is_changed else "at watches that get no events"
-    yield from _read_faults(run, names)
+    yield from _iter_faults_for_reads(run, names)
     points, writes = InjectionPointNamer(names), [write for write in run.writes if write.changed]
     position = 0
     for write in run.writes:
@@ -153,7 +153,7 @@ def _iter_candidate_faults(
         points.record_write(write)
         if write.changed:
             if write.by == "operator":
-                yield from _operator_write_faults(
+                yield from _iter_faults_for_operator_write(
                     run, point, write, writes[:position], writes[position + 1 :]
                 )
             elif write.ref.kind in run.watches:
@@ -167,11 +167,11 @@ def _iter_candidate_faults(
                 if masks.is_ignored(write.ref.kind)
                 else "writes that change nothing"
             )
-            for action in _applicable_actions(write):
+            for action in _applicable_fault_actions(write):
                 yield Fault(action, point), f"at {reason}"
 
 
-def _read_faults(run: RecordedRun, names: NameNormalizer) -> Iterator[tuple[Fault, int]]:
+def _iter_faults_for_reads(run: RecordedRun, names: NameNormalizer) -> Iterator[tuple[Fault, int]]:
     """Yields the faults that fail a read, with their ranks. Reads that find an object are tried first,
     because an operator that mistakes the error for "not found" does harm there. Those reads get one fault per
     test step, because updates and deletions run different operator code.
@@ -185,7 +185,7 @@ def _read_faults(run: RecordedRun, names: NameNormalizer) -> Iterator[tuple[Faul
     return ((Fault(action, target), rank) for target, rank in ranks.items() for action in READ_ACTIONS)
 
 
-def _applicable_actions(write: RecordedWrite) -> tuple[Action, ...]:
+def _applicable_fault_actions(write: RecordedWrite) -> tuple[Action, ...]:
     return (
         ("kill", "lose-answer", "fail", "conflict")
         if write.is_conditional
@@ -193,7 +193,7 @@ def _applicable_actions(write: RecordedWrite) -> tuple[Action, ...]:
     )
 
 
-def _operator_write_faults(
+def _iter_faults_for_operator_write(
     run: RecordedRun,
     point: str,
     write: RecordedWrite,
@@ -206,7 +206,7 @@ def _operator_write_faults(
         "kill": 0 if following == "operator" else 1,  # the operator is in the middle of a sequence of writes
         "lose-answer": 0 if write.ref.is_generated else 2 if write.created or write.is_deletion else 3,
     }
-    for action in _applicable_actions(write):
+    for action in _applicable_fault_actions(write):
         yield Fault(action, point), ranks.get(action, 3)
     # Stale data is harmful if it makes the operator create or delete objects, or if it has a spec that the
     # test has since changed.

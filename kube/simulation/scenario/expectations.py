@@ -9,9 +9,9 @@ from kube.simulation.scenario.inputs.definition import Expectation
 from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.reporting.words import (
     format_duration,
+    format_duration_or_moment,
     format_money,
     format_percent_floor,
-    format_vague_duration,
     pluralize,
 )
 from kube.simulation.scenario.result import Availability, ExpectationResult, Result
@@ -85,11 +85,13 @@ def _check_replica_expectations(
             # Dropping to zero ready replicas counts as downtime even if a replacement is ready instantly,
             # because a real replacement would need time to start.
             lambda each: (
-                each.downtime <= downtime and (downtime > 0 or each.lowest > 0) and not _is_down(each)
+                each.downtime <= downtime
+                and (downtime > 0 or each.lowest > 0)
+                and not _has_no_ready_replicas(each)
             ),
             lambda each: each.downtime,
             lambda each: (
-                f"was without service for {format_duration(0) if each.lowest else format_vague_duration(each.downtime)}{' and still is' if _is_down(each) else ''}"
+                f"was without service for {format_duration(0) if each.lowest else format_duration_or_moment(each.downtime)}{' and still is' if _has_no_ready_replicas(each) else ''}"
             ),
         )
     if (recovery := expectation.max_recovery) is not None:
@@ -103,7 +105,7 @@ def _check_replica_expectations(
         )
 
 
-def _is_down(each: Availability) -> bool:
+def _has_no_ready_replicas(each: Availability) -> bool:
     return each.desired > 0 and not each.ready
 
 

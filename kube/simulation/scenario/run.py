@@ -85,7 +85,7 @@ def simulate(
 
 def run_in_virtual_time(run: "ScenarioRun") -> Result:
     with asyncio.Runner(loop_factory=_create_loop) as runner:
-        return runner.run(run.main())
+        return runner.run(run.run_scenario())
 
 
 def _create_loop() -> VirtualTimeLoop:
@@ -136,7 +136,7 @@ class ScenarioRun:
         group = find_node_group(self.loaded.scenario.nodes, node.metadata.name, node.metadata.labels)
         return (OTHER, None) if group is None else (group.name, group.price)
 
-    async def main(self) -> Result:
+    async def run_scenario(self) -> Result:
         """Runs the scenario and returns its result. Raises ConfigFileError if the scenario turns out to be invalid."""
         is_virtual = isinstance(asyncio.get_running_loop(), VirtualTimeLoop)
         if is_virtual:

@@ -17,7 +17,7 @@ def _last_revision(part: Sequence[KeyValue]) -> int:
     return part[-1].mod_revision
 
 
-class Segments(Collection[KeyValue]):
+class FrozenChangeLog(Collection[KeyValue]):
     """An immutable collection that is stored as several segments."""
 
     def __init__(self, parts: Iterable[tuple[KeyValue, ...]]) -> None:
@@ -33,7 +33,7 @@ class Segments(Collection[KeyValue]):
         return any(item in part for part in self._parts)
 
     def __eq__(self, other: object) -> bool:
-        if not isinstance(other, (Segments, tuple, list)):
+        if not isinstance(other, (FrozenChangeLog, tuple, list)):
             return NotImplemented
         return len(self) == len(other) and all(map(KeyValue.__eq__, self, other))
 
@@ -97,11 +97,11 @@ class ChangeLog:
             del self.tail[: position - self._tail_offset]
             self._tail_offset = position
 
-    def freeze(self) -> Segments:
+    def freeze(self) -> FrozenChangeLog:
         """Returns an immutable view of all current changes."""
         if self.tail:
             self._parts.append(tuple(self.tail))
             self._offsets.append(self._tail_offset)
             self._tail_offset += len(self.tail)
             self.tail.clear()
-        return Segments(self._parts)
+        return FrozenChangeLog(self._parts)

@@ -36,17 +36,17 @@ class CompressedValue(Struct, frozen=True, gc=False, eq=False):
     data: bytes
     dictionary: bytes
 
-    def expand(self) -> bytes:
+    def decompress(self) -> bytes:
         return zlib.decompressobj(_FORMAT, self.dictionary).decompress(self.data[_SIZE_BYTES:])
 
     def __len__(self) -> int:
         return int.from_bytes(self.data[:_SIZE_BYTES])
 
     def __eq__(self, other: object) -> bool:
-        return self.expand() == (other.expand() if isinstance(other, CompressedValue) else other)
+        return self.decompress() == (other.decompress() if isinstance(other, CompressedValue) else other)
 
     def __hash__(self) -> int:
-        return hash(self.expand())
+        return hash(self.decompress())
 
 
 class _PrefixCompressor:

@@ -16,9 +16,7 @@ from kube.store.mvcc.kvstore import KVStore
 STEP = 1 << 20
 """The number of bytes hashed per step, chosen to block the event loop for at most about two milliseconds."""
 _VERSION_WORK = 1024
-"""The fixed cost of hashing one key version, as an equivalent number of bytes. It is added to the size of the
-value.
-"""
+"""The fixed cost of hashing one key version, as an equivalent number of bytes. It is added to the size of the value."""
 _MASK = (1 << 64) - 1
 
 _header = Struct("<qqqqQ").pack

@@ -15,9 +15,7 @@ _CHUNK = 512
 
 
 class KeyIndex:
-    """A sorted index of the keys in ``present``. The caller must report added and removed keys with
-    ``mark_dirty``.
-    """
+    """A sorted index of the keys in ``present``. The caller must report added and removed keys with ``mark_dirty``."""
 
     def __init__(self, present: Mapping[bytes, object]) -> None:
         self._present = present
@@ -26,9 +24,7 @@ class KeyIndex:
         """For each chunk, a lower bound on its keys that is greater than every key in the previous chunk."""
         self._dirty: dict[bytes, None] = {}
         self.stale = bool(present)
-        """Whether the next query must rebuild the whole index. While this is true, ``mark_dirty`` does
-        nothing.
-        """
+        """Whether the next query must rebuild the whole index. While this is true, ``mark_dirty`` does nothing."""
         self._size = 0
 
     def mark_dirty(self, key: bytes) -> None:

@@ -212,12 +212,12 @@ class KVStore:
 
     def count(self, key: bytes, range_end: bytes, revision: int = 0) -> int:
         if 0 < revision < self.revision:
-            return self._count_at(key, range_end, revision)
+            return self._count_keys_at_revision(key, range_end, revision)
         if not range_end:
             return int(key in self.live)
         return self._index.count_in_range(key, range_end)
 
-    def _count_at(self, key: bytes, range_end: bytes, revision: int) -> int:
+    def _count_keys_at_revision(self, key: bytes, range_end: bytes, revision: int) -> int:
         """Counts the keys at a past revision. It starts from the current count and undoes the later changes,
         or reads the whole range if that is cheaper.
         """
@@ -225,7 +225,7 @@ class KVStore:
         first = changes.position_of_revision(revision + 1)
         count = self.count(key, range_end)
         if changes.end_position - first > count or not range_end:
-            return len(self._range_at(key, range_end, revision, 0))
+            return len(self._range_at_revision(key, range_end, revision, 0))
         since = {kv.key: None for kv in changes.iter_range(first, changes.end_position)}
         for each in since:
             if key <= each and (range_end == ALL_KEYS_END or each < range_end):
@@ -240,7 +240,7 @@ class KVStore:
     def range(self, key: bytes, range_end: bytes, revision: int = 0, limit: int = 0) -> list[KeyValue]:
         """Returns the versions in the range at ``revision``, sorted by key. A ``limit`` of 0 means no limit."""
         if 0 < revision < self.revision:
-            return self._range_at(key, range_end, revision, limit)
+            return self._range_at_revision(key, range_end, revision, limit)
         if not range_end:
             kv = self.live.get(key)
             return [] if kv is None else [kv]
@@ -250,7 +250,7 @@ class KVStore:
             keys = self._index.keys_in_range(key, range_end)
         return list(map(self.live.__getitem__, keys))
 
-    def _range_at(self, key: bytes, range_end: bytes, revision: int, limit: int) -> list[KeyValue]:
+    def _range_at_revision(self, key: bytes, range_end: bytes, revision: int, limit: int) -> list[KeyValue]:
         keys: Iterable[bytes] = [key]
         if range_end:
             keys = self._iter_live_and_deleted_keys(
@@ -355,7 +355,7 @@ class KVStore:
             if self.base_revision == self.compact_revision:
                 return False
             self._to_prune = self._estimate_prune_work(self.compact_revision)
-            self._pruning = self._prune_to(self.compact_revision)
+            self._pruning = self._prune_to_revision(self.compact_revision)
         looked = 0
         for step in self._pruning:
             looked += step
@@ -365,7 +365,7 @@ class KVStore:
         self._pruning = None
         return self.base_revision != self.compact_revision
 
-    def _prune_to(self, floor: int) -> Iterator[int]:
+    def _prune_to_revision(self, floor: int) -> Iterator[int]:
         """Frees the key versions that can't be read at ``floor`` or later, recomputes ``bases``, and drops
         the older entries of the change log.
 

@@ -23,9 +23,7 @@ MAX_IMMEDIATE_WATCHES = 64
 watches allow that (``patient``).
 """
 MAX_UNINDEXED_CHANGES = 64
-"""If there are at most this many changes, each watch scans all of them, which is cheaper than building an
-index.
-"""
+"""If there are at most this many changes, each watch scans all of them, which is cheaper than building an index."""
 
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
 _PUT, _DELETE = EventType.PUT, EventType.DELETE
@@ -119,7 +117,7 @@ class WatchableStore:
 
         If the start revision is compacted, the watch fails with CompactedError.
         """
-        if not self._is_behind(watch):
+        if not self._needs_catch_up(watch):
             return False
         events, through = self._read_history(watch, self.kv.changes_from(watch.next_revision), limit)
         return self._deliver_history(watch, tuple(events), through)
@@ -128,7 +126,7 @@ class WatchableStore:
         """Fully catches up all of the watches, reading the history only once."""
         lacking: dict[_MissingRange, list[RangeWatcher]] = {}
         for watch in watches:
-            if self._is_behind(watch):
+            if self._needs_catch_up(watch):
                 lacking.setdefault((watch.key, watch.range_end, watch.next_revision), []).append(watch)
         if lacking:
             changes = self._find_missing_changes(lacking)
@@ -161,7 +159,7 @@ class WatchableStore:
             if watch.active:  # another watch's sink may have cancelled this watch
                 self._deliver_history(watch, known[watch.unwanted], self.kv.revision)
 
-    def _is_behind(self, watch: RangeWatcher) -> bool:
+    def _needs_catch_up(self, watch: RangeWatcher) -> bool:
         """Returns whether the watch must first catch up on history. A watch that is up to date is added to
         its group, and a watch whose start revision is compacted is failed.
         """

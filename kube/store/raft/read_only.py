@@ -35,9 +35,7 @@ class ReadIndexQueue:
 
     @property
     def last_round(self) -> int:
-        """The number of the newest unconfirmed heartbeat round, or 0. Periodic heartbeats carry this number
-        too.
-        """
+        """The number of the newest unconfirmed heartbeat round, or 0. Periodic heartbeats carry this number too."""
         return self._pending[-1].round if self._pending else 0
 
     def add(self, asker: int, context: int, index: int, leader: int) -> int:

@@ -315,7 +315,7 @@ def create_members(
     Returns the members' storages and the cluster ID, which is random unless ``cluster_id`` is given. Raises
     DataDirectoryError or OSError.
     """
-    _clear_unfinished(disk, path)
+    _remove_incomplete_store(disk, path)
     stored = StoreFile(
         cluster_id or rng.getrandbits(64) or 1,
         members,
@@ -338,7 +338,7 @@ def create_members(
     return storages, stored.cluster_id
 
 
-def _clear_unfinished(disk: Disk, path: Path) -> None:
+def _remove_incomplete_store(disk: Disk, path: Path) -> None:
     """Removes the files of an interrupted creation. Raises DataDirectoryError if members exist without a store file."""
     directories = sorted(path.glob("member-*"))
     if directories and read_store_file(disk) is None:

@@ -26,7 +26,7 @@ _SPREAD = 0x9E3779B1
 """A multiplier that spreads adjacent offsets over all bits of the CRC seed."""
 
 
-class DamagedError(CorruptError):
+class DamagedFileError(CorruptError):
     """Data that had been synced to disk is corrupt, at ``offset`` in ``file``."""
 
     def __init__(self, file: str, offset: int, what: str) -> None:
@@ -93,24 +93,26 @@ def iter_records(data: memoryview, offset: int, salt: int) -> Iterator[Record]:
         offset = found[0].end
 
 
-def check_tail(file: str, data: memoryview, end: int, *, synced: int, salt: int, sealed: bool) -> int:
+def count_torn_tail_bytes(
+    file: str, data: memoryview, end: int, *, synced: int, salt: int, sealed: bool
+) -> int:
     """Returns the number of torn bytes to truncate after ``end``, the end of the segment's intact records.
 
     The first ``synced`` bytes are known to have reached the disk. If the segment is ``sealed`` (another
-    segment follows), all of its bytes have. Raises DamagedError if any of those bytes are corrupt.
+    segment follows), all of its bytes have. Raises DamagedFileError if any of those bytes are corrupt.
     """
     if end < synced:
-        raise DamagedError(
+        raise DamagedFileError(
             file, end, f"a record that had been written to disk is damaged: {synced} bytes were synced"
         )
     torn = len(bytes(data[end:]).rstrip(b"\0"))
     if not torn:
         return 0
     if sealed:
-        raise DamagedError(file, end, "a record is damaged, and another segment follows")
+        raise DamagedFileError(file, end, "a record is damaged, and another segment follows")
     at = _find_intact_record_after(data, end, salt)
     if at is not None:
-        raise DamagedError(file, end, f"a record is damaged, and an intact one follows at offset {at}")
+        raise DamagedFileError(file, end, f"a record is damaged, and an intact one follows at offset {at}")
     return torn
 
 

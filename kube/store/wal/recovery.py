@@ -14,7 +14,7 @@ from kube.store.errors import CorruptError
 from kube.store.raft.messages import NO_NODE, Entry, HardState, Snapshot
 from kube.store.wal.disk import Disk
 from kube.store.wal.log import Segment, Wal, WalContext
-from kube.store.wal.record import DamagedError, check_tail, iter_records, read_record_at
+from kube.store.wal.record import DamagedFileError, count_torn_tail_bytes, iter_records, read_record_at
 from kube.store.wal.segment import (
     SYNCED,
     Header,
@@ -65,7 +65,7 @@ def recover(
     """Reads the member's snapshot and the log after it, and opens the log for writing. This call blocks.
 
     The last segment is rewritten, because after a failed sync the page cache may hold data that is not on
-    disk. Raises OSError, CorruptError (DamagedError if the location is known), or CodecError for a newer
+    disk. Raises OSError, CorruptError (DamagedFileError if the location is known), or CodecError for a newer
     format.
     """
     disk = site.disk
@@ -119,7 +119,7 @@ def _load_newest_snapshot(
             break
         try:
             found, snapshot = load_snapshot(disk, index, term, known)
-        except DamagedError as error:
+        except DamagedFileError as error:
             failure = failure or error
             _log.warning("a snapshot is damaged, trying an older one", reason=error.detail)
             continue
@@ -167,11 +167,11 @@ def _replay_segment(
         file.close()
     first = read_record_at(data, 0, 0)
     if first is None:
-        raise DamagedError(name, 0, "the header of the segment is damaged")
+        raise DamagedFileError(name, 0, "the header of the segment is damaged")
     header = decode_header(name, first[0].payload)
     check_identity(site.disk.path, site.identity, header.identity)
     if (header.sequence, header.first_index) != (segment.sequence, segment.first_index):
-        raise DamagedError(
+        raise DamagedFileError(
             name, 0, f"its header names segment {header.sequence}, which begins at entry {header.first_index}"
         )
     tail.hard_state = header.hard_state
@@ -185,7 +185,9 @@ def _replay_segment(
 
 def _check_segment_tail(name: str, segment: _LoadedSegment, mark: SyncedMark | None, *, sealed: bool) -> None:
     synced = mark.offset if mark is not None and mark.sequence == segment.header.sequence else 0
-    torn = check_tail(name, segment.data, segment.end, synced=synced, salt=segment.header.salt, sealed=sealed)
+    torn = count_torn_tail_bytes(
+        name, segment.data, segment.end, synced=synced, salt=segment.header.salt, sealed=sealed
+    )
     if torn:
         _log.warning(
             "discarded an incomplete record at the end of the log; no client had been told that it was "
@@ -208,7 +210,7 @@ def _replay_record(
         return
     at = entries[0].index - tail.start - 1
     if at > len(tail.entries):
-        raise DamagedError(
+        raise DamagedFileError(
             name,
             offset,
             f"entry {entries[0].index} follows entry {tail.next_index - 1}: the entries between them "

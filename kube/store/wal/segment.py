@@ -8,7 +8,7 @@ import msgspec
 from kube.store import codec
 from kube.store.codec import StoredEntry
 from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
-from kube.store.wal.record import DamagedError
+from kube.store.wal.record import DamagedFileError
 
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal")
 
@@ -91,11 +91,11 @@ def encode_header(header: Header) -> bytes:
 
 
 def decode_header(file: str, payload: memoryview) -> Header:
-    """Raises DamagedError if the header can't be decoded."""
+    """Raises DamagedFileError if the header can't be decoded."""
     try:
         return _decode_header(payload)
     except msgspec.DecodeError as error:
-        raise DamagedError(file, 0, f"its header can't be read: {error}") from None
+        raise DamagedFileError(file, 0, f"its header can't be read: {error}") from None
 
 
 def encode_batch(batch: Batch) -> bytes:
@@ -107,13 +107,13 @@ def encode_batch(batch: Batch) -> bytes:
 
 
 def decode_batch(file: str, offset: int, payload: memoryview) -> Batch:
-    """Raises DamagedError if the record can't be decoded. Since its CRC is valid, that means another program
-    wrote it.
+    """Raises DamagedFileError if the record can't be decoded. Since its CRC is valid, that means another
+    program wrote it.
     """
     try:
         stored = _decode_batch(payload)
     except (msgspec.DecodeError, RecursionError) as error:
-        raise DamagedError(file, offset, f"a record can't be read: {error}") from None
+        raise DamagedFileError(file, offset, f"a record can't be read: {error}") from None
     entries = codec.to_raft_entries(stored.entries)
     return Batch(stored.term, stored.vote, stored.commit, entries, stored.snapshot)
 

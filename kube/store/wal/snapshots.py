@@ -14,7 +14,7 @@ from kube.store.codec import SnapshotDecoder
 from kube.store.kv import KeyValue
 from kube.store.raft.messages import Snapshot
 from kube.store.wal.disk import Disk, File
-from kube.store.wal.record import FRAME_BYTES, DamagedError, encode_frame, is_valid_record, payload_length
+from kube.store.wal.record import FRAME_BYTES, DamagedFileError, encode_frame, is_valid_record, payload_length
 from kube.store.wal.segment import Identity
 
 SNAPSHOTS_TO_KEEP = 2
@@ -51,7 +51,7 @@ def parse_snapshot_name(name: str) -> tuple[int, int] | None:
     return None if match is None else (int(match[1], 16), int(match[2], 16))
 
 
-def encode_frames(identity: Identity, pieces: Iterator[bytes]) -> Iterator[bytes]:
+def encode_snapshot_records(identity: Identity, pieces: Iterator[bytes]) -> Iterator[bytes]:
     """Yields the framed records of a snapshot file."""
     offset = count = 0
     framed = encode_frame(_encode(identity), offset=0, synced=0, salt=0)
@@ -67,8 +67,8 @@ Read = Callable[[int, int], bytes]
 """Reads ``(offset, size)`` from a file. It returns fewer bytes only at the end of the file."""
 
 
-def read_frames(name: str, read: Read) -> Iterator[bytes]:
-    """Yields the record payloads of a snapshot file, excluding the final chunk count. Raises DamagedError."""
+def read_snapshot_records(name: str, read: Read) -> Iterator[bytes]:
+    """Yields the record payloads of a snapshot file, excluding the final chunk count. Raises DamagedFileError."""
     offset = count = 0
     last: bytes | None = None
     while True:
@@ -78,14 +78,14 @@ def read_frames(name: str, read: Read) -> Iterator[bytes]:
             break
         payload = read(offset + FRAME_BYTES, length)
         if not is_valid_record(head, payload, offset=offset, salt=0):
-            raise DamagedError(name, offset, "a piece of the snapshot is damaged")
+            raise DamagedFileError(name, offset, "a piece of the snapshot is damaged")
         if last is not None:
             yield last
             count += 1
         last = payload
         offset += FRAME_BYTES + length
     if last is None or _decode_chunk_count(last) != count - 1:
-        raise DamagedError(name, offset, "the snapshot is incomplete")
+        raise DamagedFileError(name, offset, "the snapshot is incomplete")
 
 
 def _decode_chunk_count(payload: bytes) -> int:
@@ -95,10 +95,10 @@ def _decode_chunk_count(payload: bytes) -> int:
         return -1
 
 
-def decode_frames(
+def decode_snapshot_records(
     name: str, payloads: Iterator[bytes], known: SharedKeyValues | None = None
 ) -> tuple[Identity, Snapshot]:
-    """Raises DamagedError if the snapshot can't be decoded, or CodecError if it has a newer format."""
+    """Raises DamagedFileError if the snapshot can't be decoded, or CodecError if it has a newer format."""
     decoder = SnapshotDecoder(known)
     try:
         identity = _decode_identity(next(payloads, b""))
@@ -106,7 +106,7 @@ def decode_frames(
             decoder.feed(piece)
         return identity, decoder.finish()
     except msgspec.DecodeError as error:
-        raise DamagedError(name, 0, f"the snapshot can't be decoded: {error}") from None
+        raise DamagedFileError(name, 0, f"the snapshot can't be decoded: {error}") from None
 
 
 # ---- snapshot files in a member's directory
@@ -156,16 +156,16 @@ def list_snapshots(disk: Disk) -> list[tuple[int, int]]:
 def load_snapshot(
     disk: Disk, index: int, term: int, known: SharedKeyValues | None = None
 ) -> tuple[Identity, Snapshot]:
-    """Loads a snapshot file. Raises DamagedError, CodecError or OSError."""
+    """Loads a snapshot file. Raises DamagedFileError, CodecError or OSError."""
     name = snapshot_name(index, term)
     place = f"{disk.path}/{name}"
     file = disk.open(name)
     try:
-        identity, snapshot = decode_frames(place, read_frames(place, file.read), known)
+        identity, snapshot = decode_snapshot_records(place, read_snapshot_records(place, file.read), known)
     finally:
         file.close()
     if (snapshot.index, snapshot.term) != (index, term):
-        raise DamagedError(place, 0, f"it is the snapshot of entry {snapshot.index}")
+        raise DamagedFileError(place, 0, f"it is the snapshot of entry {snapshot.index}")
     return identity, snapshot
 
 

@@ -27,7 +27,7 @@ from kube.store.wal.snapshots import (
     SNAPSHOTS_TO_KEEP,
     SharedKeyValues,
     SnapshotWriter,
-    encode_frames,
+    encode_snapshot_records,
     list_snapshots,
     remove_old_snapshots,
 )
@@ -96,9 +96,7 @@ class WalStorage(MemoryStorage):
         self._logged = tail.size
         """The approximate size in bytes of the log since the snapshot on disk."""
         self._abandoned: list[tuple[list[SnapshotWriter], Syncer]] = []
-        """The writers of interrupted snapshots, each with the syncer whose thread may still be using that
-        writer.
-        """
+        """The writers of interrupted snapshots, each with the syncer whose thread may still be using that writer."""
         self._disk_index = snapshot.index
         self._state_bytes = tail.snapshot_size
         """The size in bytes of the snapshot on disk."""
@@ -322,7 +320,7 @@ class WalStorage(MemoryStorage):
         try:
             await syncer.run(lambda: opened.append(SnapshotWriter(self.disk, snapshot.index, snapshot.term)))
             (writer,) = opened
-            for framed in encode_frames(
+            for framed in encode_snapshot_records(
                 self.identity, codec.encode_snapshot(snapshot, self.options.piece_bytes)
             ):
                 await syncer.run(partial(writer.write, framed))
@@ -365,7 +363,7 @@ def _abort_writers(writers: list[SnapshotWriter]) -> None:
 def _write_snapshot(disk: Disk, identity: Identity, snapshot: Snapshot, piece_bytes: int) -> None:
     writer = SnapshotWriter(disk, snapshot.index, snapshot.term)
     try:
-        for framed in encode_frames(identity, codec.encode_snapshot(snapshot, piece_bytes)):
+        for framed in encode_snapshot_records(identity, codec.encode_snapshot(snapshot, piece_bytes)):
             writer.write(framed)
         writer.finish()
     finally:

@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from kube.api.apiextensions.conditions import next_status
+from kube.api.apiextensions.conditions import compute_crd_status
 from kube.api.types.apiextensions_v1 import (
     CustomResourceDefinition,
     CustomResourceDefinitionNames,
@@ -17,7 +17,7 @@ def settled(
 ) -> CustomResourceDefinition:
     """The definition with these names, as the API server leaves it."""
     changed = replace(definition, spec=CustomResourceDefinitionSpec(names=names))
-    return replace(changed, status=next_status(changed, [definition], 0.0))
+    return replace(changed, status=compute_crd_status(changed, [definition], 0.0))
 
 
 def test_a_later_short_name_can_not_be_the_singular_name() -> None:
@@ -34,5 +34,5 @@ def test_a_later_short_name_can_not_be_the_singular_name() -> None:
 def test_conditions_that_a_client_has_removed_return_with_the_next_change_of_names() -> None:
     made = settled(CustomResourceDefinition(), NAMES)
     bare = replace(made, status=replace(made.status, conditions=()))
-    assert next_status(bare, [bare], 0.0) is bare.status
+    assert compute_crd_status(bare, [bare], 0.0) is bare.status
     assert len(settled(bare, replace(NAMES, short_names=("c",))).status.conditions) == 2

@@ -10,7 +10,7 @@ from kube.api.descriptions import Descriptions
 from kube.api.openapi import gnostic
 from kube.api.openapi.documents import OpenAPI
 from kube.api.resources import Resource, ResourceTable, builtin_table
-from kube.base.wire.protowire import bool_field, bytes_field, encode_varint
+from kube.base.wire.protowire import encode_bool_field, encode_bytes_field, encode_varint
 
 NO_TEXTS = Descriptions("", {})
 
@@ -247,5 +247,5 @@ class Decoder:
 def test_varints() -> None:
     for number in (0, 1, 127, 128, 300, 16383, 16384, 2**31, 2**63):
         assert Decoder.varint(encode_varint(number), 0) == (number, len(encode_varint(number)))
-    assert bytes_field(1, b"ab") == b"\x0a\x02ab"
-    assert bool_field(4, True) == b"\x20\x01"
+    assert encode_bytes_field(1, b"ab") == b"\x0a\x02ab"
+    assert encode_bool_field(4, True) == b"\x20\x01"

@@ -10,8 +10,8 @@ from kube.apimachinery.json.body_limits import (
     MAX_NAMES,
     MAX_OBJECTS,
     MAX_VALUES,
-    check_content,
-    check_growth,
+    enforce_body_limits,
+    enforce_limits_after_patch,
 )
 from kube.apimachinery.yaml import yaml_to_json
 
@@ -65,10 +65,10 @@ def encoded(tree: object, indent: int | None = None) -> bytes:
 )
 def test_what_counts(data, limit):
     if limit is None:
-        check_content(data)
+        enforce_body_limits(data)
         return
     with pytest.raises(ApiError, match=limit) as caught:
-        check_content(data)
+        enforce_body_limits(data)
     assert caught.value.code == 413
 
 
@@ -77,24 +77,24 @@ def test_depth(beside):
     def nested(depth: int) -> bytes:
         return b'["]\\"]' + beside + b'"' + b',{"a":' * (depth - 1) + b"1" + b"}" * (depth - 1) + b"]"
 
-    check_content(nested(MAX_DEPTH))
+    enforce_body_limits(nested(MAX_DEPTH))
     with pytest.raises(ApiError, match="exceeded max depth") as caught:
-        check_content(nested(MAX_DEPTH + 1))
+        enforce_body_limits(nested(MAX_DEPTH + 1))
     assert caught.value.code == 400
 
 
 def test_large_objects_may_shrink():
     large = encoded(names(MAX_NAMES + 10))
-    check_growth(large[:-10], large)
+    enforce_limits_after_patch(large[:-10], large)
     with pytest.raises(ApiError, match=NAMES):
-        check_growth(large, large[:-10])
+        enforce_limits_after_patch(large, large[:-10])
 
 
 def test_a_smaller_limit_for_some_kinds():
     data = encoded([{"a": "b" * 20}] * 10_000)
-    check_content(data)
+    enforce_body_limits(data)
     with pytest.raises(ApiError, match="limit is 9999 JSON objects"):
-        check_content(data, 9_999)
+        enforce_body_limits(data, 9_999)
 
 
 def test_yaml_is_read_up_to_the_limit():

@@ -19,7 +19,7 @@ from kube.apiserver.authorization.interface import (
 from kube.apiserver.authorization.options import WebhookAuthorization
 from kube.apiserver.authorization.webhook import WebhookAuthorizer
 from kube.apiserver.webhook.client import WebhookClient
-from kube.apiserver.webhook.review import Reviewer, ReviewWebhook
+from kube.apiserver.webhook.review import ReviewWebhook, ReviewWebhookClient
 from kube.apiserver.webhook.target import Target
 from kube.apiserver.webhook.tls import TlsConfig
 from tests.apiserver.webhook.servers import answer, serve
@@ -48,7 +48,7 @@ async def webhook():
         client = WebhookClient(None)
         target = Target(url=server.url, trust=TlsConfig(ca=server.ca))
         server.webhook = ReviewWebhook(target=target)
-        server.reviewer = Reviewer(server.webhook, "group", "Review", lambda: client, server.clock)
+        server.reviewer = ReviewWebhookClient(server.webhook, "group", "Review", lambda: client, server.clock)
         yield server
         await client.aclose()
 

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.api.resources import builtin_table
 from kube.api.types.core_v1 import Event
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.json.body_limits import MAX_DEPTH, check_content
+from kube.apimachinery.json.body_limits import MAX_DEPTH, enforce_body_limits
 from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, format_path
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta
 from kube.apiserver.admission.chain import Chain
@@ -73,7 +73,7 @@ async def test_the_deepest_body_can_be_applied(server):
         '{"apiVersion":"apps/v1","kind":"ControllerRevision","metadata":{"name":"a"},"revision":1,'
         f'"data":{{"a":{"[" * inside}{"]" * inside}}}}}'
     )
-    check_content(text.encode())
+    enforce_body_limits(text.encode())
     for _ in range(2):
         request = Request(
             verb="patch",

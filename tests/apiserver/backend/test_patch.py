@@ -322,5 +322,5 @@ async def test_patching_an_excerpt_gives_what_patching_the_whole_object_gives(
         return found, warnings
 
     of_excerpt = await outcome()
-    monkeypatch.setattr("kube.apiserver.backend.patch.can_patch_excerpt", lambda _: False)
+    monkeypatch.setattr("kube.apiserver.backend.patch.changes_only_named_fields", lambda _: False)
     assert of_excerpt == await outcome()

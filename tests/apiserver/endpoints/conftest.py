@@ -25,7 +25,7 @@ from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.paths import PathHandler
 from kube.apiserver.endpoints.pods.connections import ConnectionHandler
-from kube.apiserver.endpoints.pods.kubelets import no_kubelets
+from kube.apiserver.endpoints.pods.kubelets import find_no_kubelet
 from kube.apiserver.endpoints.pods.pod_ports import PodPorts
 from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 from kube.apiserver.endpoints.resources import ResourceHandler
@@ -121,7 +121,7 @@ async def api(server, admission) -> AsyncIterator[Api]:
             backend,
             BodyReader(server.table),
             clock,
-            ConnectionHandler(backend, no_kubelets, PodPorts(pods, no_kubelets, remote), remote),
+            ConnectionHandler(backend, find_no_kubelet, PodPorts(pods, find_no_kubelet, remote), remote),
             metrics,
         ),
         paths=PathHandler(

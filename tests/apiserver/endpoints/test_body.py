@@ -11,7 +11,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import MAX_NAMES, MAX_OBJECTS_OF_PODS, MAX_VALUES
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.endpoints.body import INLINE_YAML, BodyReader
-from kube.base.wire.protowire import bytes_field
+from kube.base.wire.protowire import encode_bytes_field
 
 TABLE = builtin_table()
 PODS = TABLE.get("", "v1", "pods")
@@ -256,7 +256,7 @@ async def test_patches_with_more_content_than_users_bring_are_413(content_type):
 
 async def test_a_protobuf_body_of_empty_messages_is_413():
     pod = json_to_protobuf(b'{"kind":"Pod","apiVersion":"v1"}')
-    empty = bytes_field(2, b"\x12\x00" * (MAX_VALUES + 1))  # containers of a spec
-    body = pod.replace(b"\x12\x00", bytes_field(2, empty), 1)
+    empty = encode_bytes_field(2, b"\x12\x00" * (MAX_VALUES + 1))  # containers of a spec
+    body = pod.replace(b"\x12\x00", encode_bytes_field(2, empty), 1)
     with pytest.raises(ApiError, match="fields and list items"):
         await read(body, content_type="application/vnd.kubernetes.protobuf")

@@ -5,7 +5,7 @@ import pytest
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
-from kube.apiserver.registry.metadata import check_name, with_namespace, without_duplicate_owners
+from kube.apiserver.registry.metadata import check_name_matches_url, with_namespace, without_duplicate_owners
 
 
 def config_map(**meta) -> ConfigMap:
@@ -32,9 +32,9 @@ def test_another_namespace():
     ],
 )
 def test_another_name(held, message):
-    check_name(config_map(name="a"), "a")
+    check_name_matches_url(config_map(name="a"), "a")
     with pytest.raises(ApiError) as caught:
-        check_name(config_map(name=held), "a")
+        check_name_matches_url(config_map(name=held), "a")
     assert (caught.value.code, caught.value.message) == (400, message)
 
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from kube.actors.cluster.cluster import Cluster
-from kube.apiserver.storage.check import FRESH_SECONDS, TIMEOUT_SECONDS, StoreCheck
+from kube.apiserver.storage.check import FRESH_SECONDS, TIMEOUT_SECONDS, StoreHealthCheck
 from kube.base.clock import LoopClock
 from kube.base.metrics import Metrics
 from kube.simulation.loop import run
@@ -57,7 +57,7 @@ def test_simultaneous_checks_share_one_request(monkeypatch: pytest.MonkeyPatch) 
     async def main() -> None:
         async with served() as (cluster, _):
             calls = count_status_calls(cluster, monkeypatch, delay=0.1)
-            check = StoreCheck(cluster.store, LoopClock(0.0), Metrics())
+            check = StoreHealthCheck(cluster.store, LoopClock(0.0), Metrics())
             assert await asyncio.gather(*[check.check() for _ in range(20)]) == [""] * 20
             assert len(calls) == 1
 

@@ -53,11 +53,11 @@ async def test_of_too_much_history_the_oldest_part_goes(store, clock, write):
     compactor = Compactor(store, clock, max_history_bytes=limit)
     for _ in range(60):
         await write(1000)
-    await compactor.check()
+    await compactor.compact_if_needed()
     assert await oldest(store) == 0
     for _ in range(140):
         last = await write(1000)
-    await compactor.check()
+    await compactor.compact_if_needed()
     kept = last - await oldest(store)
     assert 0.5 * limit < kept * 1000 < 0.8 * limit
 
@@ -69,7 +69,7 @@ async def test_large_versions_at_the_end_go_within_a_few_looks(store, clock, wri
         await write(size)
     looks = 0
     while (await store.status()).history_bytes > limit:
-        await compactor.check()
+        await compactor.compact_if_needed()
         await pruned(store)
         looks += 1
         assert looks < 10
@@ -100,7 +100,7 @@ async def test_an_etcd_that_does_not_tell_its_history_is_compacted_by_age_alone(
 
     monkeypatch.setattr(store, "status", of_etcd)
     await write()
-    await Compactor(store, clock).check()
+    await Compactor(store, clock).compact_if_needed()
     assert (await status()).compact_revision == 0
 
 
@@ -109,8 +109,8 @@ async def test_who_comes_second_finds_it_done(store, clock, write):
     await write()
     for _ in range(3):
         clock.advance(INTERVAL_SECONDS)
-        await one.check()
-        await two.check()
+        await one.compact_if_needed()
+        await two.compact_if_needed()
         await write()
     with pytest.raises(CompactedError):
         await store.compact(await oldest(store))

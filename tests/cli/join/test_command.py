@@ -23,7 +23,7 @@ from kube.client.certificates import validity_period
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.typed import TypedClient
-from kube.cri.programs.rules import parse_short_rule
+from kube.cri.programs.rules import parse_rule_shorthand
 
 HASH = f"sha256:{'0123456789abcdef' * 4}"
 DAY = 86400.0
@@ -64,7 +64,7 @@ pytestmark = pytest.mark.kube_cluster(nodes=0, listen=("127.0.0.1", 0))
 
 
 async def test_a_joined_node_runs_programs_for_its_pods(admin: Admin):
-    client, rules = admin.cluster.client, (parse_short_rule("talker=echo hello"),)
+    client, rules = admin.cluster.client, (parse_rule_shorthand("talker=echo hello"),)
     talker = Pod(
         metadata=ObjectMeta(name="talker", namespace="default"),
         spec=PodSpec(containers=(Container(name="main", image="talker"),), restart_policy="Never"),

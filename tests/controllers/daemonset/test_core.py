@@ -36,7 +36,7 @@ from kube.controllers.daemonset.placement import (
 )
 from kube.controllers.daemonset.plan import (
     DaemonSetSnapshot,
-    plan_node_coverage,
+    plan_one_pod_per_node,
     plan_rolling_update,
     resolve_update_limits,
 )
@@ -206,23 +206,23 @@ def names(pods):
     ],
 )
 def test_manage(nodes, pods, create, delete, ended):
-    plan = plan_node_coverage(view(daemon_set(), nodes, pods))
+    plan = plan_one_pod_per_node(view(daemon_set(), nodes, pods))
     assert (plan.create, names(plan.delete), names(plan.ended)) == (create, delete, ended)
 
 
 def test_with_surge_an_old_and_a_new_pod_may_share_a_node():
     both = [pod("a", new=False), pod("b", ready=False)]
-    assert names(plan_node_coverage(view(daemon_set(surge=1, unavailable=0), [node()], both)).delete) == []
+    assert names(plan_one_pod_per_node(view(daemon_set(surge=1, unavailable=0), [node()], both)).delete) == []
     for old, new in ((True, True), (False, False)):
         both = [pod("a", new=False, ready=old), pod("b", ready=new)]
-        assert names(plan_node_coverage(view(daemon_set(surge=1, unavailable=0), [node()], both)).delete) == [
-            "a"
-        ]
+        assert names(
+            plan_one_pod_per_node(view(daemon_set(surge=1, unavailable=0), [node()], both)).delete
+        ) == ["a"]
 
 
 def test_with_surge_a_pod_that_is_being_deleted_has_a_successor_at_once():
     leaving = [pod("a", deleted=True)]
-    assert plan_node_coverage(view(daemon_set(surge=1, unavailable=0), [node()], leaving)).create == ["n1"]
+    assert plan_one_pod_per_node(view(daemon_set(surge=1, unavailable=0), [node()], leaving)).create == ["n1"]
 
 
 NODES = [node(f"n{i}") for i in range(4)]

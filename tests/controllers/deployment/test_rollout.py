@@ -27,13 +27,13 @@ from kube.controllers.deployment.arithmetic import (
 from kube.controllers.deployment.revisions import with_replicas
 from kube.controllers.deployment.rollout import (
     ScaleStep,
-    is_saturated,
+    are_old_pods_running,
+    is_new_replica_set_complete,
     is_scaling_event,
-    old_pods_running,
     plan_new_replica_set_scaling,
     plan_old_scale_down,
     plan_scaling,
-    scale_old_to_zero,
+    plan_scaling_old_sets_to_zero,
 )
 
 
@@ -143,7 +143,7 @@ def test_scaling_in_proportion_gives_out_what_there_is(replicas, sizes):
         for i, (size, ready) in enumerate(sizes)
     ]
     wanted = deployment(replicas, surge="25%", unavailable=1)
-    if is_saturated(wanted, sets[0]):
+    if is_new_replica_set_complete(wanted, sets[0]):
         return
     result = {each.name: each.replicas for each in plan_scaling(wanted, sets[0], sets[1:])}
     allowed = replicas + max_surge(wanted) if replicas else 0
@@ -271,7 +271,7 @@ def test_a_rolling_update_keeps_its_promises_and_ends(data):
 
 
 def test_recreate_stops_all_that_run():
-    assert scale_old_to_zero([replica_set("a", 2), replica_set("b", 0)]) == [ScaleStep("a", 0)]
+    assert plan_scaling_old_sets_to_zero([replica_set("a", 2), replica_set("b", 0)]) == [ScaleStep("a", 0)]
 
 
 @pytest.mark.parametrize(
@@ -286,4 +286,4 @@ def test_recreate_stops_all_that_run():
 )
 def test_old_pods_running(old, phases, running):
     pods = [Pod(metadata=meta(phase.lower()), status=PodStatus(phase=phase)) for phase in phases]
-    assert old_pods_running(old, pods) is running
+    assert are_old_pods_running(old, pods) is running

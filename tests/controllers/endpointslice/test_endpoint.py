@@ -17,11 +17,11 @@ from kube.controllers.endpointslice.endpoint import (
 from kube.controllers.endpointslice.membership import (
     TriggerTimeTracker,
     affected_service_keys,
+    build_pod_watch,
+    build_service_watch,
     compute_sync_delay,
-    endpoint_changed,
     find_pods_for_service,
-    pod_watch,
-    service_watch,
+    pod_change_affects_endpoints,
     should_pod_be_in_endpoints,
 )
 
@@ -123,12 +123,15 @@ def test_which_pods_are_endpoints(candidate, included):
     ],
 )
 def test_changes_of_concern(new, changed):
-    assert endpoint_changed(pod("a"), new) is changed
+    assert pod_change_affects_endpoints(pod("a"), new) is changed
 
 
 def caches():
     services, pods = Indexer(), Indexer()
-    for indexer, watch in ((services, service_watch(lambda _o, _n: ())), (pods, pod_watch(services))):
+    for indexer, watch in (
+        (services, build_service_watch(lambda _o, _n: ())),
+        (pods, build_pod_watch(services)),
+    ):
         for name, function in watch.indexes.items():
             indexer.add_index(name, function)
     return services, pods

@@ -4,7 +4,7 @@ from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.client.cache.store import Indexer
-from kube.controllers.framework.dependents import OWNER_INDEXES, DependentObserver
+from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
 from kube.controllers.framework.ownership import parse_owner_selector
 
 
@@ -20,5 +20,5 @@ def test_only_the_selectors_that_match_an_orphan_are_parsed():
         return parse_owner_selector(owner)
 
     orphan = Pod(metadata=ObjectMeta(name="one", namespace="shop", labels={"app": "b"}))
-    assert DependentObserver("ReplicaSet", "apps", owners, parse)(None, orphan) == ("shop/b",)
+    assert OwnerKeyMapper("ReplicaSet", "apps", owners, parse)(None, orphan) == ("shop/b",)
     assert parsed == ["b"]

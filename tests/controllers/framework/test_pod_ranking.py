@@ -3,7 +3,7 @@ from objects import meta
 
 from kube.api.types.core_v1 import ContainerStatus, Pod, PodCondition, PodSpec, PodStatus
 from kube.apimachinery.time import from_seconds
-from kube.controllers.framework.pod_ranking import age_bucket, pods_to_delete
+from kube.controllers.framework.pod_ranking import log2_age, pods_to_delete
 
 NOW = 1_700_000_000.0
 
@@ -67,8 +67,8 @@ def test_all_go_when_as_many_are_asked_for():
     ],
 )
 def test_ages_differ_by_their_logarithm(one, other, same):
-    assert (age_bucket(from_seconds(one), NOW) == age_bucket(from_seconds(other), NOW)) is same
+    assert (log2_age(from_seconds(one), NOW) == log2_age(from_seconds(other), NOW)) is same
 
 
 def test_no_age():
-    assert age_bucket(None, NOW) == age_bucket(from_seconds(NOW + 5), NOW) == -1
+    assert log2_age(None, NOW) == log2_age(from_seconds(NOW + 5), NOW) == -1

@@ -30,14 +30,14 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.time import from_seconds
 from kube.controllers.job.backoff import BackoffRecord, pod_finish_time, remaining_backoff
 from kube.controllers.job.conditions import new_job_condition
-from kube.controllers.job.decision import decide_pod_actions, desired_active_count
+from kube.controllers.job.decision import decide_pod_actions, desired_active_pod_count
 from kube.controllers.job.indexes import COMPLETION_INDEX, FAILURE_COUNT, IndexSet
 from kube.controllers.job.observation import FINALIZER, observe_job
 from kube.controllers.job.policies import match_pod_failure_policy, match_success_policy
 from kube.controllers.job.tracking import (
     MAX_UNCOUNTED,
     build_final_status,
-    flush_uncounted_pods,
+    move_uncounted_pods_to_counters,
     plan_pod_tracking,
 )
 
@@ -161,7 +161,7 @@ def test_verdict(one, pods, reason):
     ],
 )
 def test_wanted_active(one, pods, wanted):
-    assert desired_active_count(see(one, *pods)) == wanted
+    assert desired_active_pod_count(see(one, *pods)) == wanted
 
 
 @pytest.mark.parametrize(
@@ -338,14 +338,14 @@ def test_the_ended_are_noted_before_they_are_freed_and_counted_after():
     assert (noted.succeeded, noted.failed) == (("a",), ("b",))
     assert [each.metadata.name for each in result.remove] == ["a", "b"]
     assert (result.status.succeeded, result.status.failed) == (0, 0)
-    after = flush_uncounted_pods(result.status, result.finalizers - {"a", "b"})
+    after = move_uncounted_pods_to_counters(result.status, result.finalizers - {"a", "b"})
     assert (after.succeeded, after.failed) == (1, 1)
     assert after.uncounted_terminated_pods == UncountedTerminatedPods()
 
 
 def test_what_kept_its_finalizer_is_not_counted():
     result = tracked(job(), pod("a", "Succeeded"), pod("b", "Failed"))
-    after = flush_uncounted_pods(result.status, result.finalizers - {"a"})
+    after = move_uncounted_pods_to_counters(result.status, result.finalizers - {"a"})
     assert (after.succeeded, after.failed) == (1, 0)
     assert after.uncounted_terminated_pods.failed == ("b",)
 

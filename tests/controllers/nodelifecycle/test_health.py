@@ -18,8 +18,8 @@ from kube.controllers.nodelifecycle.health import (
 from kube.controllers.nodelifecycle.taints import (
     apply_taint_changes,
     immediate_taint_changes,
-    no_execute_changes,
-    no_schedule_changes,
+    plan_no_execute_taints,
+    plan_no_schedule_taints,
     readiness_taint_changes,
     write_taints,
 )
@@ -132,7 +132,7 @@ def test_conditions_become_unknown():
     ],
 )
 def test_no_schedule_taints(of, add, remove):
-    to_add, to_remove = no_schedule_changes(of)
+    to_add, to_remove = plan_no_schedule_taints(of)
     assert ([taint.key for taint in to_add], [taint.key for taint in to_remove]) == (add, remove)
 
 
@@ -148,10 +148,10 @@ def test_no_schedule_taints(of, add, remove):
 )
 def test_no_execute_taints_exclude_each_other(held, ready, add, remove):
     of = node(taints=tuple(Taint(key=key, effect="NoExecute") for key in held))
-    to_add, to_remove = no_execute_changes(of, ready)
+    to_add, to_remove = plan_no_execute_taints(of, ready)
     assert ([taint.key for taint in to_add], [taint.key for taint in to_remove]) == (add, remove)
     after = apply_taint_changes(of.spec.taints, to_add, to_remove, NOW)
-    assert no_execute_changes(replace(of, spec=NodeSpec(taints=after)), ready) == ((), ())
+    assert plan_no_execute_taints(replace(of, spec=NodeSpec(taints=after)), ready) == ((), ())
 
 
 def test_a_node_that_is_ready_again_loses_both_taints_together():

@@ -27,11 +27,15 @@ from kube.controllers.volume.binding import (
     bind_claim_to_volume,
     clear_claim_ref,
     get_deletion_error,
-    next_claim_step,
+    next_pvc_binding_step,
     next_volume_phase,
     set_claim_phase,
 )
-from kube.controllers.volume.migration import MIGRATED_TO, update_claim_migration, update_volume_migration
+from kube.controllers.volume.migration import (
+    MIGRATED_TO,
+    with_pvc_migration_annotation,
+    with_volume_migration_metadata,
+)
 from kube.controllers.volume.pods import is_terminated
 
 DONE = {BIND_COMPLETED: "yes"}
@@ -42,7 +46,7 @@ OTHER = ("other", "uid-other")
 
 def step(wanted, volumes=(), classes=(STANDARD,), waiting=()):
     named = next((each for each in volumes if each.metadata.name == wanted.spec.volume_name), None)
-    return next_claim_step(wanted, named, volumes, classes, waiting)
+    return next_pvc_binding_step(wanted, named, volumes, classes, waiting)
 
 
 VOLUMES = {
@@ -203,12 +207,12 @@ def test_a_claim_has_the_size_of_the_file_system_on_its_volume():
 
 def test_the_driver_that_does_the_work_of_an_old_provisioner_is_named():
     asking = claim(annotations={STORAGE_PROVISIONER: "kubernetes.io/aws-ebs"})
-    marked = update_claim_migration(asking)
+    marked = with_pvc_migration_annotation(asking)
     assert marked.metadata.annotations[MIGRATED_TO] == "ebs.csi.aws.com"
-    assert update_claim_migration(marked) is marked
-    assert update_claim_migration(claim()) == claim()
+    assert with_pvc_migration_annotation(marked) is marked
+    assert with_pvc_migration_annotation(claim()) == claim()
     moved = claim(annotations={STORAGE_PROVISIONER: "example.com/own", MIGRATED_TO: "ebs.csi.aws.com"})
-    assert MIGRATED_TO not in update_claim_migration(moved).metadata.annotations
+    assert MIGRATED_TO not in with_pvc_migration_annotation(moved).metadata.annotations
 
 
 OWN_FINALIZER, DRIVERS_FINALIZER = (
@@ -232,7 +236,7 @@ FINALIZERS = {
 def test_a_volume_stays_until_its_provisioner_has_deleted_the_content(provisioner, policy, held, expected):
     made = volume(annotations={PROVISIONED_BY: provisioner}, persistent_volume_reclaim_policy=policy)
     made = replace(made, metadata=replace(made.metadata, finalizers=held))
-    assert update_volume_migration(made).metadata.finalizers == expected
+    assert with_volume_migration_metadata(made).metadata.finalizers == expected
 
 
 def test_a_pod_is_over_when_it_is_deleted_and_nothing_runs():

@@ -4,7 +4,7 @@ import pytest
 
 pytest.importorskip("grpc")
 
-from kube.cri.containerd.client import CallError
+from kube.cri.containerd.client import CRICallError
 from kube.cri.containerd.events import RELIST_SECONDS, ContainerEvents
 from kube.cri.containerd.fields import Container
 from kube.cri.containerd.messages import encode, encode_fields
@@ -26,7 +26,7 @@ class Client:
         for type_ in (EventType.STOPPED, EventType.DELETED) if "old" in self.containers else ():
             yield encode(ContainerEvent(type_, "old", "", 1.0))
         self.containers = ["new"]
-        raise CallError("Unavailable", "the runtime has ended")
+        raise CRICallError("Unavailable", "the runtime has ended")
 
 
 async def test_a_list_shows_what_the_stream_has_missed():

@@ -13,7 +13,7 @@ from kube.cri.interface import (
     RuntimeHandler,
     RuntimeServiceError,
     SandboxState,
-    check_user_namespaces,
+    require_user_namespace_support,
 )
 from kube.cri.linux import LinuxContainerResources, LinuxContainerSecurityContext, LinuxContainerUser
 
@@ -90,10 +90,10 @@ def test_runtimes_say_which_handlers_have_user_namespaces():
     handler = b"\x0a\x04runc\x12\x02\x10\x01"  # its name, and a message whose field 2 is true
     status = decode(StatusResponse, b"\x1a" + bytes([len(handler)]) + handler + b"\x1a\x00")
     assert status.handlers == (RuntimeHandler("runc", user_namespaces=True), RuntimeHandler(""))
-    check_user_namespaces(status.handlers, "runc")
+    require_user_namespace_support(status.handlers, "runc")
     with pytest.raises(
         RuntimeServiceError, match=r"`spec.hostUsers: false`, runtime does not support user names"
     ):
-        check_user_namespaces(status.handlers, "")
+        require_user_namespace_support(status.handlers, "")
     with pytest.raises(RuntimeServiceError, match='RuntimeClass handler "kata" does not support'):
-        check_user_namespaces((), "kata")
+        require_user_namespace_support((), "kata")

@@ -6,7 +6,7 @@ import re
 import pytest
 
 from kube.cri.network.nftables import EMPTY, update_table_script
-from kube.cri.network.policy import PolicyTable
+from kube.cri.network.policy import NetworkPolicyTableBuilder
 from tests.cri.network.objects import namespace, pod, policy
 
 FROM_CLIENT = {"from": [{"podSelector": {"matchLabels": {"app": "client"}}}]}
@@ -14,7 +14,7 @@ FROM_CLIENT = {"from": [{"podSelector": {"matchLabels": {"app": "client"}}}]}
 
 def rules(*objects, families=("ip",)):
     """The rules of the first object, a policy, whose sets are replaced by their elements."""
-    table = PolicyTable("node-1", families)
+    table = NetworkPolicyTableBuilder("node-1", families)
     for each in objects:
         {"NetworkPolicy": table.set_policy, "Pod": table.set_pod, "Namespace": table.set_namespace}[
             each.kind
@@ -89,7 +89,7 @@ def test_ports(name):
 
 
 def test_a_pod_is_isolated_by_the_policies_that_select_it():
-    table = PolicyTable("node-1")
+    table = NetworkPolicyTableBuilder("node-1")
     table.set_pod(pod("web", "10.0.0.2", app="web"))
     table.set_pod(pod("far", "10.0.0.9", node="node-2", app="web"))
     assert not table.build_table().sets["ingress-ip"].elements
@@ -104,7 +104,7 @@ def test_a_pod_is_isolated_by_the_policies_that_select_it():
 
 
 def test_a_new_sandbox_is_isolated_before_its_address_is_in_the_status():
-    table = PolicyTable("node-1")
+    table = NetworkPolicyTableBuilder("node-1")
     table.set_policy(policy("all"))
     old, new = pod("web-0", "10.0.0.2", uid="old"), pod("web-0", uid="new")
     table.set_pod(old)
@@ -155,11 +155,11 @@ def content(table):
 
 @pytest.mark.parametrize("seed", range(5))
 def test_changes_one_by_one_give_the_same_rules_as_all_at_once(seed):
-    chance, objects, table = random.Random(seed), {}, PolicyTable("node-1")
+    chance, objects, table = random.Random(seed), {}, NetworkPolicyTableBuilder("node-1")
     before = EMPTY
     for _ in range(200):
         random_change(chance, objects)(table)
-        fresh = PolicyTable("node-1")
+        fresh = NetworkPolicyTableBuilder("node-1")
         for (kind, _, _), each in objects.items():
             getattr(fresh, f"set_{kind}")(each)
         after = table.build_table()

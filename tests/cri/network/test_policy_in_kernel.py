@@ -3,7 +3,7 @@
 import asyncio
 
 from kube.cri.network.nftables import replace_table_script, update_table_script
-from kube.cri.network.policy import PolicyTable
+from kube.cri.network.policy import NetworkPolicyTableBuilder
 from tests.cri.network.objects import namespace, pod, policy
 
 TABLE = "inet kube-network-policies"
@@ -29,7 +29,7 @@ CASES = {
 
 async def test_policies_decide_who_connects(hosts):
     one, two = hosts.machines
-    table = PolicyTable("node-1", ("ip", "ip6"))
+    table = NetworkPolicyTableBuilder("node-1", ("ip", "ip6"))
     table.set_namespace(namespace("default"))
     table.set_namespace(namespace("other", team="a"))
     ips, places = {}, {}

@@ -6,7 +6,7 @@ from kube.cri.images.image_root import ImageConfig
 from kube.cri.interface import ContainerConfig
 from kube.cri.linux import LinuxContainerResources, LinuxContainerUser
 from kube.cri.oci import cgroups
-from kube.cri.oci.spec import HostContext, build_runtime_spec
+from kube.cri.oci.spec import NodeSpecInputs, build_runtime_spec
 from kube.cri.stats import CpuUsage, DiskIo, PsiData, PsiStats, SwapUsage
 from kube.kubelet.containers.cgroups import Cgroups
 
@@ -94,7 +94,7 @@ def test_a_pods_group_of_version_2(tmp_path, shares, weight):
 
 
 def test_a_container_of_version_2_has_a_namespace_for_its_groups_and_dies_as_a_whole():
-    place = HostContext(hostname="h", rootfs="r", namespaces={}, cgroup="/c", is_unified=True)
+    place = NodeSpecInputs(hostname="h", rootfs="r", namespaces={}, cgroup="/c", is_unified=True)
     config = ContainerConfig("c", "i", "i", command=("true",))
     linux = build_runtime_spec(config, ImageConfig(), LinuxContainerUser(0, 0), place)["linux"]
     assert {"type": "cgroup"} in linux["namespaces"]

@@ -14,7 +14,7 @@ from kube.cri.linux import (
 )
 from kube.cri.oci.spec import (
     CAPABILITIES,
-    HostContext,
+    NodeSpecInputs,
     build_resources_spec,
     build_runtime_spec,
     container_capabilities,
@@ -23,7 +23,7 @@ from kube.cri.oci.spec import (
 from kube.cri.oci.users import resolve_container_user
 
 IMAGE = ImageConfig(entrypoint=("run",), cmd=("fast",), env=("A=1", "B=2"), working_dir="/srv")
-PLACE = HostContext(hostname="web-0", rootfs="rootfs", namespaces={}, cgroup="/pod/c")
+PLACE = NodeSpecInputs(hostname="web-0", rootfs="rootfs", namespaces={}, cgroup="/pod/c")
 PASSWD = "root:x:0:0::/:/bin/sh\nweb:x:1000:1001::/:/bin/sh\nbroken\n"
 GROUP = "root:x:0:\nweb:x:1001:\nmore:x:50:root,web\n"
 

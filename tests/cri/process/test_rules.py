@@ -6,7 +6,7 @@ from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.oci.host_files import find_data_mount_points
 from kube.cri.process.containers import build_program_config
 from kube.cri.programs.references import is_program_reference
-from kube.cri.programs.rules import ImageRule, find_rule, parse_short_rule
+from kube.cri.programs.rules import ImageRule, find_rule, parse_rule_shorthand
 
 MOUNTS = """\
 21 1 259:2 / / rw shared:1 - ext4 /dev/nvme0n1p2 rw
@@ -65,7 +65,7 @@ def test_references(image, is_readable):
 
 
 def test_rules_of_the_command_line():
-    assert parse_short_rule("host:///bin/*") == ImageRule(image="host:///bin/*")
+    assert parse_rule_shorthand("host:///bin/*") == ImageRule(image="host:///bin/*")
     with pytest.raises(ValueError, match="already names a program"):
         ImageRule(image="host:///bin/date", command="date")
 

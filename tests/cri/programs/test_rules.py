@@ -2,8 +2,8 @@
 
 import pytest
 
-from kube.cri.programs.rewriting import HostRewriter, is_safe_env_var
-from kube.cri.programs.rules import ImageRule, find_rule, parse_rules, parse_short_rule
+from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
+from kube.cri.programs.rules import ImageRule, find_rule, parse_rule_shorthand, parse_rules
 
 
 @pytest.mark.parametrize(
@@ -32,8 +32,8 @@ def test_rules_in_a_file_and_on_the_command_line():
         ("a", ["run", "it"], ""),
         ("b", [], "127.0.0.1:80"),
     ]
-    assert parse_short_rule("localhost:5000/a=sh -c 'x = y'").argv == ["sh", "-c", "x = y"]
-    assert parse_short_rule("a=localhost:9443").target == ("localhost", 9443)
+    assert parse_rule_shorthand("localhost:5000/a=sh -c 'x = y'").argv == ["sh", "-c", "x = y"]
+    assert parse_rule_shorthand("a=localhost:9443").target == ("localhost", 9443)
 
 
 @pytest.mark.parametrize(
@@ -62,7 +62,9 @@ def test_mistakes_in_a_file(data):
     ],
 )
 def test_arguments_on_the_host(argument, expected):
-    rewrite = HostRewriter([8443], lambda port: port + 10_000, {"/tls": "/host/tls", "/tls/sub": "/host/sub"})
+    rewrite = PortAndPathRewriter(
+        [8443], lambda port: port + 10_000, {"/tls": "/host/tls", "/tls/sub": "/host/sub"}
+    )
     assert rewrite(argument) == expected
     assert [rewrite.rewrite_env_name(name) for name in ("SERVE_8443", "SERVE_80", "A_B")] == [
         "SERVE_18443",

@@ -11,8 +11,8 @@ from kube.cri.simulated.behaviour import (
     BehaviourError,
     default_behaviour,
     has_readiness_annotation,
-    pull_behaviour,
     resolve_behaviour,
+    resolve_pull_behaviour,
     update_behaviour,
     validate_annotation_keys,
 )
@@ -27,7 +27,9 @@ def read(annotations, container="web", attempt=0):
 
 
 def pulls(annotations):
-    return pull_behaviour({f"{PREFIX}{key}": value for key, value in annotations.items()}, random.Random(1))
+    return resolve_pull_behaviour(
+        {f"{PREFIX}{key}": value for key, value in annotations.items()}, random.Random(1)
+    )
 
 
 @pytest.mark.parametrize(

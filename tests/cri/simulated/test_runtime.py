@@ -16,7 +16,7 @@ from kube.cri.interface import (
 )
 from kube.cri.linux import HOST_NETWORK
 from kube.cri.simulated.behaviour import PREFIX
-from kube.cri.simulated.images import MAX_IMAGES, build_fake_image, full_name
+from kube.cri.simulated.images import MAX_IMAGES, build_fake_image, full_image_name
 from tests.cri.conftest import Rig
 
 
@@ -156,7 +156,7 @@ async def test_logs_are_the_annotations(rig: Rig):
 
 
 def test_names_and_digests_follow_from_the_image_alone():
-    assert full_name("nginx:1.27") == "docker.io/library/nginx:1.27"
+    assert full_image_name("nginx:1.27") == "docker.io/library/nginx:1.27"
     assert build_fake_image("nginx").id == build_fake_image("nginx").id != build_fake_image("nginx:1").id
 
 

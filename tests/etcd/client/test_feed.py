@@ -142,10 +142,10 @@ def test_progress_waits_for_the_requested_revision() -> None:
     receiver.ask(7)
     feed.receive([event(b"b", 6)], 6)
     assert len(receiver.batches) == 1
-    assert feed.awaiting_progress() == [receiver.subscription]
+    assert feed.watches_awaiting_progress() == [receiver.subscription]
     feed.receive([event(b"b", 7)], 7)
     assert receiver.batches[-1].revision == 7
-    assert feed.awaiting_progress() == []
+    assert feed.watches_awaiting_progress() == []
 
 
 def test_a_history_that_overtakes_the_feed_answers_a_request_for_progress() -> None:
@@ -156,7 +156,7 @@ def test_a_history_that_overtakes_the_feed_answers_a_request_for_progress() -> N
     assert feed.deliver_history(receiver.subscription, [event(b"b", 6)], 6)
     feed.receive([event(b"b", 6)], 6)
     assert [(batch.events, batch.revision) for batch in receiver.batches] == [((), 6)]
-    assert feed.awaiting_progress() == []
+    assert feed.watches_awaiting_progress() == []
 
 
 def test_recent_events_are_bounded_by_number_and_by_size() -> None:

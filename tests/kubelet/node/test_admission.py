@@ -22,7 +22,7 @@ from kube.api.types.core_v1 import (
     Toleration,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.kubelet.node.admission import Usage, check_admission
+from kube.kubelet.node.admission import NodeResourceUsage, check_admission
 
 NODE = Node(
     metadata=ObjectMeta(name="n", labels={"disk": "ssd", "cores": "8"}),
@@ -43,7 +43,7 @@ def pod(uid="u", *, requests=None, port=0, **spec):
 
 
 def full(*pods):
-    usage = Usage()
+    usage = NodeResourceUsage()
     for each in pods:
         usage.add(each)
     return usage
@@ -84,9 +84,12 @@ def test_only_no_execute_taints_count():
         spec=NodeSpec(taints=(Taint(key="down", effect="NoExecute"),)),
         status=NODE.status,
     )
-    assert check_admission(pod(), NODE, Usage()) is None
-    assert check_admission(pod(), tainted, Usage()).reason == "TaintToleration"
-    assert check_admission(pod(tolerations=(Toleration(operator="Exists"),)), tainted, Usage()) is None
+    assert check_admission(pod(), NODE, NodeResourceUsage()) is None
+    assert check_admission(pod(), tainted, NodeResourceUsage()).reason == "TaintToleration"
+    assert (
+        check_admission(pod(tolerations=(Toleration(operator="Exists"),)), tainted, NodeResourceUsage())
+        is None
+    )
 
 
 def test_a_removed_pod_releases_its_resources():

@@ -5,7 +5,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.kubelet.config import DEFAULT_EVICTION_HARD, EVICTION_ON_SHARED_DISKS
 from kube.kubelet.node.eviction import (
-    Observation,
+    SignalObservation,
     check_node_pressure,
     eviction_message,
     find_starved_resources,
@@ -25,10 +25,10 @@ def pod(name: str, request: str = "0", priority: int = 0) -> Pod:
 
 def test_thresholds_are_amounts_or_shares() -> None:
     observed = {
-        "memory.available": Observation(99 * MIB, 1000 * MIB),
-        "nodefs.available": Observation(100 * MIB, 1000 * MIB),
-        "imagefs.available": Observation(149 * MIB, 1000 * MIB),
-        "imagefs.inodesFree": Observation(49, 1000),
+        "memory.available": SignalObservation(99 * MIB, 1000 * MIB),
+        "nodefs.available": SignalObservation(100 * MIB, 1000 * MIB),
+        "imagefs.available": SignalObservation(149 * MIB, 1000 * MIB),
+        "imagefs.inodesFree": SignalObservation(49, 1000),
     }
     found = find_starved_resources(observed, DEFAULT_EVICTION_HARD)
     assert [(each.resource, each.condition) for each in found] == [
@@ -42,12 +42,16 @@ def test_nodes_on_somebodys_machine_leave_a_nearly_full_disk_alone() -> None:
     thresholds = {**DEFAULT_EVICTION_HARD, **EVICTION_ON_SHARED_DISKS}
     disks = ("nodefs.available", "imagefs.available")
     assert (
-        find_starved_resources({disk: Observation(1025 * MIB, 10**6 * MIB) for disk in disks}, thresholds)
+        find_starved_resources(
+            {disk: SignalObservation(1025 * MIB, 10**6 * MIB) for disk in disks}, thresholds
+        )
         == []
     )
     assert (
         len(
-            find_starved_resources({disk: Observation(1023 * MIB, 10**6 * MIB) for disk in disks}, thresholds)
+            find_starved_resources(
+                {disk: SignalObservation(1023 * MIB, 10**6 * MIB) for disk in disks}, thresholds
+            )
         )
         == 2
     )
@@ -76,7 +80,7 @@ def test_pods_above_their_request_go_first_then_those_of_low_priority() -> None:
 
 def test_the_message_names_the_containers_that_use_too_much() -> None:
     (found,) = find_starved_resources(
-        {"memory.available": Observation(50 * MIB, 1000 * MIB)}, DEFAULT_EVICTION_HARD
+        {"memory.available": SignalObservation(50 * MIB, 1000 * MIB)}, DEFAULT_EVICTION_HARD
     )
     assert eviction_message(found, pod("a", "10Mi"), {"main": 90 * MIB}) == (
         "The node was low on resource: memory. Threshold quantity: 100Mi, available: 50Mi. "

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from kube.api.types.core_v1 import Node, Pod, PodStatus
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.kubelet.config import KubeletConfig
-from kube.kubelet.node.eviction import Observation
+from kube.kubelet.node.eviction import SignalObservation
 from kube.kubelet.node.eviction_manager import EvictionManager
 from tests.clock import FakeClock
 
@@ -31,7 +31,7 @@ class Disk:
         return [SimpleNamespace(uid="alive", containers=(SimpleNamespace(name="main", writable_layer=None),))]
 
     async def observe(self):
-        return {"nodefs.available": Observation(1 if self.full_of else 99, 100)}
+        return {"nodefs.available": SignalObservation(1 if self.full_of else 99, 100)}
 
 
 async def synchronized(disk, monkeypatch):

@@ -8,8 +8,8 @@ from kube.scheduler.cache.columns import NodeColumns
 def describe_row(columns: NodeColumns, row: int) -> dict[str, Any]:
     """A free row has a description, too."""
     node = columns.nodes[row]
-    amounts = {name: columns.resources.cell_views(name) for name in columns.resources.names()}
-    labels = columns.labels.labels_on_row(row)
+    amounts = {name: columns.resources.live_amount_views(name) for name in columns.resources.names()}
+    labels = columns.labels.labels_on_node(row)
 
     return {
         "resource version": node.metadata.resource_version if node is not None else "",
@@ -36,10 +36,10 @@ def describe_row(columns: NodeColumns, row: int) -> dict[str, Any]:
             for key, value in columns.labels.labels_from_columns(row).items()
             if labels.get(key) != value
         },
-        "host ports": columns.ports.counts_on_row(row),
-        "images": columns.images.names_on_row(row),
-        "pod groups": columns.groups.counts_on_row(row),
-        "affinity terms": columns.affinity.counts_on_row(row),
+        "host ports": columns.ports.port_counts_on_node(row),
+        "images": columns.images.image_names_on_node(row),
+        "pod groups": columns.groups.pod_counts_on_node(row),
+        "affinity terms": columns.affinity.pod_counts_on_node(row),
         "pods with volumes": set(columns.volumes.pods.get(row, ())),
     }
 

@@ -27,7 +27,7 @@ def test_a_resource_of_few_nodes_has_no_columns():
     assert set(resources.common) == {*FIRST_RESOURCES, "example.com/all"}
     row = cache.columns.row_of["n7"]
     for rows in (slice(0, 100), np.arange(100)):
-        allocatable, requested = resources.amounts_for_rows(f"{OWN}-7", rows)
+        allocatable, requested = resources.amounts_for_nodes(f"{OWN}-7", rows)
         assert (allocatable[row], requested[row]) == (2, 1)
         assert (allocatable.sum(), requested.sum()) == (2, 1)
 
@@ -47,13 +47,13 @@ def test_amounts_stay_when_a_resource_gets_columns():
     resources.set_allocatable(5, (), {OWN: 4})
     resources.add_requested(OWN, 5, 3)
     resources.add_requested(OWN, 6, 1)
-    before = [resources.cell_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)]
+    before = [resources.live_amount_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)]
     assert resources.ensure_dense(OWN)
     assert not resources.ensure_dense(OWN)
     resources.grow(128)
-    assert [resources.cell_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)] == before
+    assert [resources.live_amount_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)] == before
     resources.set_allocatable(5, (OWN,), {})
-    assert resources.cell_views(OWN)[0][5] == 0
+    assert resources.live_amount_views(OWN)[0][5] == 0
 
 
 @pytest.mark.parametrize("owners", [1, 60])

@@ -122,14 +122,14 @@ class Devices:
     def lacking(self, claim):
         view = RowView.all_rows(self.cache.columns)
         found = self.answers.get_results([claim], lambda _: CLASS)
-        return self.answers.rows_lacking_devices([claim], found, view, np.ones(view.size, np.bool_)).tolist()
+        return self.answers.nodes_lacking_devices([claim], found, view, np.ones(view.size, np.bool_)).tolist()
 
     def memoize(self, claim):
         found = self.answers.get_results([claim], lambda _: CLASS)
         return [
             None
             if lacks
-            else [each.device.id for each in self.answers.allocate_on_row(row, [claim], found)[0]]
+            else [each.device.id for each in self.answers.allocate_on_node(row, [claim], found)[0]]
             for row, lacks in enumerate(self.lacking(claim))
         ]
 
@@ -201,7 +201,7 @@ def test_a_pod_costs_what_it_can_use():
     for number in range(30):
         asked.clear()
         found = devices.answers.get_results([WANTED[0]], lambda _: CLASS)
-        (chosen,) = devices.answers.allocate_on_row(0, [WANTED[0]], found)[0]
+        (chosen,) = devices.answers.allocate_on_node(0, [WANTED[0]], found)[0]
         assert chosen.device.id[1:] == (f"card-{number:02}", "whole-0")
         assert len(asked) <= 4
         result = DeviceRequestAllocationResult(
@@ -243,9 +243,9 @@ def test_a_slice_that_is_reported_twice_counts_once():
     offer = resource_slice("n0", device("gpu-0"))
     pools = DevicePools([offer])
     pools.on_slice_changed(None, offer)
-    assert pools.exclusive_node((DRIVER, "n0")) == "n0"
+    assert pools.only_node_with_access((DRIVER, "n0")) == "n0"
     pools.on_slice_changed(offer, None)
-    assert pools.exclusive_node((DRIVER, "n0")) == ""
+    assert pools.only_node_with_access((DRIVER, "n0")) == ""
 
 
 def test_the_answer_for_a_deleted_node_is_not_that_for_the_next_one():

@@ -6,12 +6,19 @@ import pytest
 from msgspec.structs import replace
 
 from kube.shake.core.injection import FaultInjection
-from kube.shake.core.machine import Command, Limits, Observation, Phase, RunFailedError, TrialStateMachine
+from kube.shake.core.machine import (
+    Command,
+    Observation,
+    Phase,
+    RunFailedError,
+    TrialStateMachine,
+    TrialTimeouts,
+)
 from kube.shake.core.names import NameNormalizer
 from kube.shake.core.plan import Fault
 from kube.shake.core.records import ObjectRef, OperatorTiming
 
-LIMITS = Limits(quiet=1.0, patience=10.0, timeout=60.0)
+LIMITS = TrialTimeouts(quiet=1.0, patience=10.0, timeout=60.0)
 
 
 def wait(
@@ -25,7 +32,9 @@ def wait(
     return command, round(ticks * machine.tick_seconds)
 
 
-def in_test(fault: Fault | None = None, limits: Limits = LIMITS) -> tuple[TrialStateMachine, FaultInjection]:
+def in_test(
+    fault: Fault | None = None, limits: TrialTimeouts = LIMITS
+) -> tuple[TrialStateMachine, FaultInjection]:
     injection = FaultInjection(fault, NameNormalizer())
     machine = TrialStateMachine(limits, injection)
     assert wait(machine)[0] is Command.START_TEST

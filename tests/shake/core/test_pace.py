@@ -5,13 +5,13 @@ from typing import Any
 
 import pytest
 
-from kube.shake.core.pace import PaceMeter, drop_premature_runs, pending_timer_seconds
+from kube.shake.core.pace import OperatorTimingMeter, drop_premature_runs, pending_timer_seconds
 from kube.shake.core.records import ObjectRef, OperatorTiming, RecordedRun
 
 
 def measured(course: str, known: OperatorTiming | None = None) -> tuple[float, float]:
     """A dot is an idle second, ``r`` a request, ``w`` the operator's change, ``c`` another, and ``!`` a stall of 9 s."""
-    meter = PaceMeter(3.0, known)
+    meter = OperatorTimingMeter(3.0, known)
     for step in course:
         if step in ".!":
             meter.tick(1, 1 if step == "." else 9)

@@ -6,7 +6,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube.store.kv import KeyValue
-from kube.store.mvcc.change_log import ChangeLog, Segments
+from kube.store.mvcc.change_log import ChangeLog, FrozenChangeLog
 
 
 def change(revision: int) -> KeyValue:
@@ -30,7 +30,7 @@ def test_it_is_a_list_whose_positions_outlive_what_is_dropped(steps: list) -> No
     log = ChangeLog()
     every: list[KeyValue] = []
     dropped = revision = 0
-    frozen: list[tuple[Segments, list[KeyValue]]] = []
+    frozen: list[tuple[FrozenChangeLog, list[KeyValue]]] = []
     for kind, argument in steps:
         if kind == "append":
             revision += 1 + argument % 2
@@ -65,13 +65,13 @@ def test_frozen_segments_are_shared_until_they_are_dropped() -> None:
     assert all(one is other for one, other in zip(first, second, strict=False))
 
 
-SEGMENTS = Segments([(change(2), change(3)), (), (change(4),), (change(5), change(6))])
+SEGMENTS = FrozenChangeLog([(change(2), change(3)), (), (change(4),), (change(5), change(6))])
 
 
 def test_segments_equal_any_sequence_with_the_same_items() -> None:
     plain = list(SEGMENTS)
     assert plain == SEGMENTS
-    assert Segments([tuple(plain)]) == SEGMENTS
+    assert FrozenChangeLog([tuple(plain)]) == SEGMENTS
     assert plain[:-1] != SEGMENTS
-    assert Segments([tuple(reversed(plain))]) != SEGMENTS
-    assert Segments([]) == ()
+    assert FrozenChangeLog([tuple(reversed(plain))]) != SEGMENTS
+    assert FrozenChangeLog([]) == ()

@@ -7,7 +7,7 @@ import zlib
 import pytest
 
 from kube.store.wal import record
-from kube.store.wal.record import FRAME_BYTES, MAGIC, DamagedError, check_tail, encode_frame
+from kube.store.wal.record import FRAME_BYTES, MAGIC, DamagedFileError, count_torn_tail_bytes, encode_frame
 
 SALT = 7
 
@@ -50,7 +50,7 @@ def work(size: int, monkeypatch: pytest.MonkeyPatch) -> int:
     with monkeypatch.context() as patch:
         patch.setattr(record, "zlib", summed)
         assert (
-            check_tail("f", data, end, synced=end, salt=SALT, sealed=False)
+            count_torn_tail_bytes("f", data, end, synced=end, salt=SALT, sealed=False)
             == len(bytes(data).rstrip(b"\0")) - end
         )
     return summed.bytes
@@ -73,8 +73,8 @@ def test_an_intact_record_among_forged_headers_is_found(size: int) -> None:
     at = len(data)
     sound = encode_frame(rng.randbytes(size), offset=at, synced=end + 1, salt=SALT)
     whole = memoryview(bytes(data) + sound + forged(400, end))
-    with pytest.raises(DamagedError, match=f"at offset {end}: .* an intact one follows at offset {at}$"):
-        check_tail("f", whole, end, synced=end, salt=SALT, sealed=False)
+    with pytest.raises(DamagedFileError, match=f"at offset {end}: .* an intact one follows at offset {at}$"):
+        count_torn_tail_bytes("f", whole, end, synced=end, salt=SALT, sealed=False)
 
 
 @pytest.mark.parametrize(
@@ -89,4 +89,4 @@ def test_a_record_from_before_the_sync_of_the_damaged_bytes_proves_no_damage(syn
     data, end = torn(1000)
     assert end == 116
     whole = memoryview(bytes(data) + encode_frame(b"later", offset=len(data), synced=synced, salt=SALT))
-    assert check_tail("f", whole, end, synced=end, salt=SALT, sealed=False) == len(whole) - end
+    assert count_torn_tail_bytes("f", whole, end, synced=end, salt=SALT, sealed=False) == len(whole) - end

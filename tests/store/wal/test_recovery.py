@@ -12,7 +12,7 @@ from kube.store.apply import StateMachine
 from kube.store.errors import CorruptError
 from kube.store.kv import Put
 from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
-from kube.store.wal.record import DamagedError
+from kube.store.wal.record import DamagedFileError
 from kube.store.wal.segment import SYNCED, Identity
 from kube.store.wal.storage import WalStorage
 from kube.store.wal.syncer import InlineSyncer
@@ -159,7 +159,7 @@ def test_damage_anywhere_is_refused_with_its_place_or_costs_nothing_that_was_syn
         assert_prefix(writer, found)
     else:
         assert "memory" in found.detail, done
-    if isinstance(found, DamagedError):
+    if isinstance(found, DamagedFileError):
         assert found.file.startswith("memory/")
         assert found.offset <= len(disk.files[found.file.removeprefix("memory/")].content)
 
@@ -222,7 +222,7 @@ def test_damage_before_the_mark_is_refused_even_at_the_very_end(disk: MemoryDisk
     storage = written(disk)
     disk.files[last_segment(disk)].content[storage._wal.segment_size - 1] ^= 1
     with pytest.raises(
-        DamagedError, match=r"\.wal at offset \d+: a record that had been written to disk is damaged"
+        DamagedFileError, match=r"\.wal at offset \d+: a record that had been written to disk is damaged"
     ):
         reopen(disk.copy())
 
@@ -232,7 +232,7 @@ def test_damage_in_the_middle_is_refused_even_without_the_mark(disk: MemoryDisk)
     del disk.files[SYNCED]
     name = last_segment(disk)
     disk.files[name].content[storage._wal.segment_size // 2] ^= 1
-    with pytest.raises(DamagedError, match="an intact one follows"):
+    with pytest.raises(DamagedFileError, match="an intact one follows"):
         reopen(disk.copy())
 
 
@@ -271,7 +271,7 @@ def test_without_the_newest_snapshot_the_older_one_and_the_log_suffice(disk: Mem
     disk.files[snapshots[-1]].content[30] ^= 1
     assert writer.views[-1].is_kept_by(View(reopen(disk.copy())))
     disk.files[snapshots[0]].content[30] ^= 1
-    with pytest.raises(DamagedError, match=r"\.snap at offset"):
+    with pytest.raises(DamagedFileError, match=r"\.snap at offset"):
         reopen(disk.copy())
 
 

@@ -49,14 +49,14 @@ class NodeRestriction:
         self._nodes = Lookup(stores["", "nodes"])
         self._checks: Mapping[Name, Check] = {
             ("", "pods"): self._check_pod,
-            ("", "nodes"): _check_node,
-            ("", "persistentvolumeclaims"): _check_pvc,
+            ("", "nodes"): _check_node_write,
+            ("", "persistentvolumeclaims"): _check_pvc_write,
             ("", "serviceaccounts"): self._check_token_request,
-            ("certificates.k8s.io", "certificatesigningrequests"): _check_csr,
+            ("certificates.k8s.io", "certificatesigningrequests"): _check_csr_write,
             ("certificates.k8s.io", "podcertificaterequests"): self._check_pod_certificate_request,
-            ("coordination.k8s.io", "leases"): _check_lease,
-            ("resource.k8s.io", "resourceslices"): _check_resource_slice,
-            ("storage.k8s.io", "csinodes"): _check_csi_node,
+            ("coordination.k8s.io", "leases"): _check_lease_write,
+            ("resource.k8s.io", "resourceslices"): _check_resource_slice_write,
+            ("storage.k8s.io", "csinodes"): _check_csi_node_write,
         }
         self.resources = frozenset(self._checks)
 
@@ -146,7 +146,7 @@ class NodeRestriction:
         if len(spec.audiences) > 1:
             raise forbidden_error(ctx, "node may only request 0 or 1 audiences")
         audience = "".join(spec.audiences)
-        if not _has_audience(pod, audience):
+        if not _pod_may_use_audience(pod, audience):
             why = f"audience {quote(audience)} not found in pod spec volume"
             raise forbidden_error(
                 ctx, f"{why}, {ctx.user.username} is not authorized to request tokens for this audience"
@@ -201,7 +201,7 @@ def _mounts_signer(pod: Pod, signer: str) -> bool:
     )
 
 
-def _has_audience(pod: Pod, audience: str) -> bool:
+def _pod_may_use_audience(pod: Pod, audience: str) -> bool:
     """Returns whether one of the pod's volumes uses this token audience. If the pod may have a CSI volume,
     any audience is accepted, because CSI drivers can request tokens too.
     """
@@ -237,7 +237,7 @@ def _pod_status_update_error(new: Pod, old: Pod, node: str) -> str:
     return ""
 
 
-def _check_node(ctx: AdmissionContext, node: str) -> None:
+def _check_node_write(ctx: AdmissionContext, node: str) -> None:
     shown, new, old = quote(node), ctx.object, ctx.old_object
     name = ctx.name or (new or old).metadata.name
     if name != node:
@@ -279,7 +279,7 @@ def _is_forbidden_label(label: str) -> bool:
     return domain.endswith(_KUBERNETES) and label not in _OWN_LABELS and not domain.endswith(_OWN_DOMAINS)
 
 
-def _check_pvc(ctx: AdmissionContext, node: str) -> None:
+def _check_pvc_write(ctx: AdmissionContext, node: str) -> None:
     if ctx.subresource != "status":
         raise forbidden_error(ctx, "may only update PVC status")
     if _mask_resize_status(ctx.object) != _mask_resize_status(ctx.old_object):
@@ -296,7 +296,7 @@ def _mask_resize_status(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
     )
 
 
-def _check_csr(ctx: AdmissionContext, node: str) -> None:
+def _check_csr_write(ctx: AdmissionContext, node: str) -> None:
     if ctx.operation != "CREATE" or ctx.object.spec.signer_name not in _NODE_SIGNERS:
         return
     try:
@@ -307,7 +307,7 @@ def _check_csr(ctx: AdmissionContext, node: str) -> None:
         raise forbidden_error(ctx, f"can only create a node CSR with CN=system:node:{node}")
 
 
-def _check_lease(ctx: AdmissionContext, node: str) -> None:
+def _check_lease_write(ctx: AdmissionContext, node: str) -> None:
     if ctx.namespace != NODE_LEASE_NAMESPACE:
         raise forbidden_error(
             ctx, f"can only access leases in the {quote(NODE_LEASE_NAMESPACE)} system namespace"
@@ -316,12 +316,12 @@ def _check_lease(ctx: AdmissionContext, node: str) -> None:
         raise forbidden_error(ctx, "can only access node lease with the same name as the requesting node")
 
 
-def _check_csi_node(ctx: AdmissionContext, node: str) -> None:
+def _check_csi_node_write(ctx: AdmissionContext, node: str) -> None:
     if _get_object_name(ctx) != node:
         raise forbidden_error(ctx, "can only access CSINode with the same name as the requesting node")
 
 
-def _check_resource_slice(ctx: AdmissionContext, node: str) -> None:
+def _check_resource_slice_write(ctx: AdmissionContext, node: str) -> None:
     obj = ctx.old_object if ctx.operation == "DELETE" else ctx.object
     if ctx.operation != "UPDATE" and obj.spec.node_name != node:
         verb = ctx.operation.lower()

@@ -61,7 +61,7 @@ class PodSecurity:
         """Raises ApiError: 403 for a pod that violates the enforced standard, 422 for invalid namespace labels."""
         name = (ctx.resource.group, ctx.resource.plural)
         if name == _NAMESPACES:
-            _check_labels(ctx)
+            _validate_pod_security_labels(ctx)
             await self._warn_about_existing_pods(ctx)
             return
         namespace: Namespace | None = await self._namespaces.get("", ctx.namespace)
@@ -132,7 +132,7 @@ class PodSecurity:
 
 def _existing_pod_warnings(namespace: str, standard: Standard, pods: Iterable[Pod], latest: int) -> list[str]:
     """Returns one warning per distinct set of violations, naming one of the affected pods."""
-    ordered = _prioritize_pods(pods)
+    ordered = _sort_one_per_controller_first(pods)
     found: dict[str, list[str]] = {}
     for pod in ordered[:MAX_PODS]:
         if violations := standard.violations(pod.metadata.annotations, pod.spec, latest):
@@ -147,7 +147,7 @@ def _existing_pod_warnings(namespace: str, standard: Standard, pods: Iterable[Po
     return texts + sorted(f"{_summarize_pod_names(names)}: {reasons}" for reasons, names in found.items())
 
 
-def _prioritize_pods(pods: Iterable[Pod]) -> list[Pod]:
+def _sort_one_per_controller_first(pods: Iterable[Pod]) -> list[Pod]:
     """Reorders the pods so that one pod of each controller comes first."""
     first: list[Pod] = []
     rest: list[Pod] = []
@@ -214,7 +214,7 @@ def _extract_pod_template(obj: Any) -> PodTemplateSpec | None:
     return found
 
 
-def _check_labels(ctx: AdmissionContext) -> None:
+def _validate_pod_security_labels(ctx: AdmissionContext) -> None:
     """Validates the Pod Security labels that this request adds or changes."""
     labels = ctx.object.metadata.labels
     old = {} if ctx.old_object is None else ctx.old_object.metadata.labels

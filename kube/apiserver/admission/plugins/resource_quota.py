@@ -18,12 +18,12 @@ from kube.api.quota.devices import (
     UNKNOWN,
     ExtendedResourceInfo,
     extended_claim_pod_name,
-    extended_resources,
+    extended_resources_by_class,
     is_extended_claim_for_pod,
 )
 from kube.api.quota.usage import (
-    check_required_resources,
     declared_quantities,
+    describe_missing_resources,
     format_amounts,
     is_resource_claim,
     matching_quota_names,
@@ -84,7 +84,7 @@ class ResourceQuotaAdmission:
         """Returns the DeviceClasses' extended resources and, if the ResourceClaim was created for a pod, that
         pod's usage.
         """
-        claim, resources = ctx.object, extended_resources(await self._classes.list())
+        claim, resources = ctx.object, extended_resources_by_class(await self._classes.list())
         if resources and (name := extended_claim_pod_name(claim)):
             pod = await self._pods.get(ctx.namespace, name)
             if pod is not None and is_extended_claim_for_pod(
@@ -126,7 +126,9 @@ def _counts_against_quota(ctx: AdmissionContext) -> bool:
     if ctx.subresource:
         return (resource.plural, ctx.subresource) in _CHARGED_SUBRESOURCES
     if resource.plural == "pods":
-        return quota_scopes.is_terminating(ctx.object) != quota_scopes.is_terminating(ctx.old_object)
+        return quota_scopes.is_in_terminating_scope(ctx.object) != quota_scopes.is_in_terminating_scope(
+            ctx.old_object
+        )
     return resource.plural in _CHARGED_ON_UPDATE
 
 
@@ -145,7 +147,7 @@ def _limited_resources(
 def _check_quota_constraints(ctx: AdmissionContext, quota: ResourceQuota, restricted: list[str]) -> None:
     name = quota.metadata.name
     obj = ctx.object
-    if isinstance(obj, Pod) and (why := check_required_resources(obj, restricted)):
+    if isinstance(obj, Pod) and (why := describe_missing_resources(obj, restricted)):
         raise forbidden_error(ctx, f"failed quota: {name}: {why}")
     if any(each not in quota.status.used for each in restricted):
         why = f"status unknown for quota: {name}, resources: {','.join(restricted)}"

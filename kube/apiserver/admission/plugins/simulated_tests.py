@@ -17,14 +17,12 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, Lookup, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
-"""A function that returns those images of a pod for which a simulated node has no script or program to
-run.
-"""
+"""A function that returns those images of a pod for which a simulated node has no script or program to run."""
 
 _TEST_HOOKS: Final = frozenset(("test", "test-success"))
 
 
-class SimulatedTests:
+class SimulatedHelmTestWarner:
     name = "SimulatedTests"
     operations = CREATE
     resources = frozenset((("", "pods"), ("batch", "jobs")))

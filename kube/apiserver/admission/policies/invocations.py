@@ -12,7 +12,7 @@ from kube.apimachinery.labels import SelectorError
 from kube.apiserver.admission.attributes import Attributes, to_raw_json
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
-from kube.apiserver.admission.matching import Matcher, is_exempt
+from kube.apiserver.admission.matching import Matcher, is_exempt_from_dynamic_admission
 from kube.apiserver.admission.plugins.lookup import Lookup
 from kube.apiserver.admission.policies.hooks import Binding, PolicyHook
 from kube.apiserver.admission.policies.params import ConfigurationError, ParamResolver
@@ -49,7 +49,7 @@ class InvocationResolver:
         self, ctx: AdmissionContext, subject: Attributes, hooks: Sequence[PolicyHook[Any]]
     ) -> list[Invocation | MisconfiguredPolicy]:
         found: list[Invocation | MisconfiguredPolicy] = []
-        if subject.resource.group in _EXCLUDED or is_exempt(subject):
+        if subject.resource.group in _EXCLUDED or is_exempt_from_dynamic_admission(subject):
             return found
         for hook in hooks:
             binding = None

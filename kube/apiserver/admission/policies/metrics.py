@@ -24,9 +24,7 @@ class PolicyMetrics:
         )
 
     def observe(self, policy: str, binding: str, seconds: float, fault: str, *labels: str) -> None:
-        """Records one policy check. ``fault`` is the error message if the check failed, or empty if it
-        passed.
-        """
+        """Records one policy check. ``fault`` is the error message if the check failed, or empty if it passed."""
         error = "no_error"
         if fault:
             found = (kind for start, kind in _ERRORS.items() if fault.startswith(start))

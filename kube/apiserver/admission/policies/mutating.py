@@ -15,7 +15,7 @@ from kube.apimachinery.serializer import DecodeError, encode
 from kube.apiserver.admission.attributes import Attributes, build_attributes, request_body_resource
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import GROUP, AdmissionDependencies
-from kube.apiserver.admission.evaluation import ExpressionError, choose_runner
+from kube.apiserver.admission.evaluation import ExpressionError, choose_expression_runner
 from kube.apiserver.admission.plugins.lookup import Lookup, forbidden_error
 from kube.apiserver.admission.policies.hooks import PolicyHookCache
 from kube.apiserver.admission.policies.invocations import Invocation, InvocationResolver, MisconfiguredPolicy
@@ -85,7 +85,7 @@ class Dispatcher:
         errors. The list is None if the match conditions exclude the request.
         """
         mutator: Mutator = invocation.hook.compiled
-        row, faults, run = invocation.row, [], choose_runner(asks=mutator.uses_authorizer)
+        row, faults, run = invocation.row, [], choose_expression_runner(asks=mutator.uses_authorizer)
         schema = request_body_resource(row, ctx.subresource).objects.merge_schema
         for index in range(len(mutator.mutations)):
             versioned = await self._versions.convert_request(ctx, subject, row)

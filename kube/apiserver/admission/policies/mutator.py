@@ -12,7 +12,7 @@ from kube.apimachinery.managedfields.schema import Node
 from kube.apimachinery.managedfields.validation import find_schema_errors, format_errors
 from kube.apimachinery.patch import json_patch
 from kube.apimachinery.patch.errors import PatchError, PatchTestError
-from kube.apiserver.admission.evaluation import BUDGET, Activation, BudgetError, ExpressionError
+from kube.apiserver.admission.evaluation import BUDGET, Activation, CostBudgetExceededError, ExpressionError
 from kube.apiserver.admission.policies.compiled import CompiledPolicy
 
 _APPLY: Final = "ApplyConfiguration"
@@ -30,7 +30,7 @@ class Mutator(CompiledPolicy):
             raise ExpressionError(expression.fault)
         try:
             found = Activation(values, BUDGET, self.variables).run(expression)
-        except BudgetError as error:
+        except CostBudgetExceededError as error:
             raise ExpressionError(str(error)) from None
         if expression.program is not None and (why := find_type_name_mismatch(expression.program.tree)):
             raise ExpressionError(f"type mismatch: {why}")

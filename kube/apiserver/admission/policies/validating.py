@@ -14,7 +14,7 @@ from kube.apimachinery.meta.v1 import StatusCause
 from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import GROUP, AdmissionDependencies
-from kube.apiserver.admission.evaluation import choose_runner
+from kube.apiserver.admission.evaluation import choose_expression_runner
 from kube.apiserver.admission.plugins.lookup import Lookup, forbidden_error
 from kube.apiserver.admission.policies.hooks import PolicyHookCache
 from kube.apiserver.admission.policies.invocations import Invocation, InvocationResolver, MisconfiguredPolicy
@@ -61,7 +61,7 @@ class Dispatcher:
             )
             values = {**versioned.cel_variables, "namespaceObject": namespace, "params": each.params}
             validator: Validator = each.hook.compiled
-            run = choose_runner(asks=validator.uses_authorizer)
+            run = choose_expression_runner(asks=validator.uses_authorizer)
             start = self._clock.monotonic()
             outcome: Outcome = await run(partial(validator.validate, values))
             self._record_metrics(each, outcome, self._clock.monotonic() - start)

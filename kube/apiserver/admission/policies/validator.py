@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from kube.api.admission.expressions import ANNOTATION, CONDITION, MESSAGE, Expression
 from kube.api.types.admissionregistration_v1 import ValidatingAdmissionPolicy, Validation
-from kube.apiserver.admission.evaluation import BUDGET, Activation, BudgetError, ExpressionError
+from kube.apiserver.admission.evaluation import BUDGET, Activation, CostBudgetExceededError, ExpressionError
 from kube.apiserver.admission.policies.compiled import CompiledPolicy
 
 _MAX_MESSAGE_BYTES: Final = 5 * 1024
@@ -55,7 +55,7 @@ class Validator(CompiledPolicy):
                 return Outcome()
             denials = self._run_validations(Activation(values, BUDGET, self.variables))
             annotations, faults = self._evaluate_audit_annotations(Activation(values, BUDGET, self.variables))
-        except (ExpressionError, BudgetError) as error:
+        except (ExpressionError, CostBudgetExceededError) as error:
             return Outcome(self._denials_for_error(str(error), 0))
         return Outcome(denials, annotations, faults)
 
@@ -63,7 +63,7 @@ class Validator(CompiledPolicy):
         return [] if self.ignores else [Denial(message, index=index)]
 
     def _run_validations(self, activation: Activation) -> list[Denial]:
-        """Runs the policy's validations and returns the failures. Raises BudgetError."""
+        """Runs the policy's validations and returns the failures. Raises CostBudgetExceededError."""
         denials = []
         for index, (validation, expression, message) in enumerate(self._validations):
             try:
@@ -77,7 +77,7 @@ class Validator(CompiledPolicy):
     def _evaluate_audit_annotations(
         self, activation: Activation
     ) -> tuple[list[tuple[str, str]], list[Denial]]:
-        """Evaluates the audit annotations, and returns their values and errors. Raises BudgetError."""
+        """Evaluates the audit annotations, and returns their values and errors. Raises CostBudgetExceededError."""
         annotations, faults = [], []
         for key, expression in self._annotations:
             try:
@@ -97,7 +97,7 @@ def _failure_message(validation: Validation, expression: Expression | None, acti
             text = activation.run(expression)
         except ExpressionError:
             text = ""
-        except BudgetError as error:
+        except CostBudgetExceededError as error:
             raise ExpressionError(f"failed messageExpression: {error}") from None
         text = text.strip() if isinstance(text, str) else ""
         if text and "\n" not in text and len(text.encode()) <= _MAX_MESSAGE_BYTES:

@@ -13,7 +13,7 @@ from kube.apiserver.admission.evaluation import (
     ExpressionError,
     meets_conditions,
 )
-from kube.apiserver.admission.matching import MatchCriteria, build_criteria
+from kube.apiserver.admission.matching import MatchCriteria, criteria_from_rules
 from kube.apiserver.admission.versions import VersionedRequest
 from kube.apiserver.webhook.target import Target, target_from_config
 
@@ -93,7 +93,7 @@ def _parse_configuration(configuration: Configuration) -> Iterator[Hook]:
             uid=f"{name}/{webhook.name}/{number}",
             configuration=name,
             webhook=webhook,
-            criteria=build_criteria(
+            criteria=criteria_from_rules(
                 webhook.rules, webhook.match_policy, webhook.namespace_selector, webhook.object_selector
             ),
             target=target_from_config(webhook.client_config),

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.api.validation_base.equality import semantic_equal
 from kube.apimachinery.errors import ApiError, internal_error
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json.body_limits import check_growth
+from kube.apimachinery.json.body_limits import enforce_limits_after_patch
 from kube.apimachinery.json.text import JsonTree, parse
 from kube.apimachinery.patch import json_patch
 from kube.apimachinery.patch.errors import PatchError
@@ -18,8 +18,8 @@ from kube.apimachinery.serializer import DecodeError, encode
 from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
-from kube.apiserver.admission.evaluation import choose_runner
-from kube.apiserver.admission.matching import Matcher, is_exempt
+from kube.apiserver.admission.evaluation import choose_expression_runner
+from kube.apiserver.admission.matching import Matcher, is_exempt_from_dynamic_admission
 from kube.apiserver.admission.plugins.lookup import Lookup
 from kube.apiserver.admission.reinvocation import get_plugin_calls
 from kube.apiserver.admission.versions import VersionConverter, VersionedRequest
@@ -42,7 +42,7 @@ class Dispatcher:
 
     async def admit(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> Any:
         subject = build_attributes(ctx)
-        if is_exempt(subject):
+        if is_exempt_from_dynamic_admission(subject):
             return ctx.object
         calls = get_plugin_calls(ctx, PLUGIN)
         calls.begin_round(ctx.object)
@@ -51,7 +51,7 @@ class Dispatcher:
             if row is None:
                 continue
             versioned = await self._versions.convert_request(ctx, subject, row)
-            if not calls.should_call(hook.uid) or not await choose_runner(asks=hook.asks)(
+            if not calls.should_call(hook.uid) or not await choose_expression_runner(asks=hook.asks)(
                 partial(hook.matches_conditions, versioned)
             ):
                 continue
@@ -101,7 +101,7 @@ def _apply_patch(data: bytes, patch: list[JsonTree], max_objects: int) -> bytes:
     spend(2 * len(data))
     patched = encode(json_patch.apply(parse(data), patch))
     try:
-        check_growth(patched, data, max_objects)
+        enforce_limits_after_patch(patched, data, max_objects)
     except ApiError as error:
         raise DecodeError(error.message) from None
     return patched

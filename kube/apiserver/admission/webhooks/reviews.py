@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kube.api.types.admission_v1 import AdmissionResponse, AdmissionReview
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json.body_limits import check_content
+from kube.apimachinery.json.body_limits import enforce_body_limits
 from kube.apimachinery.json.text import JsonSyntaxError, JsonTree, json_type_name, parse
 from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.serializer import DecodeError, TypeMeta, decode, encode, peek_type_meta
@@ -53,13 +53,13 @@ def decode_review_response(data: bytes, *, version: str, uid: str, mutating: boo
     """Decodes and validates the response to the request with the given `uid`. Raises ReviewError."""
     spend(2 * len(data))
     try:
-        check_content(data)
+        enforce_body_limits(data)
         meta = peek_type_meta(data)
         if unexpected := _check_response_kind(meta, version):
             raise DecodeError(unexpected)
         response = decode(AdmissionReview, data).response
         if response is not None:
-            check_content(response.patch)
+            enforce_body_limits(response.patch)
     except (DecodeError, ApiError) as error:
         raise ReviewError(f"failed to call webhook: {error}") from None
     complaint = "webhook response was absent" if response is None else ""

@@ -8,8 +8,8 @@ from typing import Final
 from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
-from kube.apiserver.admission.evaluation import choose_runner
-from kube.apiserver.admission.matching import Matcher, is_exempt
+from kube.apiserver.admission.evaluation import choose_expression_runner
+from kube.apiserver.admission.matching import Matcher, is_exempt_from_dynamic_admission
 from kube.apiserver.admission.plugins.lookup import Lookup
 from kube.apiserver.admission.versions import VersionConverter, VersionedRequest
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
@@ -28,7 +28,7 @@ class Dispatcher:
     async def validate(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> None:
         """Calls all matching webhooks. If several fail, raises the error of the first in configuration order."""
         subject = build_attributes(ctx)
-        if is_exempt(subject):
+        if is_exempt_from_dynamic_admission(subject):
             return
         forms: dict[tuple[str, str, str], VersionedRequest] = {}
         chosen: list[tuple[Hook, VersionedRequest]] = []
@@ -38,7 +38,9 @@ class Dispatcher:
                 versioned = forms[row.gvr] = forms.get(row.gvr) or await self._versions.convert_request(
                     ctx, subject, row
                 )
-                if await choose_runner(asks=hook.asks)(partial(hook.matches_conditions, versioned)):
+                if await choose_expression_runner(asks=hook.asks)(
+                    partial(hook.matches_conditions, versioned)
+                ):
                     chosen.append((hook, versioned))
         calls = [
             self._call_webhook(hook, ctx, versioned, index) for index, (hook, versioned) in enumerate(chosen)

@@ -46,7 +46,7 @@ FindKubelet = Callable[[str], Kubelet | None]
 """Returns the kubelet of the named node, or None if it does not run in this process."""
 
 
-def no_kubelets(_: str) -> None:
+def find_no_kubelet(_: str) -> None:
     """A FindKubelet for an API server that has no nodes in its process."""
 
 

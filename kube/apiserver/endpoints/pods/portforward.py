@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kube.apiserver.endpoints.pods.kubelets import Connect
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
-from kube.apiserver.http.upgrade import WebSocketPipe, run_receiver, upgrade_and_serve
+from kube.apiserver.http.upgrade import WebSocketPipe, background_receive_loop, upgrade_and_serve
 from kube.base.streams import write_and_drain, write_eof
 from kube.base.tasks import wait_for_task
 from kube.base.wire.channels import Channel, Pipe, SpdyChannels, WebSocketChannels
@@ -98,7 +98,7 @@ class PortForward:
         channels = WebSocketChannels(socket, self._protocol, range(2 * len(self._ports)))
         work = _ConnectionTasks(connection)
         try:
-            with suppress(ConnectionError), run_receiver(connection, channels.run()):
+            with suppress(ConnectionError), background_receive_loop(connection, channels.run()):
                 for index, port in enumerate(self._ports):
                     data, error = channels.channels[2 * index], channels.channels[2 * index + 1]
                     await data.write(port.to_bytes(2, "little"))

@@ -143,7 +143,7 @@ async def _rewrite_response(answer: HttpResponse, links: LinkRewriter) -> None:
     ):
         return
     if isinstance(answer.body, AsyncGenerator):
-        answer.body = await _buffer_if_small(answer.body)
+        answer.body = await _read_page_if_small(answer.body)
     if not isinstance(answer.body, bytes) or not answer.body:
         return
     page = answer.body
@@ -159,7 +159,7 @@ async def _rewrite_response(answer: HttpResponse, links: LinkRewriter) -> None:
     answer.body = await links.rewrite_page(page)
 
 
-async def _buffer_if_small(
+async def _read_page_if_small(
     pieces: AsyncGenerator[bytes, None],
 ) -> bytes | AsyncGenerator[bytes, None]:
     """Returns the whole page as bytes, or a stream of all its chunks if it exceeds ``MAX_PAGE``."""

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kube.api.types.core_v1 import PodAttachOptions, PodExecOptions
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
-from kube.apiserver.http.upgrade import run_receiver, upgrade_and_serve
+from kube.apiserver.http.upgrade import background_receive_loop, upgrade_and_serve
 from kube.base.wire.channels import Channel, Pipe, SpdyChannels, WebSocketChannels
 from kube.cri.streaming import Run
 
@@ -101,7 +101,7 @@ class RemoteCommand:
         channels = WebSocketChannels(socket, self._protocol, numbers.values())
         with suppress(ConnectionError):
             await channels.send(min(number for number in numbers.values() if number), b"")
-            with run_receiver(connection, channels.run()):
+            with background_receive_loop(connection, channels.run()):
                 await self._run_and_report_status(
                     {name: channels.channels[number] for name, number in numbers.items()}
                 )
@@ -124,7 +124,7 @@ class RemoteCommand:
             return True
 
         channels = SpdyChannels(pipe, on_channel_opened)
-        with suppress(ConnectionError, TimeoutError), run_receiver(connection, channels.run()):
+        with suppress(ConnectionError, TimeoutError), background_receive_loop(connection, channels.run()):
             async with asyncio.timeout(CREATION_SECONDS):
                 await complete.wait()
             await self._run_and_report_status(found)

@@ -63,7 +63,7 @@ class EvictionRest(Action):
         if ctx.dry_run:
             options = replace(options, dry_run=("All",))
         ctx = replace(ctx, subresource="")
-        retries = CONFLICT_ATTEMPTS if _precondition_version(options) is None else 1
+        retries = CONFLICT_ATTEMPTS if _precondition_resource_version(options) is None else 1
         while True:
             retries -= 1
             pod: Pod = (await self._pods.get(ctx)).object
@@ -93,7 +93,7 @@ class EvictionRest(Action):
         try:
             await self._mark_and_delete_pod(ctx, pod, _with_version_precondition(options, pod))
         except ApiError as error:
-            if errors.is_conflict(error) and _precondition_version(options) is None:
+            if errors.is_conflict(error) and _precondition_resource_version(options) is None:
                 raise _pdb_not_synced_error(budget) from None
             raise
 
@@ -130,7 +130,7 @@ class EvictionRest(Action):
         asked = options.preconditions
         if asked is not None and asked.uid is not None and asked.uid != pod.metadata.uid:
             return options  # the deletion will fail on the UID precondition
-        wanted = _precondition_version(options)
+        wanted = _precondition_resource_version(options)
 
         def add_condition(old: Pod) -> Pod:
             if wanted is not None and old.metadata.resource_version != wanted:
@@ -144,13 +144,13 @@ class EvictionRest(Action):
         return replace(options, preconditions=replace(asked, resource_version=version))
 
 
-def _precondition_version(options: meta_v1.DeleteOptions) -> str | None:
+def _precondition_resource_version(options: meta_v1.DeleteOptions) -> str | None:
     return None if options.preconditions is None else options.preconditions.resource_version
 
 
 def _with_version_precondition(options: meta_v1.DeleteOptions, pod: Pod) -> meta_v1.DeleteOptions:
     """Adds the pod's current resourceVersion as a precondition, unless the caller has specified a version."""
-    if _precondition_version(options) is not None:
+    if _precondition_resource_version(options) is not None:
         return options
     held = options.preconditions or meta_v1.Preconditions()
     version = pod.metadata.resource_version

@@ -61,7 +61,7 @@ def build_ip_address(ip: str, service: Service, now: float) -> IPAddress:
     )
 
 
-def refers_to(address: IPAddress, service: Service) -> bool:
+def address_refers_to_service(address: IPAddress, service: Service) -> bool:
     of, meta = address.spec.parent_ref, service.metadata
     return (
         of is not None
@@ -72,7 +72,7 @@ def refers_to(address: IPAddress, service: Service) -> bool:
     )
 
 
-def is_managed(address: IPAddress) -> bool:
+def is_managed_by_allocator(address: IPAddress) -> bool:
     """Returns whether the IPAddress was created by the API server's allocator rather than by a user."""
     return address.metadata.labels.get(MANAGED_BY) == ALLOCATOR
 
@@ -91,6 +91,6 @@ def cluster_ips(service: Service) -> tuple[str, ...]:
 
 def service_owns_address(service: Service | None, address: IPAddress) -> bool:
     """Returns whether the IPAddress refers to the Service and the Service uses that IP."""
-    if service is None or not refers_to(address, service):
+    if service is None or not address_refers_to_service(address, service):
         return False
     return any(ip_address_name(ip) == address.metadata.name for ip in cluster_ips(service))

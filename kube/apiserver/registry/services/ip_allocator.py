@@ -86,9 +86,7 @@ class IPAllocator:
             await self._addresses.storage.delete(self._addresses.unchecked_key("", ip_address_name(ip)))
 
     async def dry_run_allocate(self, ip: str) -> None:
-        """The dry-run version of ``allocate``, which only checks that the IP is in range. Raises
-        AllocationError.
-        """
+        """The dry-run version of ``allocate``, which only checks that the IP is in range. Raises AllocationError."""
         if not _ranges_contain(await self._usable_ranges(), ip):
             valid = self._default.get(ip_family(ip), "")
             raise AllocationError(
@@ -135,8 +133,8 @@ class IPAllocator:
         if IPAllocator not in memo:
             usable = dict.fromkeys(self._default.values(), True)
             stored = [entry.object for entry in self.ranges.peek_all()]
-            for found in sorted(stored, key=_is_usable):
-                usable.update(dict.fromkeys(found.spec.cidrs, _is_usable(found)))
+            for found in sorted(stored, key=_is_service_cidr_usable):
+                usable.update(dict.fromkeys(found.spec.cidrs, _is_service_cidr_usable(found)))
             memo[IPAllocator] = _ranges_by_family(cidr for cidr, is_usable in usable.items() if is_usable)
         spans: _Spans = memo[IPAllocator]
         return spans
@@ -168,7 +166,7 @@ def cidr_to_range(cidr: str) -> NumberRange:
     return NumberRange(first, last, 0 if size < 16 else min(max(16, size // 16), 256))
 
 
-def _is_usable(found: ServiceCIDR) -> bool:
+def _is_service_cidr_usable(found: ServiceCIDR) -> bool:
     """Returns whether IPs can be allocated from a ServiceCIDR. A missing Ready condition counts as ready."""
     states = [each.status for each in found.status.conditions if each.type == "Ready"]
     return found.metadata.deletion_timestamp is None and states in ([], ["True"])

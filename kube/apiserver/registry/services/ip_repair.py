@@ -37,7 +37,7 @@ def diagnose_service_ip(
         return RepairAction(
             "write", "ClusterIPNotAllocated", f"Cluster IP [{family}]: {ip} is not allocated; repairing"
         )
-    if not ip_addresses.refers_to(address, service):
+    if not ip_addresses.address_refers_to_service(address, service):
         if ip_addresses.service_owns_address(parent, address):
             note = f"Cluster IP [{family}]:{ip} was assigned to multiple services; please recreate service"
             return RepairAction("report", "ClusterIPAlreadyAllocated", note)

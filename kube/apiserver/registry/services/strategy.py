@@ -201,7 +201,7 @@ def _allocate_requested_port(port: int, at: int, operation: AllocationTransactio
         ) from None
 
 
-def _allocate_any_port(operation: AllocationTransaction) -> int:
+def _allocate_free_node_port(operation: AllocationTransaction) -> int:
     try:
         return operation.allocate_next_port()
     except AllocationError as error:
@@ -229,7 +229,7 @@ def _allocate_node_ports(spec: ServiceSpec, operation: AllocationTransaction, na
             if node_port:
                 _allocate_requested_port(node_port, at, operation, name)
             else:
-                node_port = _allocate_any_port(operation)
+                node_port = _allocate_free_node_port(operation)
             given[port.port] = node_port
         elif not node_port:
             node_port = shared
@@ -252,7 +252,7 @@ def _update_node_ports(
             _allocate_requested_port(node_port, at, operation, name)
             held.add(node_port)
         elif not node_port and _needs_node_port(spec):
-            node_port = _allocate_any_port(operation)
+            node_port = _allocate_free_node_port(operation)
         ports.append(port if port.node_port == node_port else replace(port, node_port=node_port))
     return replace(spec, ports=tuple(ports))
 

@@ -31,7 +31,7 @@ LEAF_BYTES: Final = 4 * PAGE_BYTES
 half empty.
 """
 STEP: Final = 500
-"""The number of elements that ``BulkWriter.lay_out`` assigns to pages between two yields."""
+"""The number of elements that ``BulkWriter.assign_pages`` assigns to pages between two yields."""
 _INLINE_BYTES: Final = PAGE_BYTES // 4
 """bbolt's size limit for an inline bucket."""
 _MAX_ELEMENTS: Final = 0xFFFF
@@ -112,8 +112,8 @@ def pages_needed(size: int) -> int:
 
 
 class BulkWriter:
-    """Writes a bbolt file in two passes. First exhaust ``lay_out``, which assigns the pages. Then iterate
-    over ``encode_nodes`` to get the bytes.
+    """Writes a bbolt file in two passes. First exhaust ``assign_pages``, which assigns the pages. Then
+    iterate over ``encode_nodes`` to get the bytes.
     """
 
     def __init__(self, buckets: Sequence[Bucket]) -> None:
@@ -122,9 +122,9 @@ class BulkWriter:
         self._trees: list[_TreeLayout] = []
         self._root = _TreeLayout()
         self.size = 0
-        """The size of the file in bytes; known after ``lay_out``."""
+        """The size of the file in bytes; known after ``assign_pages``."""
 
-    def lay_out(self) -> Iterator[None]:
+    def assign_pages(self) -> Iterator[None]:
         """Assigns pages to all buckets. Yields periodically so that the caller can do other work."""
         behind = _FREELIST_PAGE + 1
         for bucket in self._buckets:
@@ -141,7 +141,7 @@ class BulkWriter:
         self.size = self._root.assign_pages(behind) * PAGE_BYTES
 
     def encode_nodes(self) -> Iterator[tuple[int, bytes]]:
-        """Yields (element count, padded bytes) for each tree node in file order. ``lay_out`` must have
+        """Yields (element count, padded bytes) for each tree node in file order. ``assign_pages`` must have
         finished.
         """
         last = self.size // PAGE_BYTES

@@ -21,12 +21,12 @@ _MAX_ENDED_STREAMS: Final = 512
 """The number of closed stream IDs to remember, since frames for them may still arrive."""
 _MAX_FRAME: Final = 65_536
 """The largest frame to send, if the peer accepts that size."""
-_RESETS: Final = 1_000
+_MAX_OVERHEAD_FRAMES: Final = 1_000
 """The number of stream resets and other overhead frames that a peer may send. Each completed response allows
 one more.
 """
 _PING_STRIKES: Final = 2
-_QUEUED: Final = 8_388_608
+_MAX_QUEUED_BYTES: Final = 8_388_608
 """The connection is congested when more than this many bytes are queued across all streams and ``output``."""
 _IDLE_PING: Final = 7_200.0
 """The minimum seconds between pings from a peer that has no open streams."""
@@ -235,10 +235,8 @@ class Connection:
             self._write_trailers(stream)
 
     def is_congested(self) -> bool:
-        """Returns whether too much data is queued. Callers should then ``wait_for_capacity`` before producing
-        more.
-        """
-        return self._queued + (self._unwritten if self.output else 0) > _QUEUED
+        """Returns whether too much data is queued. Callers should then ``wait_for_capacity`` before producing more."""
+        return self._queued + (self._unwritten if self.output else 0) > _MAX_QUEUED_BYTES
 
     def wait_for_capacity(self, turn: Callable[[], bool]) -> None:
         """Queues the callback ``turn`` to run when the connection is no longer congested. The callback
@@ -357,7 +355,7 @@ class Connection:
                 break
             kind, flags = data[position + 3], data[position + 4]
             stream = int.from_bytes(data[position + 5 : start], "big") & 0x7FFFFFFF
-            self._check_order(kind, stream)
+            self._check_frame_order(kind, stream)
             handler = handlers.get(kind)
             if handler is not None:
                 try:
@@ -369,7 +367,7 @@ class Connection:
                 return
         self._buffer = data[position:]
 
-    def _check_order(self, kind: int, stream: int) -> None:
+    def _check_frame_order(self, kind: int, stream: int) -> None:
         if self._headers is not None and (kind != frames.CONTINUATION or stream != self._headers[0]):
             raise ConnectionFault(
                 ErrorCode.PROTOCOL_ERROR, "another frame came before the end of the headers"
@@ -401,7 +399,7 @@ class Connection:
             self._receive_window = window
         stream = self.streams.get(id_)
         if stream is None or stream.remote_closed:
-            self._on_late_frame(id_)
+            self._on_closed_stream_frame(id_)
             return
         stream.receive_window -= size
         if stream.receive_window < 0:
@@ -417,7 +415,7 @@ class Connection:
         if stream.receiver is not None:
             stream.receiver.on_data(data, ended=ended)
 
-    def _on_late_frame(self, id_: int) -> None:
+    def _on_closed_stream_frame(self, id_: int) -> None:
         """Handles a frame for a closed stream. Such a frame is valid if the peer could have sent it before
         learning that the stream was closed.
         """
@@ -602,5 +600,5 @@ class Connection:
         sends too many. Each completed response allows one more.
         """
         self._resets += 1
-        if self._resets > _RESETS + self._answered:
+        if self._resets > _MAX_OVERHEAD_FRAMES + self._answered:
             raise ConnectionFault(ErrorCode.ENHANCE_YOUR_CALM, f"too many {what}")

@@ -37,7 +37,7 @@ class AttachedVolumes:
         self._attachments: dict[str, dict[str, VolumeAttachment]] = {}
         """The VolumeAttachments, by node name and attachment name."""
         self._pods = handle.columns.volumes
-        self._stale = self._pods.track_changed_rows()
+        self._stale = self._pods.track_changed_nodes()
         self._names: list[str] = []
         """Maps each node index to the name of the node that had this index when it was last counted."""
         self._by_pods: dict[int, Volumes] = {}
@@ -58,9 +58,9 @@ class AttachedVolumes:
             row = self._columns.row_of.get(obj.spec.node_name)
             self._stale.update(() if row is None else (row,))
         elif isinstance(obj, PersistentVolumeClaim):
-            self._stale.update(self._pods.rows_using_pvc(meta_namespace_key(obj)))
+            self._stale.update(self._pods.nodes_using_pvc(meta_namespace_key(obj)))
         elif isinstance(obj, PersistentVolume) and (reference := obj.spec.claim_ref) is not None:
-            self._stale.update(self._pods.rows_using_pvc(object_key(reference.namespace, reference.name)))
+            self._stale.update(self._pods.nodes_using_pvc(object_key(reference.namespace, reference.name)))
 
     def counts_for_driver(self, driver: str) -> Ints | None:
         """Returns the number of the driver's volumes on each node, or None if no node has such a volume."""
@@ -79,24 +79,24 @@ class AttachedVolumes:
             total = self._totals[driver] = longer
         return total
 
-    def pod_volumes_on_row(self, row: int) -> Volumes:
+    def pod_volumes_on_node(self, row: int) -> Volumes:
         return self._by_pods.get(row, {})
 
     def _refresh(self) -> None:
         columns = self._columns
         if self._pods is not columns.volumes:  # the columns were rebuilt
             self._pods = columns.volumes
-            self._stale = self._pods.track_changed_rows()
+            self._stale = self._pods.track_changed_nodes()
             self._names = []
         if self._names != columns.names:
             pairs = enumerate(zip_longest(self._names, columns.names))
             self._stale.update(row for row, (before, name) in pairs if before != name)
             self._names = list(columns.names)
         for row in self._stale:
-            self._recount_row(row)
+            self._recount_node(row)
         self._stale.clear()
 
-    def _recount_row(self, row: int) -> None:
+    def _recount_node(self, row: int) -> None:
         found: dict[str, str] = {}
         for pod in self._pods.pods.get(row, {}).values():
             found.update(self.get_pod_volumes(pod))

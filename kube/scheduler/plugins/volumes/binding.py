@@ -42,9 +42,7 @@ class VolumeBinding(VectorPlugin):
     # Filtering
 
     def sign_pod(self, pod: PodInfo) -> tuple[str, ...] | None:
-        """Lets pods share cached results if all their PVCs get newly provisioned volumes of the same
-        StorageClasses.
-        """
+        """Lets pods share cached results if all their PVCs get newly provisioned volumes of the same StorageClasses."""
         if not pod.facts.uses_storage:
             return ()
         classes: list[str] = []
@@ -91,7 +89,7 @@ class VolumeBinding(VectorPlugin):
         # The filter result may be missing, because a profile can enable Score without this plugin's other
         # extension points.
         verdict: VolumeFilterResult | None = state.data.get(self.name)
-        return None if verdict is None else self._known.scores(verdict, view.columns)[view.rows]
+        return None if verdict is None else self._known.score_nodes(verdict, view.columns)[view.rows]
 
     # Binding the PVCs
 

@@ -32,7 +32,7 @@ from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Bools, Ints, NodeColumns
 from kube.scheduler.cache.node_selectors import match_term
 from kube.scheduler.framework.handle import Handle
-from kube.scheduler.plugins.volumes.scores import Utilization
+from kube.scheduler.plugins.volumes.scores import StorageUtilization
 from kube.scheduler.plugins.volumes.storage_capacity import StorageCapacities
 
 REASONS: Final = (
@@ -85,12 +85,12 @@ class VolumeMatcher:
             self.on_volume_changed(None, volume)
 
     def on_volume_changed(self, old: PersistentVolume | None, new: PersistentVolume | None) -> None:
-        if old is not None and (bucket := _volume_bucket(old)) in self._buckets:
+        if old is not None and (bucket := _volume_index_key(old)) in self._buckets:
             self._buckets[bucket].pop(old.metadata.name, None)
             if not self._buckets[bucket]:
                 del self._buckets[bucket]
         if new is not None and (new.spec.claim_ref is not None or new.status.phase == AVAILABLE):
-            self._buckets.setdefault(_volume_bucket(new), {})[new.metadata.name] = new
+            self._buckets.setdefault(_volume_index_key(new), {})[new.metadata.name] = new
 
     def will_provision_volume(self, claim: PersistentVolumeClaim) -> bool:
         """Returns whether the PVC will get a newly provisioned volume. This requires that the PVC has no
@@ -104,7 +104,7 @@ class VolumeMatcher:
             and not metadata.owner_references
             and SELECTED_NODE not in metadata.annotations
             and metadata.uid not in self.selected
-            and self._buckets.keys().isdisjoint(_pvc_buckets(claim))
+            and self._buckets.keys().isdisjoint(_pvc_index_keys(claim))
             and self._has_delayed_binding(claim)
             and storage_class is not None
             and not self._capacities.is_capacity_reported(storage_class)
@@ -134,18 +134,18 @@ class VolumeMatcher:
             )
         return verdict
 
-    def scores(self, verdict: VolumeFilterResult, columns: NodeColumns) -> Ints:
+    def score_nodes(self, verdict: VolumeFilterResult, columns: NodeColumns) -> Ints:
         """Returns each node's score. If any PVC would bind to an existing volume on a node, that node's score
         ignores the volumes to be provisioned.
         """
-        existing, new = Utilization(columns.size), Utilization(columns.size)
+        existing, new = StorageUtilization(columns.size), StorageUtilization(columns.size)
         for claim, options in verdict.options:
             name, size = pvc_storage_class(claim), requested_storage(claim) // NANO
             for volume, rows in options:
                 existing.add(name, rows, size, storage_capacity(volume) // NANO, is_shared=False)
             storage_class = self.classes.get("", name)
             if storage_class is not None and self._capacities.is_capacity_reported(storage_class):
-                room = self._capacities.largest_capacity_by_row(claim, storage_class, columns)
+                room = self._capacities.largest_capacity_by_node(claim, storage_class, columns)
                 new.add(name, room > 0, size, room, is_shared=True)
         scores, has_existing = existing.scores()
         return np.where(has_existing, scores, new.scores()[0])
@@ -165,7 +165,7 @@ class VolumeMatcher:
         if volume is None:
             verdict.codes |= _NO_VOLUME
         else:
-            verdict.codes[~_accessible_rows(volume, columns)] |= _AFFINITY
+            verdict.codes[~_nodes_with_volume_access(volume, columns)] |= _AFFINITY
 
     def _check_unbound_pvc(
         self,
@@ -182,7 +182,7 @@ class VolumeMatcher:
         left = verdict.codes & (_NOT_FOUND | _NO_ROOM) == 0
         for volume in candidates:
             name = volume.metadata.name
-            rows = left & _accessible_rows(volume, columns)
+            rows = left & _nodes_with_volume_access(volume, columns)
             if name in taken:
                 rows &= ~taken[name]
             options.append((volume, rows))
@@ -192,7 +192,7 @@ class VolumeMatcher:
         verdict.codes[left & ~possible] |= _NOT_FOUND
         storage_class = self.classes.get("", pvc_storage_class(claim))
         if storage_class is not None and self._capacities.is_capacity_reported(storage_class):
-            has_room = self._capacities.rows_with_capacity(claim, storage_class, columns)
+            has_room = self._capacities.nodes_with_capacity(claim, storage_class, columns)
             verdict.codes[left & possible & ~has_room] |= _NO_ROOM
         verdict.options.append((claim, options))
 
@@ -206,7 +206,7 @@ class VolumeMatcher:
         uid = claim.metadata.uid
         found = [
             volume
-            for bucket in _pvc_buckets(claim)
+            for bucket in _pvc_index_keys(claim)
             for volume in self._buckets.get(bucket, {}).values()
             if is_binding_candidate(volume, claim) and self.taken.get(volume.metadata.name, uid) == uid
         ]
@@ -233,18 +233,18 @@ class VolumeMatcher:
         )
 
 
-def _volume_bucket(volume: PersistentVolume) -> _Bucket:
+def _volume_index_key(volume: PersistentVolume) -> _Bucket:
     claim = volume.spec.claim_ref
     namespace, name = ("", "") if claim is None else (claim.namespace, claim.name)
     return pv_storage_class(volume), namespace, name
 
 
-def _pvc_buckets(claim: PersistentVolumeClaim) -> tuple[_Bucket, _Bucket]:
+def _pvc_index_keys(claim: PersistentVolumeClaim) -> tuple[_Bucket, _Bucket]:
     of_class = pvc_storage_class(claim)
     return (of_class, claim.metadata.namespace, claim.metadata.name), (of_class, "", "")
 
 
-def _accessible_rows(volume: PersistentVolume, columns: NodeColumns) -> Bools:
+def _nodes_with_volume_access(volume: PersistentVolume, columns: NodeColumns) -> Bools:
     """Returns a mask of the nodes that can use the volume."""
     affinity = volume.spec.node_affinity
     if affinity is None or affinity.required is None:

@@ -74,9 +74,9 @@ class NodeVolumeLimits(VectorPlugin):
 
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
         wanted: Volumes = state.read(self.name)
-        codes = np.where(self._rows_over_limit(wanted, view), _FULL, 0)
+        codes = np.where(self._nodes_over_limit(wanted, view), _FULL, 0)
         for code, driver in enumerate(self._required_drivers(wanted), _MISSING):
-            codes[self._rows_without_driver(driver, view.columns)] = code
+            codes[self._nodes_without_driver(driver, view.columns)] = code
         return codes[view.rows]
 
     codes_of = filter_all
@@ -92,7 +92,7 @@ class NodeVolumeLimits(VectorPlugin):
         found = (self._drivers.get("", name) for name in sorted(set(wanted.values())))
         return [each.metadata.name for each in found if each and each.spec.prevent_pod_scheduling_if_missing]
 
-    def _rows_without_driver(self, driver: str, columns: NodeColumns) -> Bools:
+    def _nodes_without_driver(self, driver: str, columns: NodeColumns) -> Bools:
         lacking = np.ones(columns.size, np.bool_)
         for node in self._nodes:
             row = columns.row_of.get(node.metadata.name)
@@ -100,7 +100,7 @@ class NodeVolumeLimits(VectorPlugin):
                 lacking[row] = False
         return lacking
 
-    def _rows_over_limit(self, wanted: Volumes, view: RowView) -> Bools:
+    def _nodes_over_limit(self, wanted: Volumes, view: RowView) -> Bools:
         rejected: Bools = np.zeros(view.columns.size, np.bool_)
         for driver in set(wanted.values()):
             present, limits = (
@@ -112,7 +112,7 @@ class NodeVolumeLimits(VectorPlugin):
             volumes = [volume for volume, of in wanted.items() if of == driver]
             over = present[: view.columns.size] + len(volumes) > limits
             for row in np.flatnonzero(over & ~rejected).tolist():
-                there = self._attached.pod_volumes_on_row(row)
+                there = self._attached.pod_volumes_on_node(row)
                 more = sum(volume not in there for volume in volumes)
                 rejected[row] = more and present.item(row) + more > limits.item(row)
         return rejected

@@ -69,7 +69,7 @@ class VolumeRestrictions(VectorPlugin):
         if isinstance(own, str):
             return None, unresolvable(own)
         namespace, volumes = pod.pod.metadata.namespace, self._columns.volumes
-        users = sum(any(True for _ in volumes.rows_using_pvc(f"{namespace}/{name}")) for name in own)
+        users = sum(any(True for _ in volumes.nodes_using_pvc(f"{namespace}/{name}")) for name in own)
         if not users and not any(map(_disk_identities, pod.pod.spec.volumes)):
             return None, SKIP
         state.write(self.name, _ExclusivePvcState(own, users))

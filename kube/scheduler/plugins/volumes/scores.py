@@ -15,7 +15,7 @@ Sizes = NDArray[np.float64]
 """
 
 
-class Utilization:
+class StorageUtilization:
     """The storage that a pod's PVCs request and the capacity that they get on each node, by StorageClass."""
 
     def __init__(self, rows: int) -> None:

@@ -24,7 +24,7 @@ class StorageCapacities:
         driver = self._drivers.get("", storage_class.provisioner)
         return driver is not None and bool(driver.spec.storage_capacity)
 
-    def rows_with_capacity(
+    def nodes_with_capacity(
         self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: NodeColumns
     ) -> Bools:
         """Returns a mask of the nodes with access to enough capacity for the PVC."""
@@ -33,12 +33,10 @@ class StorageCapacities:
             found |= _match_topology(capacity.node_topology, columns)
         return found
 
-    def largest_capacity_by_row(
+    def largest_capacity_by_node(
         self, claim: PersistentVolumeClaim, storage_class: StorageClass, columns: NodeColumns
     ) -> Sizes:
-        """Returns, for each node, the size in bytes of the largest accessible storage that can hold the
-        PVC.
-        """
+        """Returns, for each node, the size in bytes of the largest accessible storage that can hold the PVC."""
         found = np.zeros(columns.size)
         for each in self._sufficient_capacities(claim, storage_class):
             if each.capacity is not None:

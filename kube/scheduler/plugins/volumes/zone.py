@@ -46,9 +46,7 @@ class VolumeZone(VectorPlugin):
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
-        """Lets pods without bound PVCs share cached results, because only bound PVCs restrict a pod's
-        zone.
-        """
+        """Lets pods without bound PVCs share cached results, because only bound PVCs restrict a pod's zone."""
         return () if not pod.facts.uses_storage or self._pod_volume_zones(pod.pod) == [] else None
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:

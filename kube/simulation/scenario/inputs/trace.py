@@ -176,7 +176,7 @@ class _RowParser:
         unit = cell.unit or (self._unit if parse is _parse_time else "")
         try:
             return parse(self._normalize_number(cell.text), "" if cell.text[-1].isalpha() else unit)
-        except _AmbiguousError as error:
+        except _AmbiguousValueError as error:
             raise self.column_error(column, str(error)) from None
         except ValueError:
             raise self.column_error(column, f"{cell.text!r} is not {allowed}") from None
@@ -185,10 +185,10 @@ class _RowParser:
         try:
             return self._table.normalize_number(text)
         except ValueError as error:
-            raise _AmbiguousError(str(error)) from None
+            raise _AmbiguousValueError(str(error)) from None
 
 
-class _AmbiguousError(ValueError):
+class _AmbiguousValueError(ValueError):
     """A value can be read in two ways. The message says how to write it unambiguously."""
 
 
@@ -201,7 +201,7 @@ def _parse_duration(text: str, unit: str) -> float:
     if clock := _CLOCK.fullmatch(text):
         return int(clock[1]) * 3600 + int(clock[2]) * 60 + float(clock[3])
     if re.fullmatch(r"[0-9]+:[0-9]{2}", text):
-        raise _AmbiguousError(f"{text} can be minutes or hours: write 0:{text} or {text}:00")
+        raise _AmbiguousValueError(f"{text} can be minutes or hours: write 0:{text} or {text}:00")
     if unit == "d":
         return _parse_duration(text, "h") * 24
     ((low, high),) = annotation_values.parse_durations(f"{text}{unit}")
@@ -218,7 +218,9 @@ def _parse_time(text: str, unit: str) -> float:
         date = datetime.fromisoformat("-".join(written.group(1, 3, 4)))
         return (date if date.tzinfo else date.replace(tzinfo=UTC)).timestamp()
     if re.match(r"[0-9]+[/.][0-9]+[/.][0-9]{2}", text):
-        raise _AmbiguousError(f"the day and the month of {text} can't be told apart: write 2026-01-31 08:00")
+        raise _AmbiguousValueError(
+            f"the day and the month of {text} can't be told apart: write 2026-01-31 08:00"
+        )
     seconds = _parse_duration(text, unit)
     if seconds == inf:
         raise ValueError(text)
@@ -259,9 +261,11 @@ def _parse_memory(text: str, unit: str) -> str:
     amount = _parse_request(re.sub(r"\s*([kKMGT]i?)B?$", r"\1", text), unit)
     if not unit and 0 < parse_quantity(Quantity(amount)) < _MIN_MEMORY_BYTES * NANO:
         if text.endswith("m"):
-            raise _AmbiguousError(f"{text} are thousandths of a byte: write {text[:-1]}Mi or {text[:-1]}M")
+            raise _AmbiguousValueError(
+                f"{text} are thousandths of a byte: write {text[:-1]}Mi or {text[:-1]}M"
+            )
         if not text[-1].isalpha():
-            raise _AmbiguousError(
+            raise _AmbiguousValueError(
                 f"{text} are bytes: write {text}Mi or {text}Gi, or name the column memory (MiB)"
             )
     return amount

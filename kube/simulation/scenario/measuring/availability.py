@@ -59,9 +59,7 @@ class GapRecord(Struct, kw_only=True):
         return self.ready / self.desired if self.desired else 1.0
 
     def add_causes(self, found: Iterable[Finding]) -> None:
-        """Adds causes to the gap. If there are too many, only the first cause and the most recent causes are
-        kept.
-        """
+        """Adds causes to the gap. If there are too many, only the first cause and the most recent causes are kept."""
         self.causes.update({each.reason: each.text for each in found})
         for reason in list(self.causes)[1 : 1 - _MAX_CAUSES]:
             del self.causes[reason]
@@ -95,7 +93,7 @@ class ReplicaStats:
             if not self.ready:
                 gap.downtime += now - self._since
             if now - gap.begin >= MIN_UNREADY_SECONDS:  # shorter gaps only mean that new pods are starting
-                self._update_gap_minimum(gap)
+                self._update_gap_lowest_ratio(gap)
         is_loss = ready < self.ready
         self.ready, self.desired, self._since = ready, desired, now
         self.ready_level.set(now, ready)
@@ -104,7 +102,7 @@ class ReplicaStats:
             gap = self.gap = gap or GapRecord(begin=now, fewest=desired)
             if is_loss:
                 gap.has_lost = True
-                self._update_gap_minimum(gap)
+                self._update_gap_lowest_ratio(gap)
         elif gap is not None:
             self.gap, gap.end = None, now
             if (
@@ -118,10 +116,10 @@ class ReplicaStats:
         """Ends the measurement. A gap that is still open is recorded regardless of its cause."""
         self.update_counts(now, self.ready, self.desired)
         if self.gap is not None:
-            self._update_gap_minimum(self.gap)
+            self._update_gap_lowest_ratio(self.gap)
             self._record_gap(self.gap, now)
 
-    def _update_gap_minimum(self, gap: GapRecord) -> None:
+    def _update_gap_lowest_ratio(self, gap: GapRecord) -> None:
         gap.fewest = min(gap.fewest, self.ready)
         if self.ready / self.desired < gap.lowest_ready_ratio:
             gap.ready, gap.desired = self.ready, self.desired

@@ -14,9 +14,7 @@ class NodeCostTracker:
     """Tracks node counts and cost. A node is billed for as long as its Node object exists, even if it is not ready."""
 
     def __init__(self, length: float, classify: Callable[[Node], tuple[str, float | None]]) -> None:
-        """``classify`` takes a node and returns (node group, hourly price). The price is None if it is
-        unknown.
-        """
+        """``classify`` takes a node and returns (node group, hourly price). The price is None if it is unknown."""
         self.groups: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
         self.unpriced: dict[str, None] = {}
         """The names of the nodes without a price."""

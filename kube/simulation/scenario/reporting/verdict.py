@@ -7,10 +7,10 @@ from typing import Final
 
 from kube.simulation.scenario.reporting.words import (
     format_duration,
+    format_duration_or_moment,
     format_number,
     format_percent,
     format_percent_floor,
-    format_vague_duration,
     pluralize,
 )
 from kube.simulation.scenario.result import OTHER, Availability, AvailabilityGap, Result, StepResult
@@ -23,7 +23,7 @@ _INSUFFICIENT: Final = re.compile(r"Insufficient ([\w./-]*\w)|Too many (pods)")
 
 def describe_problems(result: Result) -> list[str]:
     """Returns a phrase for each type of problem, worst first. Each workload is counted only under its worst problem."""
-    states = Counter(map(_severity, result.availability))
+    states = Counter(map(_availability_severity, result.availability))
     rows, longest = (
         result.workloads,
         max((each.downtime for each in result.availability if each.ready), default=0),
@@ -40,7 +40,7 @@ def describe_problems(result: Result) -> list[str]:
         (
             states[3],
             "workload",
-            f"had no service for {'up to ' * (longest >= 1)}{format_vague_duration(longest)}",
+            f"had no service for {'up to ' * (longest >= 1)}{format_duration_or_moment(longest)}",
         ),
         (states[2], "workload", "ended with too few replicas"),
         (states[1], "workload", "had too few replicas for a while"),
@@ -100,7 +100,7 @@ def parse_insufficient_resources(message: str) -> list[str]:
     return [resource or pods for resource, pods in _INSUFFICIENT.findall(message)]
 
 
-def _severity(each: Availability) -> int:
+def _availability_severity(each: Availability) -> int:
     if each.ready < each.desired:
         return 2 if each.ready else 4
     return 0 if not each.gaps else 1 if each.lowest else 3
@@ -116,7 +116,9 @@ def sort_by_severity(result: Result) -> list[tuple[str, Availability]]:
     the pair uses the workload's name instead of the object's.
     """
     sizes = Counter(each.workload for each in result.availability)
-    ordered = sorted(result.availability, key=lambda each: (-_severity(each), each.lowest, -each.recovery))
+    ordered = sorted(
+        result.availability, key=lambda each: (-_availability_severity(each), each.lowest, -each.recovery)
+    )
     return [
         (each.workload if each.workload and sizes[each.workload] == 1 else each.name, each)
         for each in ordered
@@ -158,8 +160,8 @@ def _describe_gap(gap: AvailabilityGap, each: Availability) -> str:
     if gap.ready:
         state = f"{gap.ready} of {gap.desired} ready"
     else:
-        state = f"without service for {format_vague_duration(gap.downtime)}"
-    return f"{state} at {format_duration(gap.begin)}, recovered after {format_vague_duration(gap.end - gap.begin)}."
+        state = f"without service for {format_duration_or_moment(gap.downtime)}"
+    return f"{state} at {format_duration(gap.begin)}, recovered after {format_duration_or_moment(gap.end - gap.begin)}."
 
 
 def describe_steps(result: Result) -> Iterator[str]:

@@ -10,7 +10,7 @@ def format_duration(seconds: float) -> str:
     return f"{seconds:.1g}s" if 0 < seconds < 1 else human_duration(seconds)
 
 
-def format_vague_duration(seconds: float) -> str:
+def format_duration_or_moment(seconds: float) -> str:
     """Formats a duration, but says "a moment" below one second, because simulated pods can start instantly
     and real pods can't.
     """

@@ -19,7 +19,7 @@ from kube.apimachinery.errors import service_unavailable
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.simulated.images import SimulatedImages
 from kube.cri.simulated.runtime import SimulatedRuntime
-from kube.kubelet.node.admission import Usage
+from kube.kubelet.node.admission import NodeResourceUsage
 from kube.kubelet.pods.status_manager import StatusManager
 
 
@@ -106,7 +106,7 @@ async def test_a_pod_whose_admission_fails_leaves_nothing_and_is_admitted_later(
     await world.create("web")
     await world.running("web")
     await node.kill()
-    add, left = Usage.add, [1]
+    add, left = NodeResourceUsage.add, [1]
 
     def broken(self, pod):
         add(self, pod)
@@ -114,7 +114,7 @@ async def test_a_pod_whose_admission_fails_leaves_nothing_and_is_admitted_later(
             left[0] -= 1
             raise RuntimeError("a bug")
 
-    monkeypatch.setattr(Usage, "add", broken)
+    monkeypatch.setattr(NodeResourceUsage, "add", broken)
     again = world.node()
     await again.start(world.system)
     await world.settle()

@@ -27,7 +27,7 @@ class Bucket:
 
 def written(contents: Contents) -> bytes:
     writer = BulkWriter([Bucket(name, contents[name]) for name in sorted(contents)])
-    for _ in writer.lay_out():
+    for _ in writer.assign_pages():
         pass
     data = b"".join(node for _, node in writer.encode_nodes())
     assert len(data) == writer.size
@@ -132,4 +132,4 @@ def test_it_is_packed() -> None:
 
 def test_the_first_pass_goes_in_steps() -> None:
     writer = BulkWriter([Bucket(b"a", numbered(5000, 8, 0))])
-    assert sum(1 for _ in writer.lay_out()) == 10
+    assert sum(1 for _ in writer.assign_pages()) == 10

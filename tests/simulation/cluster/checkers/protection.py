@@ -9,13 +9,13 @@ from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.api.types.storage_v1 import VolumeAttachment, VolumeAttributesClass
 from kube.client.keys import meta_namespace_key
-from kube.controllers.volume.pods import is_shut_down
+from kube.controllers.volume.pods import have_containers_stopped
 from tests.simulation.store.checkers.violation import ViolationError
 
 
 def _claims(pod: Pod) -> Iterable[str]:
     """Only a kubelet uses claims."""
-    if not pod.spec.node_name or is_pod_terminal(pod) or is_shut_down(pod):
+    if not pod.spec.node_name or is_pod_terminal(pod) or have_containers_stopped(pod):
         return ()
     return [f"{pod.metadata.namespace}/{name}" for name, _ in iter_pod_pvcs(pod)]
 
