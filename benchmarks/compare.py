@@ -29,7 +29,9 @@ AMOUNTS = frozenset({"B", "KB", "MB", "per object"})
 def read(path: Path) -> Result:
     """Raises CommandError."""
     try:
-        return msgspec.convert(json.loads(text.decode(path.read_bytes())), Result, strict=False)
+        return msgspec.convert(
+            json.loads(text.decode_and_normalize_text(path.read_bytes())), Result, strict=False
+        )
     except OSError as error:
         raise CommandError(f"cannot read {path}: {error.strerror}") from None
     except json.JSONDecodeError as error:

@@ -24,7 +24,7 @@ from kube.apiserver.request_log import LoggedRequest
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.client.objects import sources
 from kube.client.wait import has_condition
-from kube.shake.programs import CommandProgram
+from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import ShakeSetupError
 from kube.shake.tap import OPERATOR
 
@@ -116,7 +116,7 @@ def as_tree(obj: Any) -> Any:
 class Observer:
     """Counts the operator's requests, and records when each copy first becomes ready."""
 
-    def __init__(self, operator: CommandProgram, options: Namespace) -> None:
+    def __init__(self, operator: SubprocessProgram, options: Namespace) -> None:
         self._operator = operator
         self._timeout: float = options.timeout
         self._is_ready = readiness(options.until)
@@ -151,7 +151,7 @@ class Observer:
             await asyncio.sleep(POLL_SECONDS)
 
     def _failure(self, why: str) -> BenchmarkError:
-        output = "\n".join(self._operator.read_log().splitlines()[-20:])
+        output = "\n".join(self._operator.read_output_tail().splitlines()[-20:])
         return BenchmarkError(f"{why}\nThe end of its output:\n{output}" if output else why)
 
 
@@ -170,7 +170,7 @@ async def measure(report: Report, options: Namespace, sample: Mapping[str, Any],
             raise BenchmarkError(f"{options.until} holds before the operator has run: choose another --until")
         ca = cluster.kubeconfig().connection().ca
         config = build_kubeconfig("bench", cluster.url, ca=ca, token=token, user=OPERATOR.username)
-        operator = CommandProgram(options.command, folder, config)
+        operator = SubprocessProgram(options.command, folder, config)
         observer = Observer(operator, options)
         cluster.loopback.interceptor.listeners.append(observer.count_request)
         await operator.start()
@@ -194,7 +194,7 @@ async def load(
     checked: Any,
     cluster: Cluster,
     *,
-    operator: CommandProgram,
+    operator: SubprocessProgram,
     observer: Observer,
 ) -> None:
     """``checked`` is the sample as the server would store it."""

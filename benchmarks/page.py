@@ -122,7 +122,7 @@ def _bars(rows: Sequence[Row], unit: str, top: int) -> tuple[str, int]:
     shapes = [
         f'<path class="grid" d="M{x(tick)} {top + 16}V{bottom}"/>'
         f'<text class="time" x="{x(tick)}" y="{bottom + 13}">{figure(tick)}</text>'
-        for tick in charts.number_ticks(end, 6)
+        for tick in charts.compute_numeric_axis_ticks(end, 6)
     ]
     for number, row in enumerate(rows):
         y = top + STEP * number + 20

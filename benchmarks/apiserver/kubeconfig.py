@@ -13,7 +13,7 @@ from kube.client.errors import KubeconfigError
 from kube.client.http.identity import AuthHeaders
 from kube.client.kubeconfig.exec_credential import Credential, ExecPlugin
 from kube.client.kubeconfig.kubeconfig import load
-from kube.client.tls import tls_context
+from kube.client.tls import create_tls_context
 
 
 def endpoint_of(path: Path, context: str | None, *, ask: bool) -> Endpoint:
@@ -26,10 +26,10 @@ def endpoint_of(path: Path, context: str | None, *, ask: bool) -> Endpoint:
             confirm(connection.server)
         credential = Credential()
         if connection.exec is not None and not connection.has_credentials:
-            credential = asyncio.run(ExecPlugin(connection, connection.exec, SystemClock()).credential())
+            credential = asyncio.run(ExecPlugin(connection, connection.exec, SystemClock()).get_credential())
         headers = AuthHeaders(connection, SystemClock()).headers(credential.token)
         keys = credential.client_certificate_data.encode(), credential.client_key_data.encode()
-        tls = tls_context(connection, *keys) if connection.server.startswith("https:") else None
+        tls = create_tls_context(connection, *keys) if connection.server.startswith("https:") else None
     except KubeconfigError as error:
         raise BenchmarkError(str(error)) from None
     return Endpoint(connection.server, tls, tuple(headers), connection.tls_server_name)

@@ -75,7 +75,7 @@ class Generator:
         self.began = 0.0
 
     def __enter__(self) -> Self:
-        descriptors.raise_limit()
+        descriptors.raise_open_file_limit()
         gc.disable()
         return self
 

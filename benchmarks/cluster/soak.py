@@ -17,7 +17,7 @@ from benchmarks.harness import Parser, Report
 from benchmarks.processes import megabytes
 from kube import Cluster
 from kube.cli.heap import find_malloc_trim
-from kube.client.tls import tls_context
+from kube.client.tls import create_tls_context
 from kube.cri.programs.program import PodProgram
 from kube.cri.programs.rules import ImageRule
 
@@ -166,7 +166,7 @@ def deployment(name: str) -> dict[str, Any]:
 @asynccontextmanager
 async def session_of(cluster: Cluster) -> AsyncIterator[aiohttp.ClientSession]:
     connection = cluster.kubeconfig().connection()
-    connector = aiohttp.TCPConnector(ssl=tls_context(connection))
+    connector = aiohttp.TCPConnector(ssl=create_tls_context(connection))
     async with aiohttp.ClientSession(cluster.url, connector=connector) as session:
         yield session
 

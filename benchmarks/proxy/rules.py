@@ -15,7 +15,7 @@ from benchmarks.results import Row
 from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.api.types.discovery_v1 import Endpoint, EndpointPort, EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.proxy.change_tracker import SERVICE_NAME, ChangeTracker
 from kube.proxy.nftables.proxier import NftablesProxier
 from kube.proxy.settings import ProxierSettings
@@ -46,7 +46,7 @@ async def _measure(report: Report, runs: int, services: int) -> None:
     change = report.row("one change", "ms", bar=10)
     objects = [(_service(number), _slice(number, 10)) for number in range(services)]
     with tempfile.TemporaryDirectory() as folder:
-        machine = Machine("bench", Path(folder))
+        machine = NodeLinuxNamespaces("bench", Path(folder))
         await machine.start()
         try:
             for _ in report.runs(runs):
@@ -54,7 +54,7 @@ async def _measure(report: Report, runs: int, services: int) -> None:
                 await proxier.sync({}, SETTINGS, 0.0)
                 with _used(load):
                     for service, piece in objects:
-                        tracker.service_changed(None, service)
+                        tracker.on_service_changed(None, service)
                         tracker.endpoint_slice_changed(None, piece)
                     await proxier.sync(tracker.pop_changes(), SETTINGS, time.monotonic())
                 for number in range(min(CHANGES, services)):

@@ -9,11 +9,11 @@ from typing import ClassVar
 from msgspec.structs import replace
 
 from kube.actors.runtime.actor import Actor
-from kube.apiserver.coordination.session import Session
-from kube.apiserver.endpoints.pods.kubelets import FindKubelet, find_no_kubelet
-from kube.apiserver.instance import Instance
+from kube.apiserver.coordination.session import KeepAliveLeaseSession
+from kube.apiserver.endpoints.pods.kubelets import FindKubelet, null_kubelet_finder
+from kube.apiserver.instance import ApiServerInstance
 from kube.apiserver.interception import Routes
-from kube.apiserver.loopback import Loopback
+from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import CertificateAuthority
 from kube.store.kv import Store
@@ -31,12 +31,12 @@ class ApiServer(Actor[None]):
         store: Store,
         options: ServerOptions,
         authority: CertificateAuthority,
-        loopback: Loopback,
+        loopback: LoopbackBackend,
         *,
         front_proxy: CertificateAuthority | None = None,
         service_account_key: bytes = b"",
-        session: Session | None = None,
-        find_kubelet: FindKubelet = find_no_kubelet,
+        session: KeepAliveLeaseSession | None = None,
+        find_kubelet: FindKubelet = null_kubelet_finder,
         routes: Routes | None = None,
     ) -> None:
         self._store = store
@@ -48,7 +48,7 @@ class ApiServer(Actor[None]):
         self._session = session
         self._find_kubelet = find_kubelet
         self._routes = routes
-        self._instance: Instance | None = None
+        self._instance: ApiServerInstance | None = None
 
     async def on_start(self) -> None:
         """Raises ListenError."""
@@ -56,7 +56,7 @@ class ApiServer(Actor[None]):
         options = replace(self._options, entrance=self._loopback.entrance)
         if options.listen and not options.port and self._loopback.port:
             options = replace(options, port=self._loopback.port)
-        self._instance = instance = Instance(
+        self._instance = instance = ApiServerInstance(
             self._store,
             options,
             self._authority,

@@ -30,7 +30,7 @@ from kube.client.typed import TypedClient
 _PUBLIC_PATHS = ("/healthz", "/livez", "/readyz")
 
 
-class ComponentApi:
+class ComponentHttpsServer:
     def __init__(
         self, client: TypedClient, metrics: Metrics, clock: Clock, authority: bytes, pair: KeyPair | None
     ) -> None:
@@ -59,7 +59,7 @@ class ComponentApi:
 
     async def listen(self, host: str, port: int) -> None:
         """Raises ListenError."""
-        server = Server(self._handle, host=host, port=port, tls=self._tls)
+        server = Server(self._handle_http_request, host=host, port=port, tls=self._tls)
         await server.start()
         self._server = server
         self._tasks.start(
@@ -71,7 +71,7 @@ class ComponentApi:
         if self._server is not None:
             await self._server.stop()
 
-    async def _handle(self, request: HttpRequest) -> HttpResponse:
+    async def _handle_http_request(self, request: HttpRequest) -> HttpResponse:
         path = replace_invalid_utf8(request.path)
         if path in _PUBLIC_PATHS:
             return text_response(200, "ok")
@@ -79,7 +79,7 @@ class ComponentApi:
             authorization = request.header("Authorization")
             user = await self._users.authenticate(Credentials(request.certificate, authorization, path))
             verb = request.method.lower()
-            if not await self._reviews.authorize(user, NonResourceAttributes(path=path, verb=verb)):
+            if not await self._reviews.is_authorized(user, NonResourceAttributes(path=path, verb=verb)):
                 refusal = f'forbidden: User "{user.username}" cannot {verb} path "{path}"'
                 raise ApiError(403, FORBIDDEN, refusal, StatusDetails())
         except ApiError as error:

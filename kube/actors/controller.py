@@ -15,7 +15,7 @@ from kube.actors.runtime.ref import Ref
 from kube.apimachinery.errors import CAUSE_NAMESPACE_TERMINATING, ApiError, is_conflict, is_not_found
 from kube.apimachinery.labels import SelectorError
 from kube.base.cause import CURRENT, Cause, Tracer
-from kube.base.checkpoints import checkpoint
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.base.logging import USER, get_logger
 from kube.base.timers import Timer
 from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, Reconciler, Result, WorkQueue
@@ -34,7 +34,7 @@ class AddAfter(Struct, frozen=True):
     seconds: float
 
 
-class _DelayExpired(Struct, frozen=True):
+class _RequeueDelayExpired(Struct, frozen=True):
     """A delayed key is due."""
 
 
@@ -51,7 +51,7 @@ MAX_DELAY_SECONDS: Final = 600.0
 during the wait.
 """
 
-Message = str | Synced | AddAfter | _DelayExpired
+Message = str | Synced | AddAfter | _RequeueDelayExpired
 """A message to a controller actor. A plain string is a key to reconcile immediately."""
 
 Subscribe = Callable[[Ref[Message]], Iterable[str]]
@@ -164,9 +164,9 @@ class Controller(Actor[Message]):
         for _ in range(min(self._workers - self._running, len(queue))):
             self._running += 1
             self.context.tasks.start(self._run_worker(), name=f"worker {self._running}")
-        self._set_timer()
+        self._arm_timer_for_delayed_keys()
 
-    def _set_timer(self) -> None:
+    def _arm_timer_for_delayed_keys(self) -> None:
         ready = self._queue.seconds_until_ready()
         if ready is None:
             return
@@ -175,17 +175,19 @@ class Controller(Actor[Message]):
             if timer.deadline <= self.context.clock.monotonic() + ready:
                 return
             timer.cancel()
-        self._timer = self.context.after(ready, _DelayExpired())
+        self._timer = self.context.after(ready, _RequeueDelayExpired())
 
     async def _run_worker(self) -> None:
         """Reconciles keys until the queue has no ready key."""
         queue, reconcile = self._queue, self._reconcile
         while len(queue):
-            await checkpoint(queue="controllers")
+            await yield_if_time_slice_spent(queue="controllers")
             if (key := queue.get()) is None:
                 break
             CURRENT.set(
-                self.context.system.causes.new(f"reconcile {self._name} {key}", self._causes.pop(key, None))
+                self.context.system.causes.create_cause(
+                    f"reconcile {self._name} {key}", self._causes.pop(key, None)
+                )
             )
             try:
                 result = await reconcile(key)
@@ -208,12 +210,12 @@ class Controller(Actor[Message]):
         if result.requeue_after is not None:
             self._queue.add_after(key, min(result.requeue_after, MAX_DELAY_SECONDS))
             self._save_cause_for_retry(key)
-            self._set_timer()
+            self._arm_timer_for_delayed_keys()
 
     def _handle_failure(self, key: str, error: BaseException) -> None:
         self._log_failure(key, error, self._queue.add_rate_limited(key))
         self._save_cause_for_retry(key)
-        self._set_timer()
+        self._arm_timer_for_delayed_keys()
 
     def _log_failure(self, key: str, error: BaseException, seconds: float) -> None:
         """Logs a reconcile failure, at most once per backoff period of the key."""

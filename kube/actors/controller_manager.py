@@ -20,14 +20,14 @@ from kube.actors.runtime.ref import Ref
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
-from kube.base.callbacks import require_sync
-from kube.base.checkpoints import checkpoint
+from kube.base.callbacks import require_non_async_function
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.base.logging import USER, get_logger
-from kube.base.offload import offload
-from kube.client.cache.consistency import ConsistencyStore, ConsistentReconciler, WriteRecordingTransport
+from kube.base.offload import run_in_thread_if_slow
+from kube.client.cache.consistency import CacheConsistentReconciler, ConsistencyStore, WriteRecordingTransport
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector
-from kube.client.custom_kinds import CustomKinds
+from kube.client.custom_kinds import CustomResourceTracker
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
@@ -53,7 +53,7 @@ class ActivateController(Struct, frozen=True):
     name: str
 
 
-class CheckConsistency(Request[dict[str, list[str]]]):
+class CheckControllerStateRequest(Request[dict[str, list[str]]]):
     """A request for tests on an idle cluster. The reply lists how each controller's in-memory state differs
     from the state that a restart would rebuild.
     """
@@ -73,7 +73,7 @@ queue behind thousands of calls.
 """
 
 
-async def gather(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
+async def gather_api_calls(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Exception]:
     """Implements ``Environment.gather`` on the event loop. The calls start in the given order. If the caller
     is cancelled, so are all calls.
 
@@ -88,16 +88,16 @@ async def gather(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[R | Except
     results: list[Any] = [None] * len(calls)
     pending = deque(enumerate(calls))
 
-    async def run_worker() -> None:
+    async def run_pending_calls() -> None:
         while pending:
             number, call = pending.popleft()
-            await checkpoint(queue="controllers")
+            await yield_if_time_slice_spent(queue="controllers")
             try:
                 results[number] = await call()
             except Exception as error:  # noqa: BLE001  # it is returned or raised below
                 results[number] = error
 
-    workers = [run_worker() for _ in range(min(len(calls), CONCURRENT_CALLS))]
+    workers = [run_pending_calls() for _ in range(min(len(calls), CONCURRENT_CALLS))]
     for result in (*await asyncio.gather(*workers, return_exceptions=True), *results):
         if isinstance(result, BaseException) and not isinstance(result, (ApiError, OSError)):
             raise result
@@ -133,7 +133,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         self._transport = transport
         self._resources = resources
         for name, initializer in initializers.items():
-            require_sync(f"the initializer of {name}", initializer)
+            require_non_async_function(f"the initializer of {name}", initializer)
         self._initializers = initializers
         self._names = select_enabled_controllers(initializers, controllers)
         self._detector = detector
@@ -164,13 +164,13 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             lambda: [((name, "kube-controller-manager"), 1) for name in self._running],
             labels=("name", "manager"),
         )
-        self._kinds = CustomKinds(self._client.resources)
+        self._kinds = CustomResourceTracker(self._client.resources)
         if not self._watch_crds or all(map(is_built_in, self._names)):
             self._start_controllers()
             return None
-        return self._start_with_custom_kinds()
+        return self._load_crds_and_start_controllers()
 
-    async def _start_with_custom_kinds(self) -> None:
+    async def _load_crds_and_start_controllers(self) -> None:
         """Loads the CRDs before starting the controllers, because user-defined controllers request their
         listers immediately.
         """
@@ -186,7 +186,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         for name in self._names:
             if name not in later:
                 self._start_controller(name)
-        self._start_on_demand(later)
+        self._start_controllers_on_demand(later)
         if self._watch_crds:
             self.informers.informer(CustomResourceDefinition).add_handler(
                 "custom kinds", self._on_crd_changed
@@ -210,13 +210,13 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             await self._broadcaster.aclose()
 
     def receive(
-        self, message: WaitSynced | ActivateController | CheckConsistency
+        self, message: WaitSynced | ActivateController | CheckControllerStateRequest
     ) -> Reply[None] | dict[str, list[str]] | None:
         if isinstance(message, ActivateController):
             self._activated.add(message.name)
             self._start_controller(message.name)
             return None
-        if isinstance(message, CheckConsistency):
+        if isinstance(message, CheckControllerStateRequest):
             found = {name: self._find_inconsistencies(*running) for name, running in self._running.items()}
             return {name: differences for name, differences in found.items() if differences}
         return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
@@ -224,9 +224,9 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
     @staticmethod
     def _find_inconsistencies(controller: Controller, store: ConsistencyStore) -> list[str]:
         compare = getattr(controller, "differences", tuple)
-        return [*compare(), *(f"{key} waits for a cache" for key in store.waiting_keys())]
+        return [*compare(), *(f"{key} waits for a cache" for key in store.keys_awaiting_cache_sync())]
 
-    def _start_on_demand(self, names: Iterable[str]) -> None:
+    def _start_controllers_on_demand(self, names: Iterable[str]) -> None:
         """Arranges for each named controller to start when the first object that it handles appears."""
         me = self.context.self_ref
         waiting: dict[Informer[Any], dict[str, Callable[[Any], bool]]] = {}
@@ -235,23 +235,23 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
                 if resource in self._client.resources:  # some API versions are disabled by default
                     waiting.setdefault(self.informers.informer(resource), {})[name] = is_work
 
-        def activate_matching(
+        def activate_needed_controllers(
             tests: Mapping[str, Callable[[Any], bool]], _old: Any, new: Any
         ) -> Sequence[Any]:
             if new is None:
                 return ()
             found = [name for name, is_work in tests.items() if is_work(new)]
             for name in found:
-                stop_waiting(name)
+                remove_activation_triggers(name)
             return [(me, ActivateController(name)) for name in found]
 
-        def stop_waiting(name: str) -> None:
+        def remove_activation_triggers(name: str) -> None:
             for informer, tests in waiting.items():
                 if tests.pop(name, None) is not None and not tests:
                     informer.remove_handler("activation")
 
         for informer, tests in waiting.items():
-            informer.add_handler("activation", partial(activate_matching, tests))
+            informer.add_handler("activation", partial(activate_needed_controllers, tests))
 
     def _start_controller(self, name: str) -> None:
         initializer, broadcaster = self._initializers[name], self._broadcaster
@@ -276,11 +276,11 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             now=self.context.clock.now,
             monotonic=self.context.clock.monotonic,
             chance=self.context.chance.fork(name),
-            gather=gather,
+            gather=gather_api_calls,
             enqueue_after=enqueue_after,
-            rest=partial(checkpoint, queue="controllers"),
+            rest=partial(yield_if_time_slice_spent, queue="controllers"),
             metrics=self.context.metrics,
-            unhurried=offload,
+            unhurried=run_in_thread_if_slow,
         )
 
         caches: dict[str, Lister[Any]] = {}
@@ -296,11 +296,16 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             self._running[name] = controller, store
             changes = FailedChangeRetrier(controller, self.informers, enqueue_after)
             # Requeue keys left over from a failed controller, because informers do not replay deletions.
-            first = (*store.waiting_keys(), *getattr(controller, "first_keys", tuple)())
+            first = (
+                *store.keys_awaiting_cache_sync(),
+                *getattr(controller, "startup_reconcile_keys", tuple)(),
+            )
             return ControllerActor(
                 controller.name,
-                ConsistentReconciler(store, changes),
-                subscribe=lambda own: self._subscribe(controller.name, changes, own, caches, first),
+                CacheConsistentReconciler(store, changes),
+                subscribe=lambda own: self._subscribe_controller_watches(
+                    controller.name, changes, own, caches, first
+                ),
                 queue=QUEUES.get(name, name),
                 workers=controller.workers,
                 rate_limiter=RATE_LIMITERS.get(name),
@@ -310,7 +315,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         ref = self.context.spawn(create_actor, name=name)
         register_cache_gauges(self.context.metrics, name, self.informers)
 
-    def _subscribe(
+    def _subscribe_controller_watches(
         self,
         name: str,
         changes: FailedChangeRetrier,
@@ -323,7 +328,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         if caches:  # the controller was restarted
             self.informers.remove_handlers(f"{name}/")
 
-        def subscribe(number: int, watch: Watch[Any]) -> str:
+        def add_watch_handler(number: int, watch: Watch[Any]) -> str:
             informer = self.informers.informer(watch.kind)
             caches[informer.selection.resource.storage_prefix] = informer.lister
             for index, function in watch.indexes.items():
@@ -334,18 +339,18 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
                 informer.add_handler(source, None, on_synced=((ref, synced),))
             else:
                 missed = partial(changes.record_failed_change, number)
-                informer.add_keys(source, watch.keys, ref, missed=missed, on_synced=synced)
+                informer.add_key_subscriber(source, watch.keys, ref, missed=missed, on_synced=synced)
             return source
 
         def watch_resource(row: Resource) -> None:
-            if (number := changes.add_watch(row)) is not None:
-                subscribe(number, changes.watches[number])
+            if (number := changes.add_watch_for_new_kind(row)) is not None:
+                add_watch_handler(number, changes.watches[number])
 
         def unwatch_resource(row: Resource) -> None:
             changes.remove_watch(row)
             caches.pop(row.storage_prefix, None)
 
-        sources = [subscribe(number, watch) for number, watch in changes.watches.items()]
+        sources = [add_watch_handler(number, watch) for number, watch in changes.watches.items()]
         if changes.watches_all_kinds:
             self._on_kind_added[name] = watch_resource
             self._on_kind_removed[name] = unwatch_resource

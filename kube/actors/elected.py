@@ -18,7 +18,7 @@ from kube.base.logging import get_logger
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
 from kube.client.leaderelection.candidate import ElectionConfig
-from kube.client.leaderelection.elector import LeaderElector, LeaderTransport
+from kube.client.leaderelection.elector import LeaderElector, LeaderGatedTransport
 from kube.client.leaderelection.observer import LeaseObserver
 from kube.client.typed import TypedClient
 
@@ -30,7 +30,7 @@ FLUSH_SECONDS: Final = 0.25
 MAX_PART_NAME_LENGTH: Final = 40
 
 
-class Candidacy(Struct, frozen=True, kw_only=True):
+class LeaderElectionSettings(Struct, frozen=True, kw_only=True):
     """The leader election settings of one process. ``lease`` is the Lease's name, by default
     ``kube-COMPONENT``. ``predecessors`` are the identities of processes that have exited.
     """
@@ -48,7 +48,9 @@ class Candidacy(Struct, frozen=True, kw_only=True):
 
 
 def controller_subset_name(chosen: Collection[str], known: Collection[str]) -> str:
-    """Returns the ``Candidacy.part`` name for a subset of controllers, or an empty string if all are chosen."""
+    """Returns the ``LeaderElectionSettings.part`` name for a subset of controllers, or an empty string if all
+    are chosen.
+    """
     if len(chosen) == len(known):
         return ""
     names = "-".join(sorted(chosen))
@@ -75,7 +77,7 @@ class LeaderElectedRunner(Actor[None]):
         component: str,
         make: Callable[[Transport], Actor[Any]],
         transport: Transport,
-        candidacy: Candidacy,
+        candidacy: LeaderElectionSettings,
     ) -> None:
         """``make`` creates the component. ``make`` is passed a transport that rejects writes as soon as
         leadership may have been lost.
@@ -122,7 +124,7 @@ class LeaderElectedRunner(Actor[None]):
             "leader_election_master_status",
             "Whether this process leads (1) or is a candidate (0), by the name of the lease.",
             ("name",),
-        ).set_function(lambda: float(self._elector.holds_valid_lease), lease)
+        ).add_callback_child(lambda: float(self._elector.holds_valid_lease), lease)
         context.tasks.start(self._run_election_loop(), name="stand")
         await self._started
 
@@ -145,7 +147,7 @@ class LeaderElectedRunner(Actor[None]):
     async def _run_election_loop(self) -> None:
         while not self._finished:
             if self._full_lease:
-                await self._observer.wait_until_held_or_free(
+                await self._observer.wait_for_lease_state(
                     self._full_lease, held=False, meanwhile=self._mark_started
                 )
             await self._elector.run(self._run_as_leader)
@@ -153,17 +155,17 @@ class LeaderElectedRunner(Actor[None]):
     async def _run_as_leader(self) -> None:
         """Run the component until the process stops or the Lease is lost."""
         if self._subset_lease_prefix:
-            for name in await self._list_subset_leases():
-                await self._observer.wait_until_held_or_free(name, held=False)
+            for name in await self._list_controller_subset_leases():
+                await self._observer.wait_for_lease_state(name, held=False)
         system = self.context.system
-        transport = LeaderTransport(self._transport, self._elector)
+        transport = LeaderGatedTransport(self._transport, self._elector)
         try:
             ref = await system.start(lambda: self._make(transport), name=self._component)
         except ActorStoppedError:
             self._finished = True
             return
         room = (
-            self.context.tasks.start(self._yield_to_full_component(ref), name="make room")
+            self.context.tasks.start(self._stop_when_full_lease_acquired(ref), name="make room")
             if self._full_lease
             else None
         )
@@ -176,7 +178,7 @@ class LeaderElectedRunner(Actor[None]):
                 room.cancel()
             await system.stop_actor(ref)
 
-    async def _list_subset_leases(self) -> list[str]:
+    async def _list_controller_subset_leases(self) -> list[str]:
         """Returns the names of the Leases for controller subsets. Retries until the list succeeds or
         leadership is lost.
         """
@@ -191,9 +193,9 @@ class LeaderElectedRunner(Actor[None]):
                 )
             await self.context.clock.sleep(self._candidacy.config.retry_period)
 
-    async def _yield_to_full_component(self, ref: Ref[Any]) -> None:
+    async def _stop_when_full_lease_acquired(self, ref: Ref[Any]) -> None:
         """Stops this subset of controllers when another process acquires the Lease for the full component."""
         self._has_yielded = False
-        await self._observer.wait_until_held_or_free(self._full_lease, held=True)
+        await self._observer.wait_for_lease_state(self._full_lease, held=True)
         self._has_yielded = True
         await self.context.system.stop_actor(ref)

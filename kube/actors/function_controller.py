@@ -10,19 +10,19 @@ from functools import partial
 from typing import Any
 
 from kube.actors.controller_manager import ControllerManager
-from kube.actors.elected import Candidacy, LeaderElectedRunner, new_identity
+from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, new_identity
 from kube.actors.runtime.system import ActorSystem
 from kube.apimachinery.arguments import check_argument_types
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import loop_scheduler
+from kube.base.checkpoints import get_loop_scheduler
 from kube.base.logging import USER, get_logger
 from kube.client.errors import KubeconfigError
 from kube.client.interface import Transport
 from kube.client.kinds import Kind
-from kube.client.leaderelection.elector import LeaderTransport
+from kube.client.leaderelection.elector import LeaderGatedTransport
 from kube.client.reported import ErrorLoggingTransport
 from kube.sdk.client import Client
 from kube.sdk.reconciler import FunctionReconciler, Reconcile, WatchPredicate
@@ -59,7 +59,7 @@ class Controller:
         for function in (reconcile, *finalizers.values()):
             _require_async(function)
         for concerns in watches.values():
-            require_sync("a function of watches", concerns)
+            require_non_async_function("a function of watches", concerns)
         if workers < 1:
             raise ValueError(f"workers is 1 or more, not {workers}")
         self._kind = kind
@@ -93,7 +93,7 @@ class Controller:
         service account.
         """
 
-        async def serve() -> None:
+        async def run_until_stopped() -> None:
             task = asyncio.current_task()
             assert task is not None
             with suppress(NotImplementedError):  # on Windows
@@ -103,7 +103,7 @@ class Controller:
 
         try:
             with suppress(asyncio.CancelledError, KeyboardInterrupt):
-                asyncio.run(serve())
+                asyncio.run(run_until_stopped())
         except (ApiError, KubeconfigError, LookupError) as error:
             sys.exit(f"the controller can't start: {error}")
 
@@ -127,7 +127,7 @@ class Controller:
             # logs errors.
             inner = (
                 transport.wrap_transport(client.transport)
-                if isinstance(transport, LeaderTransport)
+                if isinstance(transport, LeaderGatedTransport)
                 else client.transport
             )
             own = client._copy_for_controller(name, inner)  # noqa: SLF001  # internal API
@@ -135,7 +135,7 @@ class Controller:
             return ControllerManager(transport, initializers, resources=client.resources, watch_crds=False)
 
         if lease:
-            candidacy = Candidacy(
+            candidacy = LeaderElectionSettings(
                 identity=new_identity(SeededRandom.system()), lease=lease, namespace=client.namespace
             )
             await system.start(
@@ -149,7 +149,7 @@ def _new_system(client: Client) -> ActorSystem:
     """Creates an actor system with a fixed seed and the loop's stopwatch, so that runs on virtual time are
     deterministic.
     """
-    return ActorSystem(clock=client.clock, chance=SeededRandom(0), stopwatch=loop_scheduler().stopwatch)
+    return ActorSystem(clock=client.clock, chance=SeededRandom(0), stopwatch=get_loop_scheduler().stopwatch)
 
 
 def _require_async(function: Any) -> None:

@@ -13,10 +13,10 @@ from kube.actors.runtime.context import Context
 from kube.actors.runtime.errors import ActorStoppedError, MailboxFullError
 from kube.actors.runtime.ref import Ref
 from kube.api.resources import Resource, ResourceTable
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.base.logging import get_logger
 from kube.client.cache.informer import Listener, SharedInformer
-from kube.client.cache.list_watch import ListWatch, Selection, StreamMessage
+from kube.client.cache.list_watch import ListWatch, ListWatchResultMessage, ListWatchScope
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.cache.reflector import Reflector
@@ -24,7 +24,15 @@ from kube.client.interface import Transport
 from kube.client.keys import meta_namespace_key
 from kube.client.kinds import Kind, T, resolve_resource
 
-__all__ = ["Handler", "Informer", "InformerFactory", "Selection", "StreamMessage", "Tell", "WatchStream"]
+__all__ = [
+    "Handler",
+    "Informer",
+    "InformerFactory",
+    "ListWatchResultMessage",
+    "ListWatchScope",
+    "Tell",
+    "WatchStream",
+]
 
 _LOG: Final = get_logger(__name__)
 
@@ -50,12 +58,12 @@ class WatchStream(ListWatch[T]):
     Overflow.CLOSE.
 
     The actor must call ``start`` in ``on_start`` and in ``on_overflow``, and ``stop`` in ``on_stop``. The
-    actor passes each ``StreamMessage`` to this stream's ``receive`` and iterates over the result. An idle
-    stream has no task.
+    actor passes each ``ListWatchResultMessage`` to this stream's ``receive`` and iterates over the result. An
+    idle stream has no task.
     """
 
     def __init__(
-        self, context: Context[Any], transport: Transport, selection: Selection, reflector: Reflector[T]
+        self, context: Context[Any], transport: Transport, selection: ListWatchScope, reflector: Reflector[T]
     ) -> None:
         super().__init__(
             transport,
@@ -75,13 +83,13 @@ def _make_message_listener(name: str, handler: Handler[T], on_synced: tuple[Tell
     def send(old: T | None, new: T | None) -> Awaitable[None] | None:
         obj = old if new is None else new
         if obj is None:
-            return _send_messages(on_synced)
+            return _send_messages_in_order(on_synced)
         try:
             tells = handler(old, new)
         except Exception:  # noqa: BLE001  # a failure affects only this handler
             _LOG.exception("handler failed", handler=name, key=meta_namespace_key(obj))
             return None
-        return _send_messages(tells) if tells else None
+        return _send_messages_in_order(tells) if tells else None
 
     return send
 
@@ -89,9 +97,9 @@ def _make_message_listener(name: str, handler: Handler[T], on_synced: tuple[Tell
 def _make_key_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
     """Returns a listener that sends the result of ``keys`` to ``ref``, and ``synced`` once after the initial list."""
 
-    def send(old: T | None, new: T | None) -> Awaitable[None] | None:
+    def send_keys_for_change(old: T | None, new: T | None) -> Awaitable[None] | None:
         if old is new is None:
-            return _send_messages(((ref, synced),))
+            return _send_messages_in_order(((ref, synced),))
         try:
             found = keys(old, new)
             if not found:  # the common case
@@ -99,12 +107,12 @@ def _make_key_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: 
             tells = [(ref, key) for key in found]
         except Exception:  # noqa: BLE001  # the receiver logs the error and retries
             tells = [(ref, missed(old, new))]
-        return _send_messages(tells)
+        return _send_messages_in_order(tells)
 
-    return send
+    return send_keys_for_change
 
 
-def _send_messages(tells: Iterable[Tell]) -> Awaitable[None] | None:
+def _send_messages_in_order(tells: Iterable[Tell]) -> Awaitable[None] | None:
     """Sends messages in order. If a mailbox is full, returns an awaitable that sends the rest."""
     rest = iter(tells)
     for ref, message in rest:
@@ -125,12 +133,12 @@ async def _send_with_backpressure(tells: Iterable[Tell]) -> None:
 class Informer(SharedInformer[T]):
     """The cache of one resource, whose changes are sent to actors."""
 
-    def __init__(self, context: Context[Any], transport: Transport, selection: Selection) -> None:
+    def __init__(self, context: Context[Any], transport: Transport, selection: ListWatchScope) -> None:
         super().__init__(transport, selection, clock=context.clock, chance=context.chance, latest=True)
         self._handlers: dict[str, Listener[T]] = {}
         self._broken_streams = context.metrics.counter(
             "informer_streams_broken_total", "Watches closed because the informer's inbox was full."
-        ).child()
+        ).get_or_create_series()
 
     def add_handler(self, name: str, handler: Handler[T] | None, *, on_synced: Iterable[Tell] = ()) -> None:
         """Send the messages that ``handler`` returns: first for each object in the cache, as an addition,
@@ -139,13 +147,15 @@ class Informer(SharedInformer[T]):
 
         A handler with the same name is replaced, because an actor adds its handler again after a restart.
         """
-        require_sync("a handler", handler)
+        require_non_async_function("a handler", handler)
         if handler is None:
             self._set_listener(name, self._make_synced_listener(tuple(on_synced)))
         else:
             self._set_listener(name, _make_message_listener(name, handler, tuple(on_synced)))
 
-    def add_keys(self, name: str, keys: Keys[T], ref: Ref[Any], *, missed: Missed[T], on_synced: Any) -> None:
+    def add_key_subscriber(
+        self, name: str, keys: Keys[T], ref: Ref[Any], *, missed: Missed[T], on_synced: Any
+    ) -> None:
         """Like ``add_handler``, but all keys and ``on_synced`` go to one actor."""
         self._set_listener(name, _make_key_listener(ref, keys, missed, on_synced))
 
@@ -157,13 +167,13 @@ class Informer(SharedInformer[T]):
     def _make_synced_listener(self, on_synced: tuple[Tell, ...]) -> Listener[T]:
         """Returns a listener that sends ``on_synced`` after the initial list and then unregisters itself."""
 
-        def listener(old: T | None, new: T | None) -> Awaitable[None] | None:
+        def notify_when_synced(old: T | None, new: T | None) -> Awaitable[None] | None:
             if old is not None or new is not None:
                 return None
-            self.remove_listener(listener)
+            self.remove_listener(notify_when_synced)
             return _send_with_backpressure(on_synced)
 
-        return listener
+        return notify_when_synced
 
     def remove_handler(self, name: str) -> None:
         """Remove the handler with this name. Unknown names are ignored."""
@@ -218,14 +228,16 @@ class InformerFactory:
         resource = resolve_resource(self._resources, kind)
         informer = self._informers.get(resource.gvr)
         if informer is None:
-            informer = self._informers[resource.gvr] = self._start(resource)
+            informer = self._informers[resource.gvr] = self._start_informer(resource)
         return informer
 
-    def _start(self, resource: Resource) -> Informer[Any]:
-        informer: Informer[Any] = Informer(self._context, self._transport, Selection(resource))
+    def _start_informer(self, resource: Resource) -> Informer[Any]:
+        informer: Informer[Any] = Informer(self._context, self._transport, ListWatchScope(resource))
         labels = self._metric_labels(resource)
-        self._queued.set_function(lambda: informer.queued_messages, *labels)
-        self._versions.set_function(lambda: int(informer.lister.resource_version or 0) % 10**15, *labels)
+        self._queued.add_callback_child(lambda: informer.queued_messages, *labels)
+        self._versions.add_callback_child(
+            lambda: int(informer.lister.resource_version or 0) % 10**15, *labels
+        )
         detector = self._detector
         if detector is not None:
             informer.listen(lambda _, new: None if new is None else detector.observe(new))

@@ -50,7 +50,7 @@ class JqProcess:
         async with self._lock:
             is_new = self._process is None
             process = self._process = self._process or _start_subprocess()
-            ask = partial(_send_request, process, question, is_new=is_new)
+            ask = partial(_query_jq_subprocess, process, question, is_new=is_new)
             answer = b""
             try:
                 answer = await run_in_thread(ask)
@@ -77,7 +77,7 @@ def _start_subprocess() -> Popen[bytes]:
     )
 
 
-def _send_request(process: Popen[bytes], question: bytes, *, is_new: bool) -> bytes:
+def _query_jq_subprocess(process: Popen[bytes], question: bytes, *, is_new: bool) -> bytes:
     """Sends a request and returns the response, or empty bytes if the subprocess died from a timeout or lack
     of memory.
     """

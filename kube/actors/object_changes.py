@@ -5,7 +5,7 @@ from typing import Any
 
 import msgspec
 
-from kube.actors.informer import Informer, Selection, Tell
+from kube.actors.informer import Informer, ListWatchScope, Tell
 from kube.actors.runtime.actor import Actor
 from kube.client.typed import TypedClient
 
@@ -24,13 +24,15 @@ class ObjectChanged(msgspec.Struct, frozen=True):
     new: Any
 
 
-def watch_kind(actor: Actor[Any], client: TypedClient, kind: type[Any], **selectors: str) -> None:
+def start_informer_for_actor(
+    actor: Actor[Any], client: TypedClient, kind: type[Any], **selectors: str
+) -> None:
     """Starts an informer that sends the actor an ``ObjectChanged`` message for each change. ``selectors`` are
-    passed to ``Selection``.
+    passed to ``ListWatchScope``.
     """
     context = actor.context
     informer: Informer[Any] = Informer(
-        context, client.transport, Selection(client.resource(kind), **selectors)
+        context, client.transport, ListWatchScope(client.resource(kind), **selectors)
     )
 
     def on_change(old: Any, new: Any) -> Sequence[Tell]:

@@ -10,7 +10,7 @@ from kube.actors.runtime.errors import MailboxFullError, UnrecoverableError
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.ref import Ref
 from kube.store.local import LocalStore
-from kube.store.member import Input, Member, Prune, Tick, sync_and_resume
+from kube.store.member import Input, Member, PruneCompactedBatch, Tick, fsync_and_resume_member
 from kube.store.raft.messages import Snapshot
 from kube.store.wal.syncer import InlineSyncer, Syncer
 
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 _TICK = Tick()
 _UNCOUNTED = Tick(counts=False)
-_PRUNE = Prune()
+_PRUNE = PruneCompactedBatch()
 _PRUNE_PAUSE = 0.01
 """The pause in seconds between pruning batches, which lets other tasks run."""
 
@@ -41,7 +41,7 @@ class StoreMember(Actor[Input]):
         self._ticked = False
         """Whether a tick waits in the mailbox."""
         self._asked_to_prune = False
-        """Whether a ``Prune`` waits in the mailbox."""
+        """Whether a ``PruneCompactedBatch`` waits in the mailbox."""
         self._prunes: asyncio.Task[None] | None = None
         self._storage: WalStorage | None = None
         self._syncer: Syncer = InlineSyncer()
@@ -55,19 +55,19 @@ class StoreMember(Actor[Input]):
     def _start_member(self) -> None:
         tell = self.context.self_ref.tell
 
-        def submit(message: Input) -> bool:
+        def try_tell_member(message: Input) -> bool:
             try:
                 return tell(message)
             except MailboxFullError:
                 return False
 
-        self._member = self._store.front.start_member(self._id, submit)
-        self.context.tasks.start(self._run_ticker(submit), name="tick")
+        self._member = self._store.front.start_member(self._id, try_tell_member)
+        self.context.tasks.start(self._run_ticker(try_tell_member), name="tick")
 
     async def _start_member_from_disk(self) -> None:
         directory = self._store.front.directory
         assert directory is not None
-        await self._run_disk_operation(partial(self._store.front.prepare_member, self._id))
+        await self._run_disk_operation(partial(self._store.front.prepare_member_storage, self._id))
         storage = self._storage = directory.storages[self._id]
         self._syncer = directory.syncers[self._id]
         write = partial(storage.write_snapshot, syncer=directory.snapshot_syncer)
@@ -75,12 +75,12 @@ class StoreMember(Actor[Input]):
         def start_snapshot_write(snapshot: Snapshot) -> None:
             self.context.tasks.start(self._run_disk_operation(partial(write, snapshot)), name="snapshot")
 
-        storage.on_snapshot_due(start_snapshot_write)
+        storage.set_snapshot_due_callback(start_snapshot_write)
         self._start_member()
 
     def on_stop(self) -> None:
         if self._storage is not None:
-            self._storage.on_snapshot_due(None)
+            self._storage.set_snapshot_due_callback(None)
         if self._member is not None:
             self._store.front.member_stopped(self._member)
 
@@ -96,11 +96,11 @@ class StoreMember(Actor[Input]):
         except Exception:
             self._store.front.member_stopped(member)  # so that no client reads partially applied state
             raise
-        return self._finish_batch(member) if settling else None
+        return self._finish_input_batch(member) if settling else None
 
-    async def _finish_batch(self, member: Member) -> None:
+    async def _finish_input_batch(self, member: Member) -> None:
         try:
-            await self._run_disk_operation(partial(sync_and_resume, member, self._syncer))
+            await self._run_disk_operation(partial(fsync_and_resume_member, member, self._syncer))
         except Exception:
             self._store.front.member_stopped(member)  # so that no client reads partially applied state
             raise
@@ -128,11 +128,13 @@ class StoreMember(Actor[Input]):
             await clock.sleep(seconds)
             assert self._member is not None
             if not (self._ticked and self._member.unsettled):
-                self._ticked = submit(_TICK if front.should_count_tick(self._id) else _UNCOUNTED)
+                self._ticked = submit(_TICK if front.should_advance_raft_tick(self._id) else _UNCOUNTED)
             if self._member.pruning and (self._prunes is None or self._prunes.done()):
-                self._prunes = self.context.tasks.start(self._prune(self._member, submit), name="prune")
+                self._prunes = self.context.tasks.start(
+                    self._drive_version_pruning(self._member, submit), name="prune"
+                )
 
-    async def _prune(self, member: Member, submit: Callable[[Input], bool]) -> None:
+    async def _drive_version_pruning(self, member: Member, submit: Callable[[Input], bool]) -> None:
         while member.pruning:
             if not self._asked_to_prune:
                 self._asked_to_prune = submit(_PRUNE)
@@ -145,7 +147,7 @@ class ActorStarter(Protocol):
     async def start(self, factory: Callable[[], Actor[Input]], *, name: str) -> Ref[Input]: ...
 
 
-async def start_members(starter: ActorStarter, store: LocalStore) -> tuple[Ref[Input], ...]:
+async def start_store_member_actors(starter: ActorStarter, store: LocalStore) -> tuple[Ref[Input], ...]:
     """Starts every member of ``store``, named ``store-1`` and so on, and waits until the store is ready.
 
     Raises NoLeaderError.

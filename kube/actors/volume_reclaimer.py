@@ -7,7 +7,7 @@ backup.
 
 from typing import Any, Final
 
-from kube.actors.object_changes import ObjectChanged, watch_kind
+from kube.actors.object_changes import ObjectChanged, start_informer_for_actor
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.api.types.core_v1 import PersistentVolume
@@ -29,7 +29,7 @@ class VolumeReclaimer(Actor[Any]):
         """The directory names of the volumes seen during the initial list, or None once that list is complete."""
 
     def on_start(self) -> None:
-        watch_kind(self, self._client, PersistentVolume)
+        start_informer_for_actor(self, self._client, PersistentVolume)
 
     async def receive(self, message: ObjectChanged) -> None:
         if message.to is not self:
@@ -38,7 +38,7 @@ class VolumeReclaimer(Actor[Any]):
             if self._listed is not None:
                 self._listed.add(provisioned_directory_name(message.new))
         elif message.old is not None:
-            await self._reclaim(message.old)
+            await self._reclaim_volume(message.old)
         elif self._listed is not None:
             unused, self._listed = self._volumes.list_orphaned_directories(self._listed), None
             if unused:
@@ -48,7 +48,7 @@ class VolumeReclaimer(Actor[Any]):
                     names=" ".join(unused),
                 )
 
-    async def _reclaim(self, volume: PersistentVolume) -> None:
+    async def _reclaim_volume(self, volume: PersistentVolume) -> None:
         try:
             await self._volumes.reclaim(volume)
         except RuntimeServiceError as error:

@@ -11,9 +11,9 @@ from msgspec import Struct
 from msgspec.structs import astuple
 
 from kube.apimachinery.managedfields.elements import COST_PER_ITEM
-from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, key_element
-from kube.apimachinery.managedfields.schema import STRING, List, Map, Node
-from kube.base.cost import spend
+from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, encode_list_key_path_element
+from kube.apimachinery.managedfields.schema import STRING, ListSchema, MapSchema, SchemaNode
+from kube.base.cost import charge_loop_work_budget
 
 _SCALARS = frozenset((str, int, float, bool))
 _STRUCT_METACLASS = type(Struct)
@@ -21,24 +21,26 @@ _STRUCT_METACLASS = type(Struct)
 _FEW = 64
 
 
-def _is_string_map(node: Node) -> bool:
+def _is_string_map(node: SchemaNode) -> bool:
     return node.map is not None and node.map.element is STRING
 
 
-def find_replaced_values(node: Node, old: Struct, new: Struct) -> FieldSet | None:
+def find_changed_value_paths(node: SchemaNode, old: Struct, new: Struct) -> FieldSet | None:
     """Returns the paths of the fields whose values changed, or None if any field or item was added or removed."""
     found: list[Path] = []
-    if node.map is None or not _compare_structs(node.map, old, new, (), found):
+    if node.map is None or not _collect_changed_field_paths(node.map, old, new, (), found):
         return None
     return frozenset(found)
 
 
-def _compare_structs(kind: Map, old: Struct, new: Struct, path: Path, found: list[Path]) -> bool:
+def _collect_changed_field_paths(
+    kind: MapSchema, old: Struct, new: Struct, path: Path, found: list[Path]
+) -> bool:
     """Appends the paths of changed fields to ``found``. Returns False if a field or item was added or removed."""
     cls = old.__class__
     if new.__class__ is not cls:
         return False
-    fields = zip(_struct_field_nodes(kind, cls), astuple(old), astuple(new))  # noqa: B905  # `strict` takes as long as the loop
+    fields = zip(_struct_field_schema_nodes(kind, cls), astuple(old), astuple(new))  # noqa: B905  # `strict` takes as long as the loop
     for (element, node, is_whole), before, after in fields:
         if before is after or before == after:
             continue
@@ -48,21 +50,25 @@ def _compare_structs(kind: Map, old: Struct, new: Struct, path: Path, found: lis
         if is_whole or form in _SCALARS:
             found.append((*path, element))
         elif form.__class__ is _STRUCT_METACLASS:
-            if node.map is None or not _compare_structs(node.map, before, after, (*path, element), found):
+            if node.map is None or not _collect_changed_field_paths(
+                node.map, before, after, (*path, element), found
+            ):
                 return False
-        elif not _compare_collections(node, before, after, (*path, element), found):
+        elif not _collect_collection_changes(node, before, after, (*path, element), found):
             return False
     return True
 
 
 @cache
-def _struct_field_nodes(kind: Map, cls: type[Struct]) -> tuple[tuple[str, Node | None, bool], ...]:
+def _struct_field_schema_nodes(
+    kind: MapSchema, cls: type[Struct]
+) -> tuple[tuple[str, SchemaNode | None, bool], ...]:
     """Returns each struct field's path element, its schema node (None if unknown) and whether it is atomic."""
     nodes = [(name, kind.fields.get(name)) for name in cls.__struct_encode_fields__]
     return tuple((f"f:{name}", node, node is not None and node.is_atomic) for name, node in nodes)
 
 
-def _compare_collections(node: Node, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
+def _collect_collection_changes(node: SchemaNode, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
     """Compares two non-atomic maps or lists, appending changed paths to ``found``. Returns False if their
     keys differ.
     """
@@ -81,7 +87,7 @@ def _compare_string_maps(old: dict[str, Any], new: dict[str, Any], path: Path, f
     """
     if old.keys() != new.keys():
         return False
-    spend(COST_PER_ITEM * len(new))
+    charge_loop_work_budget(COST_PER_ITEM * len(new))
     for key, value in new.items():
         if value.__class__ is not str:
             return False
@@ -90,7 +96,7 @@ def _compare_string_maps(old: dict[str, Any], new: dict[str, Any], path: Path, f
     return True
 
 
-def _compare_keyed_lists(kind: List, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
+def _compare_keyed_lists(kind: ListSchema, old: Any, new: Any, path: Path, found: list[Path]) -> bool:
     """Compares two keyed lists, appending changed paths to ``found``. Returns False unless they have the same
     keys in the same order.
     """
@@ -105,14 +111,14 @@ def _compare_keyed_lists(kind: List, old: Any, new: Any, path: Path, found: list
         for name, field in _list_key_fields(kind, before.__class__):
             if getattr(after, field, None) != key[name]:
                 return False
-        element = key_element(key)
-        if not _compare_structs(kind.element.map, before, after, (*path, element), found):
+        element = encode_list_key_path_element(key)
+        if not _collect_changed_field_paths(kind.element.map, before, after, (*path, element), found):
             return False
     return True
 
 
 @cache
-def _list_key_fields(kind: List, cls: type[Struct]) -> tuple[tuple[str, str], ...]:
+def _list_key_fields(kind: ListSchema, cls: type[Struct]) -> tuple[tuple[str, str], ...]:
     """Returns the JSON name and Python name of each key field of a list's items."""
     fields = dict(zip(cls.__struct_encode_fields__, cls.__struct_fields__, strict=True))
     return tuple((name, fields.get(name, "")) for name, _ in kind.keys)

@@ -35,16 +35,16 @@ class TypeDescription(Struct):
     description: str = ""
     properties: Mapping[str, _PropertyDescription] = field(default_factory=dict)
 
-    def for_property(self, name: str) -> str:
+    def get_property_description(self, name: str) -> str:
         described = self.properties.get(name)
         return described.description if described else ""
 
 
-class _Definitions(Struct, rename={"definitions": "$defs"}):
+class _TypeDescriptionFile(Struct, rename={"definitions": "$defs"}):
     definitions: dict[str, TypeDescription]
 
 
-class Descriptions(Struct, frozen=True):
+class OpenAPITypeDescriptions(Struct, frozen=True):
     """The descriptions of all types, by OpenAPI definition name (``io.k8s.api.core.v1.Pod``)."""
 
     source: str
@@ -56,7 +56,7 @@ class Descriptions(Struct, frozen=True):
 
 
 _NOTHING: Final = TypeDescription()
-_NONE: Final = Descriptions("", {})
+_NONE: Final = OpenAPITypeDescriptions("", {})
 
 
 def select_version_directory(names: Mapping[int, str]) -> str:
@@ -75,7 +75,7 @@ def _find_version_directories(root: Path) -> dict[int, str]:
     return found
 
 
-def read_descriptions(root: Path) -> Descriptions:
+def read_descriptions(root: Path) -> OpenAPITypeDescriptions:
     """Reads the descriptions from a directory with one subdirectory per version. Raises OSError, or
     msgspec.MsgspecError if they are malformed.
     """
@@ -83,11 +83,13 @@ def read_descriptions(root: Path) -> Descriptions:
     if not folder:
         return _NONE
     text = (root / folder / "_definitions.json").read_bytes()
-    return Descriptions(folder, msgspec.json.decode(text, type=ensure_decoder(_Definitions)).definitions)
+    return OpenAPITypeDescriptions(
+        folder, msgspec.json.decode(text, type=ensure_decoder(_TypeDescriptionFile)).definitions
+    )
 
 
 @cache
-def load_descriptions() -> Descriptions:
+def load_descriptions() -> OpenAPITypeDescriptions:
     """Returns the descriptions from the installed package, or an empty set. The first call takes about 20 ms."""
     spec = find_spec(PACKAGE)
     if spec is None or not spec.submodule_search_locations:

@@ -23,7 +23,7 @@ AGGREGATED_VERSIONS: Final = ("v2", "v2beta1")
 ANY_ADDRESS: Final = "0.0.0.0/0"
 
 
-class AggregatedDocument(Struct, frozen=True):
+class AggregatedDiscoveryDocument(Struct, frozen=True):
     """An aggregated discovery document, together with its JSON encoding and ETag."""
 
     document: apidiscovery_v2.APIGroupDiscoveryList
@@ -31,27 +31,27 @@ class AggregatedDocument(Struct, frozen=True):
     etag: str
 
 
-class _DocumentCache:
+class _DiscoveryDocumentCache:
     """The cached discovery documents for one revision of the resource table."""
 
     def __init__(self, revision: int) -> None:
         self.revision = revision
         self.groups: meta_v1.APIGroupList | None = None
         self.resources: dict[tuple[str, str], meta_v1.APIResourceList] = {}
-        self.aggregated: dict[tuple[bool, str], AggregatedDocument] = {}
+        self.aggregated: dict[tuple[bool, str], AggregatedDiscoveryDocument] = {}
 
 
-class Discovery:
+class DiscoveryDocuments:
     """Builds and caches the discovery documents for a resource table."""
 
     def __init__(self, table: ResourceTable) -> None:
         self._table = table
-        self._cached = _DocumentCache(table.revision)
+        self._cached = _DiscoveryDocumentCache(table.revision)
         self.has_builtin_group = table.has_builtin_group
 
-    def _current_cache(self) -> _DocumentCache:
+    def _get_up_to_date_document_cache(self) -> _DiscoveryDocumentCache:
         if self._cached.revision != self._table.revision:
-            self._cached = _DocumentCache(self._table.revision)
+            self._cached = _DiscoveryDocumentCache(self._table.revision)
         return self._cached
 
     def api_versions(self, server_address: str) -> meta_v1.APIVersions:
@@ -64,10 +64,10 @@ class Discovery:
 
     def group_list(self) -> meta_v1.APIGroupList:
         """Returns the document for ``/apis``."""
-        documents = self._current_cache()
+        documents = self._get_up_to_date_document_cache()
         if documents.groups is None:
             named = (group for group in self._table.groups() if group.name)
-            documents.groups = meta_v1.APIGroupList(groups=tuple(map(_api_group, named)))
+            documents.groups = meta_v1.APIGroupList(groups=tuple(map(_build_api_group, named)))
         return documents.groups
 
     def group(self, name: str) -> meta_v1.APIGroup | None:
@@ -79,25 +79,27 @@ class Discovery:
 
     def resource_list(self, group: str, version: str) -> meta_v1.APIResourceList | None:
         """Returns the document for ``/apis/GROUP/VERSION`` or ``/api/v1``, or None if the version is not served."""
-        cached = self._current_cache().resources
+        cached = self._get_up_to_date_document_cache().resources
         if (group, version) not in cached:
             rows = self._discoverable_resources(group, version)
             if not rows:
                 return None
             cached[group, version] = meta_v1.APIResourceList(
                 group_version=rows[0].api_version,
-                resources=tuple(entry for row in rows for entry in _api_resources(row)),
+                resources=tuple(entry for row in rows for entry in _build_api_resources(row)),
             )
         return cached[group, version]
 
     def _discoverable_resources(self, group: str, version: str) -> tuple[Resource, ...]:
-        return tuple(row for row in self._table.in_group_version(group, version) if row.discovery_verbs)
+        return tuple(
+            row for row in self._table.resources_in_group_version(group, version) if row.discovery_verbs
+        )
 
-    def aggregated_document(self, *, core: bool, version: str = "v2") -> AggregatedDocument:
+    def aggregated_document(self, *, core: bool, version: str = "v2") -> AggregatedDiscoveryDocument:
         """Returns the aggregated document for ``/api`` (if ``core``) or ``/apis``, as
         ``apidiscovery.k8s.io/VERSION``.
         """
-        cached = self._current_cache().aggregated
+        cached = self._get_up_to_date_document_cache().aggregated
         if (core, version) not in cached:
             api_version = f"{AGGREGATED_GROUP}/{version}"
             items = tuple(
@@ -110,26 +112,26 @@ class Discovery:
             bare = tuple(replace(item, kind=msgspec.UNSET, api_version=msgspec.UNSET) for item in items)
             body = msgspec.json.encode(replace(document, items=bare))
             etag = f'"{sha512(body).hexdigest().upper()}"'
-            cached[core, version] = AggregatedDocument(document, body, etag)
+            cached[core, version] = AggregatedDiscoveryDocument(document, body, etag)
         return cached[core, version]
 
     def _group_discovery(self, group: GroupInfo, api_version: str) -> apidiscovery_v2.APIGroupDiscovery:
         return apidiscovery_v2.APIGroupDiscovery(
             api_version=api_version,
             metadata=meta_v1.ObjectMeta(name=group.name),
-            versions=tuple(self._version_discovery(group.name, version) for version in group.versions),
+            versions=tuple(self._build_version_discovery(group.name, version) for version in group.versions),
         )
 
-    def _version_discovery(self, group: str, version: str) -> apidiscovery_v2.APIVersionDiscovery:
+    def _build_version_discovery(self, group: str, version: str) -> apidiscovery_v2.APIVersionDiscovery:
         """Returns the entry for a group version. It is ``Stale`` if the resources of its extension server are
         unknown.
         """
-        resources = tuple(map(_resource_discovery, self._discoverable_resources(group, version)))
+        resources = tuple(map(_build_resource_discovery, self._discoverable_resources(group, version)))
         freshness = "Current" if resources else "Stale"
         return apidiscovery_v2.APIVersionDiscovery(version=version, resources=resources, freshness=freshness)
 
 
-def _api_group(group: GroupInfo) -> meta_v1.APIGroup:
+def _build_api_group(group: GroupInfo) -> meta_v1.APIGroup:
     versions = tuple(
         meta_v1.GroupVersionForDiscovery(group_version=f"{group.name}/{version}", version=version)
         for version in group.versions
@@ -137,7 +139,7 @@ def _api_group(group: GroupInfo) -> meta_v1.APIGroup:
     return meta_v1.APIGroup(name=group.name, versions=versions, preferred_version=versions[0])
 
 
-def _api_resources(row: Resource) -> list[meta_v1.APIResource]:
+def _build_api_resources(row: Resource) -> list[meta_v1.APIResource]:
     entries = [
         meta_v1.APIResource(
             name=row.plural,
@@ -171,7 +173,7 @@ def _subresource_group_version(row: Resource, subresource: Subresource) -> tuple
     return ("", "") if home == row.group_version else home
 
 
-def _resource_discovery(row: Resource) -> apidiscovery_v2.APIResourceDiscovery:
+def _build_resource_discovery(row: Resource) -> apidiscovery_v2.APIResourceDiscovery:
     return apidiscovery_v2.APIResourceDiscovery(
         resource=row.plural,
         response_kind=_response_kind(row),
@@ -180,7 +182,9 @@ def _resource_discovery(row: Resource) -> apidiscovery_v2.APIResourceDiscovery:
         verbs=row.discovery_verbs,
         short_names=row.short_names,
         categories=row.categories,
-        subresources=tuple(_subresource_discovery(row, subresource) for subresource in row.subresources),
+        subresources=tuple(
+            _build_subresource_discovery(row, subresource) for subresource in row.subresources
+        ),
     )
 
 
@@ -191,7 +195,7 @@ def _response_kind(row: Resource) -> meta_v1.GroupVersionKind:
     return meta_v1.GroupVersionKind(kind=row.kind)
 
 
-def _subresource_discovery(
+def _build_subresource_discovery(
     row: Resource, subresource: Subresource
 ) -> apidiscovery_v2.APISubresourceDiscovery:
     home = (subresource.group, subresource.version)

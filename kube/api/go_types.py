@@ -7,7 +7,7 @@ flatten Go's embedded structs. The original Go names are looked up in ``fields.t
 import re
 from typing import Final
 
-from kube.api.patch_schema import type_key
+from kube.api.patch_schema import go_package_and_type_name
 from kube.api.schema import SCALARS, Field, fields_of, parse_go_type, protobuf_fields
 from kube.apimachinery.json.walk import TypeMismatch
 
@@ -18,9 +18,11 @@ _ELEMENT: Final = re.compile(r"(?:.*=)?(?:\[\]|map\[[^\]]*\])(.*)")
 
 
 def format_type_mismatch(mismatch: TypeMismatch) -> str:
-    names = (_qualified_field_name(*type_key(struct), field) for struct, field in mismatch.path)
+    names = (
+        _qualified_field_name(*go_package_and_type_name(struct), field) for struct, field in mismatch.path
+    )
     last, _ = mismatch.path[-1]
-    return mismatch.message(f"{last.__name__}.{'.'.join(names)}", declared_type(mismatch))
+    return mismatch.message(f"{last.__name__}.{'.'.join(names)}", format_expected_go_type(mismatch))
 
 
 def _qualified_field_name(package: str, name: str, field: str) -> str:
@@ -37,11 +39,11 @@ def _find_field(package: str, name: str, field: str) -> Field | None:
     return next((each for each in fields_of(package, name) if each.json == field), None)
 
 
-def declared_type(mismatch: TypeMismatch) -> str:
+def format_expected_go_type(mismatch: TypeMismatch) -> str:
     """Returns the expected type as Go prints it: ``v1.RestartPolicy``, ``[]v1.Capability``, ``v1.ResourceList``."""
     struct, name = mismatch.path[-1]
-    package, _ = type_key(struct)
-    field = _find_field(*type_key(struct), name)
+    package, _ = go_package_and_type_name(struct)
+    field = _find_field(*go_package_and_type_name(struct), name)
     if field is None:
         return mismatch.wanted
     inner, outer = (

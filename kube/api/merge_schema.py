@@ -18,13 +18,13 @@ from kube.apimachinery.managedfields.schema import (
     SCALAR,
     STRING,
     UNTYPED,
-    List,
-    Map,
-    Node,
+    ListSchema,
+    MapSchema,
     Relation,
+    SchemaNode,
 )
 
-_SCALARS: Final[Mapping[str, Node]] = {
+_SCALARS: Final[Mapping[str, SchemaNode]] = {
     "string": STRING,
     "bool": BOOLEAN,
     "int": NUMERIC,
@@ -49,7 +49,7 @@ _SCHEMA_OR: Final = "JSONSchemaPropsOr"
 _ZEROS: Final[Mapping[str, Any]] = {"string": "", "bool": False, "int32": 0, "int64": 0}
 
 
-def merge_schema(package: str, name: str) -> Node:
+def get_builtin_merge_schema(package: str, name: str) -> SchemaNode:
     """Returns the merge schema of a built-in type, given its package and name, such as ``apps/v1`` and
     ``Deployment``.
     """
@@ -57,21 +57,21 @@ def merge_schema(package: str, name: str) -> Node:
 
 
 @cache
-def _struct_schema(package: str, name: str, atomic: bool) -> Node:
-    def build_fields() -> dict[str, Node]:
+def _struct_schema(package: str, name: str, atomic: bool) -> SchemaNode:
+    def build_fields() -> dict[str, SchemaNode]:
         found = {field.json: _field_schema(field) for field in fields_of(package, name)}
         return {"apiVersion": STRING, "kind": STRING, **found} if is_kind(package, name) else found
 
-    return Node(map=Map(build_fields, atomic=atomic))
+    return SchemaNode(map=MapSchema(build_fields, atomic=atomic))
 
 
-def _field_schema(field: Field) -> Node:
+def _field_schema(field: Field) -> SchemaNode:
     return _schema_for_go_type(field, field.type, field.type.wrappers, is_outermost=True)
 
 
 def _schema_for_go_type(
     field: Field, kind: GoType, wrappers: tuple[str, ...], *, is_outermost: bool = False
-) -> Node:
+) -> SchemaNode:
     """Returns the merge schema of a Go type, processing its pointer, slice and map wrappers from the outside in."""
     if not wrappers:
         return _schema_for_named_type(field, kind, is_outermost=is_outermost)
@@ -82,12 +82,14 @@ def _schema_for_go_type(
         return STRING
     element = _schema_for_go_type(field, kind, rest)
     if outer == "map":
-        return Node(map=Map(element=element, atomic=is_outermost and field.map_type == "atomic"))
+        return SchemaNode(map=MapSchema(element=element, atomic=is_outermost and field.map_type == "atomic"))
     relation = cast("Relation", field.list_type if is_outermost and field.list_type else "atomic")
-    return Node(list=List(element, relation, _list_map_keys(field, kind) if relation == "map" else ()))
+    return SchemaNode(
+        list=ListSchema(element, relation, _list_map_keys(field, kind) if relation == "map" else ())
+    )
 
 
-def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) -> Node:
+def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) -> SchemaNode:
     if not kind.is_struct:
         if kind.name == "Raw" and field.go_type.rpartition(".")[2].strip("*[]") in _FREE_FORM:
             return DEDUCED
@@ -103,10 +105,10 @@ def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) ->
 def _list_map_keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
     """Returns a list's key fields with their defaults. A field that is always encoded defaults to its zero value."""
     declared = {each.json: each for each in fields_of(kind.package, kind.name)}
-    return tuple((name, _key_default(declared[name])) for name in field.list_keys)
+    return tuple((name, _list_map_key_default(declared[name])) for name in field.list_keys)
 
 
-def _key_default(field: Field) -> Any:
+def _list_map_key_default(field: Field) -> Any:
     if field.default:
         return msgspec.json.decode(field.default)
     return _ZEROS.get(field.type.name) if field.presence == "scalar-always" else None

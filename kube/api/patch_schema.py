@@ -14,7 +14,7 @@ from kube.base.on_demand import cached_property
 _TYPE_META = ("kind", "apiVersion")
 
 
-class StructSchema:
+class GoStructPatchSchema:
     """The patch schema of a Go struct that is listed in ``fields.tsv``. Implements ``strategic.PatchSchema``."""
 
     def __init__(self, package: str, name: str) -> None:
@@ -33,11 +33,11 @@ class StructSchema:
             raise UnknownFieldError(f"{self._package.rpartition('/')[2]}.{self._name}", json_name)
         return field
 
-    def child(self, json_name: str) -> PatchSchema:
+    def field_schema(self, json_name: str) -> PatchSchema:
         field = self._lookup_field(json_name)
         return UNTYPED if field is None else _schema_for_go_type(field.type)
 
-    def strategies(self, json_name: str) -> tuple[str, ...]:
+    def patch_strategies(self, json_name: str) -> tuple[str, ...]:
         field = self._lookup_field(json_name)
         return tuple(field.patch_strategy.split(",")) if field is not None and field.patch_strategy else ()
 
@@ -54,10 +54,10 @@ class MapSchema:
     def __init__(self, item: PatchSchema) -> None:
         self._item = item
 
-    def child(self, json_name: str) -> PatchSchema:  # noqa: ARG002  # required by the protocol
+    def field_schema(self, json_name: str) -> PatchSchema:  # noqa: ARG002  # required by the protocol
         return self._item
 
-    def strategies(self, json_name: str) -> tuple[str, ...]:  # noqa: ARG002  # required by the protocol
+    def patch_strategies(self, json_name: str) -> tuple[str, ...]:  # noqa: ARG002  # required by the protocol
         return ()
 
     def merge_key(self, json_name: str) -> str:  # noqa: ARG002  # required by the protocol
@@ -65,19 +65,19 @@ class MapSchema:
 
 
 @cache
-def _struct_schema(package: str, name: str) -> StructSchema:
-    return StructSchema(package, name)
+def _get_struct_patch_schema(package: str, name: str) -> GoStructPatchSchema:
+    return GoStructPatchSchema(package, name)
 
 
 def _schema_for_go_type(go_type: GoType) -> PatchSchema:
     """Returns the patch schema for a Go type, or for its elements if it is a list."""
     if not go_type.is_struct:
         return UNTYPED
-    struct = _struct_schema(go_type.package, go_type.name)
+    struct = _get_struct_patch_schema(go_type.package, go_type.name)
     return MapSchema(struct) if "map" in go_type.wrappers else struct
 
 
-def type_key(cls: type) -> tuple[str, str]:
+def go_package_and_type_name(cls: type) -> tuple[str, str]:
     """Returns the package and name under which ``fields.tsv`` lists a generated Struct, such as ``("apps/v1",
     "Deployment")``.
     """
@@ -89,4 +89,4 @@ def type_key(cls: type) -> tuple[str, str]:
 
 
 def patch_schema(cls: type) -> PatchSchema:
-    return _struct_schema(*type_key(cls))
+    return _get_struct_patch_schema(*go_package_and_type_name(cls))

@@ -17,19 +17,19 @@ class RemoteResource(Resource, frozen=True, kw_only=True):
 
     @property
     def objects(self) -> ObjectHandler:
-        return _schemaless_objects(self.api_version, self.kind)
+        return _build_schemaless_object_handler(self.api_version, self.kind)
 
     @property
     def storage_version_hash(self) -> str:
         return self.entry.storage_version_hash
 
     @property
-    def fingerprint(self) -> bytes:
+    def openapi_fingerprint(self) -> bytes:
         return encode((self.gvk, self.entry))
 
 
 @memoize(256)
-def _schemaless_objects(api_version: str, kind: str) -> ObjectHandler:
+def _build_schemaless_object_handler(api_version: str, kind: str) -> ObjectHandler:
     return CustomObjectHandler(api_version, kind, JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True))
 
 

@@ -191,7 +191,7 @@ def _all_type_keys() -> tuple[tuple[str, str], ...]:
 
 
 @memoize(_CACHE_SIZE)
-def _package_lines(package: str) -> str:
+def _tsv_lines_for_package(package: str) -> str:
     """Returns the lines of ``fields.tsv`` for one package, each preceded by a newline."""
     text, start = _read_fields_tsv(), f"\n{package}\t"
     first, last = text.find(start), text.rfind(start)
@@ -199,11 +199,11 @@ def _package_lines(package: str) -> str:
 
 
 @memoize(_CACHE_SIZE)
-def _type_rows(package: str, name: str) -> tuple[list[str], ...]:
+def _read_field_rows_for_type(package: str, name: str) -> tuple[list[str], ...]:
     """Returns a type's lines in ``fields.tsv`` without the package and name columns, or an empty tuple for an
     unknown type.
     """
-    lines, start = _package_lines(package), f"\n{package}\t{name}\t"
+    lines, start = _tsv_lines_for_package(package), f"\n{package}\t{name}\t"
     rows = []
     at = lines.find(start)
     while at >= 0 and lines.startswith(start, at):
@@ -220,7 +220,10 @@ def type_names_in_package(package: str) -> tuple[str, ...]:
 
 def is_kind(package: str, name: str) -> bool:
     """Whether the type has ``kind`` and ``apiVersion``."""
-    return any(row[0] == "(inline)" and row[1].endswith("TypeMeta") for row in _type_rows(package, name))
+    return any(
+        row[0] == "(inline)" and row[1].endswith("TypeMeta")
+        for row in _read_field_rows_for_type(package, name)
+    )
 
 
 @memoize(_CACHE_SIZE)
@@ -230,7 +233,7 @@ def fields_of(package: str, name: str) -> tuple[Field, ...]:
     Returns an empty tuple for a type that has no fields, or that ``fields.tsv`` does not declare.
     """
     fields: list[Field] = []
-    for row in _type_rows(package, name):
+    for row in _read_field_rows_for_type(package, name):
         if row[0] != "(inline)":
             fields.append(_parse_field_row(package, row))
         elif not row[1].endswith("TypeMeta"):
@@ -244,7 +247,7 @@ def protobuf_fields(package: str, name: str) -> tuple[Field, ...]:
     """Returns the fields of a type's protobuf message. An inlined struct is a single field with an empty name."""
     return tuple(
         _parse_field_row(package, ["" if row[0] == "(inline)" else row[0], *row[1:]])
-        for row in _type_rows(package, name)
+        for row in _read_field_rows_for_type(package, name)
         if row[4]
     )
 

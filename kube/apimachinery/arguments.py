@@ -50,7 +50,7 @@ def unknown_argument_error(owner: str, name: str, known: Collection[str]) -> Typ
     return TypeError(f"{owner} got an unexpected keyword argument {name!r}: {hint}")
 
 
-def no_conversion(value: Any) -> Any:
+def identity_converter(value: Any) -> Any:
     """A no-op converter, for arguments that accept more than their annotation or are checked elsewhere."""
     return value
 
@@ -94,7 +94,8 @@ def _wrap_with_type_checks(
     usual = {
         name: {get_origin(form) or form for form in _union_members(each.annotation)} - {*_LISTS, Mapping}
         for name, each in parameters.items()
-        if each.annotation is not each.empty and all(map(_is_checkable, _union_members(each.annotation)))
+        if each.annotation is not each.empty
+        and all(map(_is_isinstance_checkable, _union_members(each.annotation)))
     }
     """Maps each checked argument to the types that are accepted without further inspection."""
     if not usual:
@@ -129,7 +130,7 @@ def _wrap_with_type_checks(
 def _type_error_message(path: str, value: Any, form: Any) -> str:
     """Returns an error message if the value or one of its items has the wrong type, or an empty string."""
     forms = _union_members(form)
-    if not all(map(_is_checkable, forms)):
+    if not all(map(_is_isinstance_checkable, forms)):
         return ""
     inner = [
         _item_type_error_message(path, value, each)
@@ -164,7 +165,7 @@ def _is_instance(value: Any, kind: type) -> bool:
     return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))
 
 
-def _is_checkable(form: Any) -> bool:
+def _is_isinstance_checkable(form: Any) -> bool:
     kind = get_origin(form) or form
     return isinstance(kind, type) and kind not in (Any, type) and not getattr(kind, "_is_protocol", False)
 

@@ -84,18 +84,18 @@ class ConfigFile:
         lenient: bool = False,
         verbatim: bool = False,
     ) -> None:
-        self._data = decode_text(content, source).encode() if isinstance(content, bytes) else None
+        self._data = decode_config_text(content, source).encode() if isinstance(content, bytes) else None
         self._source = source
         self._lenient = lenient
         self._verbatim = verbatim
-        tree = msgspec.to_builtins(content) if self._data is None else self._parse(self._data)
+        tree = msgspec.to_builtins(content) if self._data is None else self._parse_document(self._data)
         self._tree: Any = {} if tree is None else tree
 
     def decode(self, form: type[F], decode: Decode | None = None) -> F:
         tree = [] if self._tree == {} and get_origin(form) is list else self._tree  # an empty file
-        return self.decode_part(tree, (), form, decode)
+        return self.decode_subtree(tree, (), form, decode)
 
-    def decode_kind(self, form: type[F], kind: str, versions: Sequence[str]) -> F:
+    def decode_versioned_config(self, form: type[F], kind: str, versions: Sequence[str]) -> F:
         """Decodes a Kubernetes configuration object. A mapping passed from Python may omit kind and apiVersion."""
         if isinstance(self._tree, dict):
             defaults = (kind, versions[0]) if self._data is None else ("", "")
@@ -111,27 +111,27 @@ class ConfigFile:
                 raise self.error_at(("kind" if given != kind else "apiVersion",), why)
         return self.decode(form)
 
-    def decode_part(self, tree: Any, at: Path, form: type[F], decode: Decode | None = None) -> F:
+    def decode_subtree(self, tree: Any, at: Path, form: type[F], decode: Decode | None = None) -> F:
         """Decodes the subtree at path ``at``. Use it when the subtree's type depends on other fields."""
         tree = self._drop_null_fields(tree, at, form)
         try:
             return msgspec.convert(tree, ensure_decoder(form), str_keys=True, dec_hook=decode)
         except msgspec.ValidationError as error:
-            steps, why = _explain_error(error, form, tree, decode)
+            steps, why = _locate_and_describe_error(error, form, tree, decode)
             raise self.error_at((*at, *steps), why) from None
 
     def raise_for_errors(self, errors: Iterable[validation.FieldError]) -> None:
         """Raises a single ConfigFileError for all of the validation errors, if there are any."""
         if located := [self.error_at(parse_path(error.field), error.body, error.field) for error in errors]:
-            raise ConfigFileError("", 0, "", validation.aggregate(located))
+            raise ConfigFileError("", 0, "", validation.aggregate_error_messages(located))
 
     def error_at(self, steps: Path, why: str, field: str = "") -> ConfigFileError:
         """Returns the error for the value at a path. ``field`` overrides the field name in the message."""
         return ConfigFileError(
-            self._source, find_line(self._data or b"", steps), field or _format_path(steps), why
+            self._source, find_line(self._data or b"", steps), field or _format_field_path(steps), why
         )
 
-    def _parse(self, data: bytes) -> Any:
+    def _parse_document(self, data: bytes) -> Any:
         repeated: list[str] = []
         try:
             found = yaml_to_json(data, repeated)
@@ -153,17 +153,17 @@ class ConfigFile:
         """Returns the tree without null fields. A field is null, for example, if all entries of its YAML
         section are commented out.
         """
-        form = _unwrap_type(form)
+        form = _unwrap_type_annotation(form)
         if self._verbatim and form is str and isinstance(tree, int | float):
             return _locate_value(self._data or b"", at)[1] or tree
         if isinstance(tree, list | tuple) and get_origin(form) in (list, tuple):
             return [
-                self._drop_null_fields(item, (*at, index), _child_type(form, index))
+                self._drop_null_fields(item, (*at, index), _field_or_item_type(form, index))
                 for index, item in enumerate(tree)
             ]
         if isinstance(tree, dict) and get_origin(form) in (dict, Mapping):
             return {
-                key: self._drop_null_fields(item, (*at, key), _child_type(form, key))
+                key: self._drop_null_fields(item, (*at, key), _field_or_item_type(form, key))
                 for key, item in tree.items()
             }
         if not isinstance(tree, dict) or not (fields := _struct_field_types(form)):
@@ -184,13 +184,13 @@ def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None =
     return ConfigFile(data, source).decode(form, decode)
 
 
-def decode_text(data: bytes, source: str, warnings: list[str] | None = None) -> str:
+def decode_config_text(data: bytes, source: str, warnings: list[str] | None = None) -> str:
     """Decodes a file's bytes, or raises ConfigFileError. If ``warnings`` is given, as for CSV files,
     Windows-1252 is accepted too.
     """
     try:
         if warnings is None:
-            return texts.decode(data)
+            return texts.decode_and_normalize_text(data)
         text, line = texts.decode_csv(data)
     except texts.EncodingError as error:
         raise ConfigFileError(source, error.line, "", error.why) from None
@@ -212,12 +212,12 @@ def parse_path(text: str) -> Path:
     return tuple(int(index) if index else key for key, index in _STEP.findall(text))
 
 
-def error_at(data: bytes, source: str, steps: Path, why: str) -> ConfigFileError:
+def build_error_at_field_path(data: bytes, source: str, steps: Path, why: str) -> ConfigFileError:
     """Returns the error for the value at ``steps`` in ``data``, which must be valid YAML."""
-    return ConfigFileError(source, find_line(data, steps), _format_path(steps), why)
+    return ConfigFileError(source, find_line(data, steps), _format_field_path(steps), why)
 
 
-def _explain_error(
+def _locate_and_describe_error(
     error: msgspec.ValidationError, form: Any, tree: Any, decode: Decode | None
 ) -> tuple[Path, str]:
     """Returns the path of the invalid value in ``tree`` and a readable error message."""
@@ -226,13 +226,13 @@ def _explain_error(
     place, dots, _ = (parts[2] or "").partition("[...]")
     why, steps = parts[1], parse_path(place)
     for step in steps:
-        form, tree = _child_type(form, step), tree[step]
+        form, tree = _field_or_item_type(form, step), tree[step]
     if dots:  # msgspec omits mapping keys from error paths, so try each key to find the invalid one.
         for key, value in tree.items():
             try:
-                msgspec.convert(value, type=ensure_decoder(_child_type(form, key)), dec_hook=decode)
+                msgspec.convert(value, type=ensure_decoder(_field_or_item_type(form, key)), dec_hook=decode)
             except msgspec.ValidationError as inner:
-                rest, why = _explain_error(inner, _child_type(form, key), value, decode)
+                rest, why = _locate_and_describe_error(inner, _field_or_item_type(form, key), value, decode)
                 return (*steps, key, *rest), why
     if isinstance(cause := error.__cause__, FieldError):
         return (*steps, *cause.path), cause.why
@@ -249,7 +249,7 @@ def _explain_error(
     if why.startswith(_NO_CHOICE):
         return (
             steps,
-            f"there is no such value: {suggest_name(str(tree), get_args(_unwrap_type(form)), 'values')}",
+            f"there is no such value: {suggest_name(str(tree), get_args(_unwrap_type_annotation(form)), 'values')}",
         )
     return steps, f"{why[:1].lower()}{why[1:]}"
 
@@ -260,7 +260,7 @@ def suggest_name(given: str, allowed: Sequence[str], what: str) -> str:
     return f"did you mean {near[0]}?" if near else f"the {what} are {', '.join(allowed)}"
 
 
-def _unwrap_type(form: Any) -> Any:
+def _unwrap_type_annotation(form: Any) -> Any:
     """Returns ``T`` for ``T | None`` and ``Annotated[T, ...]``."""
     while get_origin(form) in (Annotated, Union, UnionType):
         form = next(each for each in get_args(form) if each is not NoneType)
@@ -273,16 +273,16 @@ def _struct_field_types(form: Any) -> dict[str, Any]:
     return {each.encode_name: each.type for each in msgspec.structs.fields(form)} if is_struct else {}
 
 
-def _child_type(form: Any, step: str | int) -> Any:
+def _field_or_item_type(form: Any, step: str | int) -> Any:
     """Returns the type of a struct field, or the item type of a list or mapping."""
-    form = _unwrap_type(form)
+    form = _unwrap_type_annotation(form)
     if isinstance(step, str) and (fields := _struct_field_types(form)):
         return fields[step]
     arguments = get_args(form)
     return (arguments[0] if isinstance(step, int) else arguments[-1]) if arguments else Any
 
 
-def _format_path(steps: Path) -> str:
+def _format_field_path(steps: Path) -> str:
     """Formats a path as in ``nodes[0].count``."""
     return "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in steps).lstrip(".")
 
@@ -298,7 +298,7 @@ def _locate_value(data: bytes, steps: Path) -> tuple[int, str]:
 
     loader: Any = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
     try:
-        node: Any = next(iter(yaml.compose_all(texts.decode(data), Loader=loader)), None)
+        node: Any = next(iter(yaml.compose_all(texts.decode_and_normalize_text(data), Loader=loader)), None)
     except yaml.YAMLError:  # some JSON is not YAML
         return 0, ""
     found = 0 if node is None else node.start_mark.line

@@ -13,11 +13,11 @@ from typing import Any, Final, Self
 
 from msgspec.structs import replace
 
-from kube.apimachinery.field import FieldError, aggregate
+from kube.apimachinery.field import FieldError, aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import Status, StatusCause, StatusDetails
 from kube.apimachinery.version import GroupKind, GroupResource
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 from kube.base.errors import PicklableError
 
 UNAUTHORIZED: Final = "Unauthorized"
@@ -157,7 +157,7 @@ def _to_group_resource(resource: Resource) -> GroupResource:
     return GroupResource.parse(resource) if isinstance(resource, str) else resource
 
 
-def _object_error(
+def _build_named_object_error(
     code: int, reason: str, resource: GroupResource, name: str, message: str, *, retry: int = 0
 ) -> ApiError:
     details = StatusDetails(
@@ -168,19 +168,21 @@ def _object_error(
 
 def not_found(resource: Resource, name: str) -> ApiError:
     resource = _to_group_resource(resource)
-    return _object_error(404, NOT_FOUND, resource, name, f"{resource} {quote(name)} not found")
+    return _build_named_object_error(404, NOT_FOUND, resource, name, f"{resource} {quote(name)} not found")
 
 
 def already_exists(resource: Resource, name: str) -> ApiError:
     resource = _to_group_resource(resource)
-    return _object_error(409, ALREADY_EXISTS, resource, name, f"{resource} {quote(name)} already exists")
+    return _build_named_object_error(
+        409, ALREADY_EXISTS, resource, name, f"{resource} {quote(name)} already exists"
+    )
 
 
 def generate_name_conflict(resource: Resource, name: str, retry_after_seconds: int) -> ApiError:
     """Returns the error for when no unused name was found for metadata.generateName."""
     resource = _to_group_resource(resource)
     message = f"{resource} {quote(name)} already exists, the server was not able to generate a unique name for the object"
-    return _object_error(409, ALREADY_EXISTS, resource, name, message, retry=retry_after_seconds)
+    return _build_named_object_error(409, ALREADY_EXISTS, resource, name, message, retry=retry_after_seconds)
 
 
 def unauthorized(message: str = "") -> ApiError:
@@ -195,19 +197,19 @@ def forbidden(resource: Resource, name: str, why: object) -> ApiError:
         message = f"{resource} {quote(name)} is forbidden: {why}"
     else:
         message = f"{resource} is forbidden: {why}"
-    return _object_error(403, FORBIDDEN, resource, name, message)
+    return _build_named_object_error(403, FORBIDDEN, resource, name, message)
 
 
 def method_not_supported(resource: Resource, verb: str) -> ApiError:
     resource = _to_group_resource(resource)
     message = f"{verb} is not supported on resources of kind {quote(str(resource))}"
-    return _object_error(405, METHOD_NOT_ALLOWED, resource, "", message)
+    return _build_named_object_error(405, METHOD_NOT_ALLOWED, resource, "", message)
 
 
 def conflict(resource: Resource, name: str, why: object = OBJECT_MODIFIED) -> ApiError:
     resource = _to_group_resource(resource)
     message = f"Operation cannot be fulfilled on {resource} {quote(name)}: {why}"
-    return _object_error(409, CONFLICT, resource, name, message)
+    return _build_named_object_error(409, CONFLICT, resource, name, message)
 
 
 def gone(message: str) -> ApiError:
@@ -225,14 +227,16 @@ def too_old_resource_version(asked: int | str, oldest: int | str) -> ApiError:
 
 def invalid(kind: GroupKind | str, name: str, errors: Sequence[FieldError]) -> ApiError:
     """Returns the error for an invalid object. `kind` may be a string of the form `Kind` or `Kind.group`."""
-    spend(_COST_PER_ERROR * len(errors))
+    charge_loop_work_budget(_COST_PER_ERROR * len(errors))
     kind = GroupKind.parse(kind) if isinstance(kind, str) else kind
     message = f"{kind} {quote(name)} is invalid"
     causes = tuple(
         StatusCause(reason=error.type.value, message=error.body, field=error.field) for error in errors
     )
     if causes:
-        message = f"{message}: {aggregate(f'{cause.field}: {cause.message}' for cause in causes)}"
+        message = (
+            f"{message}: {aggregate_error_messages(f'{cause.field}: {cause.message}' for cause in causes)}"
+        )
     return ApiError(
         422, INVALID, message, StatusDetails(group=kind.group, kind=kind.kind, name=name, causes=causes)
     )
@@ -256,7 +260,9 @@ def server_timeout(resource: Resource, operation: str, retry_after_seconds: int)
     message = (
         f"The {operation} operation against {resource} could not be completed at this time, please try again."
     )
-    return _object_error(500, SERVER_TIMEOUT, resource, operation, message, retry=retry_after_seconds)
+    return _build_named_object_error(
+        500, SERVER_TIMEOUT, resource, operation, message, retry=retry_after_seconds
+    )
 
 
 def internal_error(why: object) -> ApiError:
@@ -264,13 +270,13 @@ def internal_error(why: object) -> ApiError:
     return ApiError(500, INTERNAL_ERROR, f"Internal error occurred: {why}", details)
 
 
-def timeout(message: str, retry_after_seconds: int = 0) -> ApiError:
+def timeout_error(message: str, retry_after_seconds: int = 0) -> ApiError:
     """Returns the error for a request that timed out but may still complete."""
     details = StatusDetails(retry_after_seconds=retry_after_seconds)
     return ApiError(504, TIMEOUT, f"Timeout: {message}", details)
 
 
-def too_large_resource_version(asked: int, current: int, retry_after_seconds: int) -> ApiError:
+def resource_version_too_large_error(asked: int, current: int, retry_after_seconds: int) -> ApiError:
     """Returns the error for a resource version that the store has not reached yet."""
     cause = StatusCause(reason=CAUSE_RESOURCE_VERSION_TOO_LARGE, message="Too large resource version")
     details = StatusDetails(retry_after_seconds=retry_after_seconds, causes=(cause,))
@@ -330,7 +336,7 @@ def generic_server_response(
     body as a cause.
     """
     resource = _to_group_resource(resource)
-    reason, message = _generic_reason(code, verb, server_message)
+    reason, message = _default_reason_and_message(code, verb, server_message)
     if resource.resource or resource.group:
         what = f"{resource} {name}" if name else str(resource)
         message = f"{message} ({verb.lower()} {what})"
@@ -355,7 +361,7 @@ def method_not_allowed() -> ApiError:
     return generic_server_response(405, "")
 
 
-def _generic_reason(code: int, verb: str, server_message: str) -> tuple[str, str]:
+def _default_reason_and_message(code: int, verb: str, server_message: str) -> tuple[str, str]:
     if code == 409 and verb == "POST":
         return ALREADY_EXISTS, _GENERIC[409][1]
     if code == 406 and server_message in ("", "unknown"):
@@ -435,7 +441,7 @@ def is_too_many_requests(error: BaseException | None) -> bool:
     return isinstance(error, ApiError) and (error.reason == TOO_MANY_REQUESTS or error.code == 429)
 
 
-class ignoring:  # noqa: N801  # lowercase, like contextlib.suppress
+class ignoring_errors:  # noqa: N801  # lowercase, like contextlib.suppress
     """Suppresses errors that match any of the predicates: ``with ignoring(is_not_found, is_conflict): ...``"""
 
     def __init__(self, *tests: Callable[[BaseException], bool]) -> None:

@@ -89,15 +89,15 @@ _WITHOUT_VALUE: Final = frozenset(
 )
 
 
-class _Omitted(Enum):
+class _OmittedValueMarker(Enum):
     VALUE = "<value omitted>"
 
 
-OMITTED: Final = _Omitted.VALUE
+OMITTED: Final = _OmittedValueMarker.VALUE
 """A sentinel for a value that is omitted from the error message."""
 
 
-class NamedText(str):
+class GoNamedString(str):
     """A string that has a named type in Go. Errors print it as JSON, whereas plain strings are printed with
     Go's `%q`.
     """
@@ -136,7 +136,7 @@ class FieldError(msgspec.Struct, frozen=True):
 def _format_value(value: object) -> str:
     if value is None or value is ZERO_TIME or value == ():  # Upstream prints an empty list as nil.
         return "null"
-    if isinstance(value, NamedText):
+    if isinstance(value, GoNamedString):
         value = str(value)
     elif isinstance(value, str):
         return quote(_truncate(value))
@@ -206,7 +206,7 @@ def too_many(path: Path, actual: int, most: int) -> FieldError:
     return FieldError(FieldErrorType.TOO_MANY, str(path), actual if actual >= 0 else OMITTED, detail)
 
 
-def aggregate(messages: Iterable[object]) -> str:
+def aggregate_error_messages(messages: Iterable[object]) -> str:
     """Joins the messages as `[a, b]`, without duplicates."""
     distinct = list(dict.fromkeys(map(str, messages)))
     return f"[{', '.join(distinct)}]" if len(distinct) > 1 else "".join(distinct)

@@ -59,7 +59,7 @@ EVERYTHING: Final = Selector()
 
 
 @memoize(1024)
-def parse(text: str) -> Selector:
+def parse_field_selector(text: str) -> Selector:
     """Parses a selector. Terms are sorted, and empty ones are dropped. Raises FieldSelectorError."""
     if len(text) > MAX_LENGTH:
         raise FieldSelectorError(f"invalid selector: may not be more than {MAX_LENGTH} bytes")

@@ -43,13 +43,13 @@ _DATE: Final = re.compile("([0-9]{4})(-[0-9]{2}-[0-9]{2})")
 _CLOCK: Final = re.compile(r"([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})")
 
 
-def _regex_validator(pattern: str) -> Callable[[str], bool]:
+def _make_regex_validator(pattern: str) -> Callable[[str], bool]:
     compiled = re.compile(pattern, re.ASCII)
     return lambda text: compiled.fullmatch(text) is not None
 
 
 def _uuid_validator(version: str = _HEX, variant: str = _HEX) -> Callable[[str], bool]:
-    return _regex_validator(
+    return _make_regex_validator(
         rf"{_HEX}{{8}}-?{_HEX}{{4}}-?{version}{_HEX}{{3}}-?{variant}{_HEX}{{3}}-?{_HEX}{{12}}"
     )
 
@@ -190,13 +190,13 @@ def _unit_nanoseconds(name: str) -> int:
     return _UNITS.get(prefix, 0)
 
 
-_LONG_NAME: Final = _regex_validator(rf"{_SHORT_NAME}(?:\.{_SHORT_NAME})*")
-_SHORT_NAME_ONLY: Final = _regex_validator(_SHORT_NAME)
-_SSN: Final = _regex_validator("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}")
+_LONG_NAME: Final = _make_regex_validator(rf"{_SHORT_NAME}(?:\.{_SHORT_NAME})*")
+_SHORT_NAME_ONLY: Final = _make_regex_validator(_SHORT_NAME)
+_SSN: Final = _make_regex_validator("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}")
 
 FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
-    "bsonobjectid": _regex_validator(rf"{_HEX}{{24}}"),
-    "byte": _regex_validator(
+    "bsonobjectid": _make_regex_validator(rf"{_HEX}{{24}}"),
+    "byte": _make_regex_validator(
         "(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=|[A-Za-z0-9+/]{4})"
     ),
     "cidr": _is_cidr,
@@ -205,7 +205,7 @@ FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "datetime": _is_date_time,
     "duration": partial(_is_parsable, parse_duration),
     "email": _is_email,
-    "hexcolor": _regex_validator(rf"#?(?:{_HEX}{{3}}|{_HEX}{{6}})"),
+    "hexcolor": _make_regex_validator(rf"#?(?:{_HEX}{{3}}|{_HEX}{{6}})"),
     "hostname": _is_hostname,
     "ipv4": lambda text: _is_ip_address(text, ".", leading_zeros=True),
     "ipv6": lambda text: _is_ip_address(text, ":", leading_zeros=False),
@@ -216,7 +216,7 @@ FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "k8sshortname": lambda text: len(text) <= 63 and _SHORT_NAME_ONLY(text),
     "mac": _is_mac,
     "password": lambda _: True,
-    "rgbcolor": _regex_validator(rf"rgb\({_BYTE},{_BYTE},{_BYTE}\)"),
+    "rgbcolor": _make_regex_validator(rf"rgb\({_BYTE},{_BYTE},{_BYTE}\)"),
     "ssn": lambda text: len(text) == 11 and _SSN(text),
     "uri": partial(_is_parsable, parse_request_uri),
     "uuid": _uuid_validator(),

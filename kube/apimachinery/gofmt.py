@@ -25,7 +25,7 @@ def quote(text: str) -> str:
     """Quotes a string like Go's `strconv.Quote` (`%q`)."""
     if text.isascii() and text.isprintable() and '"' not in text and "\\" not in text:
         return f'"{text}"'
-    return f'"{_UNUSUAL.sub(_escape_match, text)}"'
+    return f'"{_UNUSUAL.sub(_escape_regex_match, text)}"'
 
 
 def quote_all(values: Iterable[str]) -> str:
@@ -33,7 +33,7 @@ def quote_all(values: Iterable[str]) -> str:
     return f"[{' '.join(map(quote, values))}]"
 
 
-def _escape_match(run: re.Match[str]) -> str:
+def _escape_regex_match(run: re.Match[str]) -> str:
     text = run[0]
     if text.isascii():
         return text.translate(_ESCAPES)

@@ -54,9 +54,9 @@ class JSONPath:
 
     def find(self, tree: JsonTree) -> list[JsonTree]:
         """Returns the values at the path. Raises JSONPathError."""
-        return self.find_in_all([tree])
+        return self.find_in_documents([tree])
 
-    def find_in_all(self, found: list[JsonTree]) -> list[JsonTree]:
+    def find_in_documents(self, found: list[JsonTree]) -> list[JsonTree]:
         """Returns the values at the path in each of the given trees."""
         for step in self._steps:
             found = list(islice(step(found), MAX_VALUES + 1))
@@ -66,12 +66,12 @@ class JSONPath:
 
 
 @memoize(1024)
-def parse(text: str) -> JSONPath:
+def parse_jsonpath(text: str) -> JSONPath:
     """Parses a JSONPath expression. Raises JSONPathError."""
-    return JSONPath(_parse_steps(text))
+    return JSONPath(_parse_path_segments(text))
 
 
-def _parse_steps(text: str) -> Iterator[Step]:
+def _parse_path_segments(text: str) -> Iterator[Step]:
     at = 0
     while at < len(text) and (char := text[at]) != "}":  # upstream puts the path between braces
         if text.startswith("[?(", at):
@@ -81,7 +81,7 @@ def _parse_steps(text: str) -> Iterator[Step]:
         elif text.startswith("....", at):
             raise JSONPathError("invalid multiple recursive descent")
         elif text.startswith("..", at):
-            yield _recursive_descent_step
+            yield _evaluate_recursive_descent
             at += 1 if text[at + 2 : at + 3].isalnum() else 2
         elif char in " @$":
             at += 1
@@ -89,26 +89,26 @@ def _parse_steps(text: str) -> Iterator[Step]:
             end = text.find("]", at)
             if end < 0:
                 raise JSONPathError("unterminated array")
-            yield _parse_subscript(text[at + 1 : end])
+            yield _parse_bracket_subscript(text[at + 1 : end])
             at = end + 1
         elif char in "\"'":
             end = _find_closing_quote(text, at + 1, char)
-            yield _constant_step(_unescape_string(text[at + 1 : end], char))
+            yield _build_constant_evaluator(_unescape_string(text[at + 1 : end], char))
             at = end + 1
         elif char == ".":
             found = _FIELD.match(text, at + 1)
             assert found is not None
-            yield _wildcard_step if found[0] == "*" else _field_step(found[0].replace("\\", ""))
+            yield _evaluate_wildcard if found[0] == "*" else _build_field_accessor(found[0].replace("\\", ""))
             at = found.end()
         elif (found := _NUMBER.match(text, at)) is not None:
-            yield _constant_step(_parse_number(found[0]))
+            yield _build_constant_evaluator(_parse_number(found[0]))
             at = found.end()
         elif (found := _WORD.match(text, at)) is not None and (char.isalnum() or char == "_"):
             word = found[0]
             yield (
-                _constant_step(word == "true")
+                _build_constant_evaluator(word == "true")
                 if word in ("true", "false")
-                else _failing_step(f"identifier {word}")
+                else _make_error_raising_step(f"identifier {word}")
             )
             at = found.end()
         else:
@@ -171,52 +171,52 @@ def _find_filter_end(text: str, at: int) -> int:
     return at
 
 
-def _constant_step(value: JsonTree) -> Step:
+def _build_constant_evaluator(value: JsonTree) -> Step:
     return lambda found: [value] * len(found)
 
 
-def _failing_step(what: str) -> Step:
+def _make_error_raising_step(what: str) -> Step:
     """Returns a step that raises an error when it is evaluated. Upstream also reports these errors during
     evaluation rather than parsing, which leaves the printer column empty.
     """
 
-    def fail(_: list[JsonTree]) -> list[JsonTree]:
+    def raise_unrecognized(_: list[JsonTree]) -> list[JsonTree]:
         raise JSONPathError(f"unrecognized {what}")
 
-    return fail
+    return raise_unrecognized
 
 
-def _field_step(name: str) -> Step:
+def _build_field_accessor(name: str) -> Step:
     return lambda found: [value[name] for value in found if isinstance(value, dict) and name in value]
 
 
-def _children(value: JsonTree) -> Sequence[JsonTree]:
+def _child_values(value: JsonTree) -> Sequence[JsonTree]:
     if isinstance(value, dict):
         return tuple(value.values())
     return value if isinstance(value, list) else ()
 
 
-def _wildcard_step(found: list[JsonTree]) -> Iterator[JsonTree]:
-    return (child for value in found for child in _children(value))
+def _evaluate_wildcard(found: list[JsonTree]) -> Iterator[JsonTree]:
+    return (child for value in found for child in _child_values(value))
 
 
-def _recursive_descent_step(found: list[JsonTree]) -> Iterator[JsonTree]:
+def _evaluate_recursive_descent(found: list[JsonTree]) -> Iterator[JsonTree]:
     """Yields all non-empty objects and lists, parents before their children."""
     stack = found[::-1]
     while stack:
         value = stack.pop()
-        if children := _children(value):
+        if children := _child_values(value):
             yield value
             stack += reversed(children)
 
 
-def _parse_subscript(text: str) -> Step:
+def _parse_bracket_subscript(text: str) -> Step:
     """Parses the content of brackets: an index, a slice, a quoted key, or a comma-separated union of them."""
     if "," in text:
-        parts = [parse(f"[{part.strip(' ')}]") for part in text.split(",")]
-        return lambda found: (value for part in parts for value in part.find_in_all(found))
+        parts = [parse_jsonpath(f"[{part.strip(' ')}]") for part in text.split(",")]
+        return lambda found: (value for part in parts for value in part.find_in_documents(found))
     if key := _KEY.fullmatch(text):
-        return parse(f".{key[1]}").find_in_all
+        return parse_jsonpath(f".{key[1]}").find_in_documents
     bounds = _SLICE.fullmatch(":" if text == "*" else text)
     if bounds is None:
         raise JSONPathError(f"invalid array index {text}")
@@ -243,12 +243,12 @@ def _parse_subscript(text: str) -> Step:
 def _parse_filter(text: str) -> Step:
     comparison = _COMPARISON.fullmatch(text)
     if comparison is None:
-        exists = parse(text)
+        exists = parse_jsonpath(text)
         return lambda found: filter(exists.find, _flatten_lists(found))
-    left, right = parse(comparison[1]), parse(comparison[3])
+    left, right = parse_jsonpath(comparison[1]), parse_jsonpath(comparison[3])
     compare = _COMPARISONS.get(comparison[2])
     if compare is None:
-        return _failing_step(f"filter operator {comparison[2]}")
+        return _make_error_raising_step(f"filter operator {comparison[2]}")
 
     def matches(element: JsonTree) -> bool:
         sides = left.find(element), right.find(element)

@@ -91,7 +91,7 @@ def new_requirement(
     """Creates and validates a Requirement. Raises SelectorError, whose message starts with `path`."""
     made = Requirement(key, operator, tuple(values))
     if errors := _validate_requirement(made, path):
-        raise SelectorError(field.aggregate(errors))
+        raise SelectorError(field.aggregate_error_messages(errors))
     return made
 
 
@@ -107,7 +107,7 @@ def _validate_requirement(term: Requirement, path: Path | None) -> list[FieldErr
     at = _child_path(path, "values")
     if operator not in _OPERATORS:
         errors.append(field.not_supported(_child_path(path, "operator"), operator, _OPERATORS))
-    elif complaint := _wrong_value_count_message(operator, len(values)):
+    elif complaint := _describe_wrong_value_count(operator, len(values)):
         errors.append(field.invalid(at, tuple(values), complaint))
     if operator in (GREATER_THAN, LESS_THAN):
         errors.extend(
@@ -121,7 +121,7 @@ def _validate_requirement(term: Requirement, path: Path | None) -> list[FieldErr
     return errors
 
 
-def _wrong_value_count_message(operator: str, count: int) -> str:
+def _describe_wrong_value_count(operator: str, count: int) -> str:
     if operator in (IN, NOT_IN):
         return "" if count else "for 'in', 'notin' operators, values set can't be empty"
     if operator in (EXISTS, DOES_NOT_EXIST):
@@ -206,7 +206,7 @@ EVERYTHING: Final = Selector()
 NOTHING: Final = Selector(selectable=False)
 
 
-def from_set(labels: Labels) -> Selector:
+def selector_from_set(labels: Labels) -> Selector:
     """Returns a selector that requires all of these labels. The labels are not validated."""
     return (
         Selector(Requirement(key, EQUALS, (value,)) for key, value in labels.items())
@@ -231,7 +231,7 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
     return Selector(terms) if terms else EVERYTHING
 
 
-def from_stored_selector(selector: LabelSelector | None) -> Selector:
+def parse_selector_or_match_nothing(selector: LabelSelector | None) -> Selector:
     """Converts a LabelSelector, treating a malformed one as matching nothing. Older releases stored such selectors."""
     try:
         return from_label_selector(selector)
@@ -239,7 +239,7 @@ def from_stored_selector(selector: LabelSelector | None) -> Selector:
         return NOTHING
 
 
-def may_match(selector: LabelSelector | Labels | None, labels: Labels) -> bool:
+def matches_without_validation(selector: LabelSelector | Labels | None, labels: Labels) -> bool:
     """Returns whether the labels match, assuming that the selector is valid.
 
     This is fifty times faster than validating the selector first, so use it to narrow down a search through
@@ -254,8 +254,10 @@ def may_match(selector: LabelSelector | Labels | None, labels: Labels) -> bool:
     )
 
 
-def stored_selector_matches(selector: LabelSelector | None, labels: Labels) -> bool:
-    return may_match(selector, labels) and from_stored_selector(selector).matches(labels)
+def labels_match_stored_selector(selector: LabelSelector | None, labels: Labels) -> bool:
+    return matches_without_validation(selector, labels) and parse_selector_or_match_nothing(selector).matches(
+        labels
+    )
 
 
 def format_label_selector(selector: LabelSelector | None) -> str:
@@ -267,7 +269,7 @@ def format_label_selector(selector: LabelSelector | None) -> str:
 
 
 @memoize(1024)
-def parse(text: str) -> Selector:
+def parse_label_selector(text: str) -> Selector:
     """Parses a selector such as `a=b,c!=d,e in (f,g),!h,x>1`. Raises SelectorError."""
     terms = _Parser(text).parse()
     return Selector(terms) if terms else EVERYTHING

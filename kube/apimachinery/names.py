@@ -230,7 +230,7 @@ def check_label_value(value: str) -> Complaints:
     return too_long if _VALUE_RE.fullmatch(value) else (*too_long, _VALUE_COMPLAINT)
 
 
-def _check_no_dot_segments(value: str) -> Complaints:
+def _check_no_leading_dot_segment(value: str) -> Complaints:
     if value in (".", ".."):
         return (f"must not be '{value}'",)
     return ("must not start with '..'",) if value.startswith("..") else ()
@@ -253,7 +253,7 @@ def check_config_map_key(value: str) -> Complaints:
     """Validates a ConfigMap or Secret key."""
     return (
         *_check_pattern_and_length(value, _CONFIG_KEY_RE, _CONFIG_KEY_COMPLAINT, DNS1123_SUBDOMAIN_MAX),
-        *_check_no_dot_segments(value),
+        *_check_no_leading_dot_segment(value),
     )
 
 
@@ -313,7 +313,7 @@ def name_is_dns_subdomain(name: str, prefix: bool = False) -> Complaints:
     return _check_dns1123_subdomain(_mask_trailing_dash(name) if prefix else name)
 
 
-def check_subdomain_any_prefix(name: str, prefix: bool = False) -> Complaints:
+def check_subdomain_unless_prefix(name: str, prefix: bool = False) -> Complaints:
     """Validates a DNS subdomain name, but accepts any generateName prefix."""
     return () if prefix else _check_dns1123_subdomain(name)
 

@@ -90,44 +90,44 @@ def _address_error_message(text: str) -> str:
     return f"ParseAddr({quote(text)}): {fault.message}{where}"
 
 
-class _ParseProblem(NamedTuple):
+class _IPParseFailure(NamedTuple):
     message: str
     at: str = ""
     """The rest of the input, starting at the error."""
 
 
-def _diagnose_ipv4(text: str) -> _ParseProblem:
+def _diagnose_ipv4(text: str) -> _IPParseFailure:
     fields, digits = 0, ""
     for index, char in enumerate(text):
         if "0" <= char <= "9":
             if digits == "0":
-                return _ParseProblem("IPv4 field has octet with leading zero")
+                return _IPParseFailure("IPv4 field has octet with leading zero")
             digits += char
             if int(digits) > 255:
-                return _ParseProblem("IPv4 field has value >255")
+                return _IPParseFailure("IPv4 field has value >255")
         elif char != ".":
-            return _ParseProblem("unexpected character", text[index:])
+            return _IPParseFailure("unexpected character", text[index:])
         elif not digits or index == len(text) - 1:
-            return _ParseProblem("IPv4 field must have at least one digit", text[index:])
+            return _IPParseFailure("IPv4 field must have at least one digit", text[index:])
         elif fields == 3:
-            return _ParseProblem("IPv4 address too long")
+            return _IPParseFailure("IPv4 address too long")
         else:
             fields, digits = fields + 1, ""
-    return _ParseProblem("IPv4 address too short") if fields < 3 else _NO_PROBLEM
+    return _IPParseFailure("IPv4 address too short") if fields < 3 else _NO_PROBLEM
 
 
-def _diagnose_ipv6(text: str) -> _ParseProblem:
+def _diagnose_ipv6(text: str) -> _IPParseFailure:
     rest, percent, zone = text.partition("%")
     if percent and not zone:
-        return _ParseProblem("zone must be a non-empty string")
+        return _IPParseFailure("zone must be a non-empty string")
     groups, ellipsis = 0, rest.startswith("::")
     rest = rest[2:] if ellipsis else rest
     while groups < _GROUPS:
         digits = len(rest) - len(rest.lstrip(hexdigits))
         if digits > 4:
-            return _ParseProblem("each group must have 4 or less digits", rest)
+            return _IPParseFailure("each group must have 4 or less digits", rest)
         if not digits:
-            return _ParseProblem("each colon-separated field must have at least one digit", rest)
+            return _IPParseFailure("each colon-separated field must have at least one digit", rest)
         if rest[digits : digits + 1] == ".":
             if (fault := _diagnose_embedded_ipv4(rest, groups, ellipsis)) is not _NO_PROBLEM:
                 return fault
@@ -137,38 +137,38 @@ def _diagnose_ipv6(text: str) -> _ParseProblem:
         if not rest:
             break
         if rest[0] != ":":
-            return _ParseProblem("unexpected character, want colon", rest)
+            return _IPParseFailure("unexpected character, want colon", rest)
         if len(rest) == 1:
-            return _ParseProblem("colon must be followed by more characters", rest)
+            return _IPParseFailure("colon must be followed by more characters", rest)
         rest = rest[1:]
         if rest[0] == ":":
             if ellipsis:
-                return _ParseProblem("multiple :: in address", rest)
+                return _IPParseFailure("multiple :: in address", rest)
             ellipsis, rest = True, rest[1:]
             if not rest:
                 break
     if rest:
-        return _ParseProblem("trailing garbage after address", rest)
+        return _IPParseFailure("trailing garbage after address", rest)
     if groups < _GROUPS:
-        return _ParseProblem("address string too short")
-    return _ParseProblem("the :: must expand to at least one field of zeros")
+        return _IPParseFailure("address string too short")
+    return _IPParseFailure("the :: must expand to at least one field of zeros")
 
 
-def _diagnose_embedded_ipv4(rest: str, groups: int, ellipsis: bool) -> _ParseProblem:
+def _diagnose_embedded_ipv4(rest: str, groups: int, ellipsis: bool) -> _IPParseFailure:
     """Returns the problem with `rest`, the IPv4 address embedded at the end of an IPv6 address."""
     if not ellipsis and groups != _GROUPS - 2:
-        return _ParseProblem("embedded IPv4 address must replace the final 2 fields of the address", rest)
+        return _IPParseFailure("embedded IPv4 address must replace the final 2 fields of the address", rest)
     if groups + 2 > _GROUPS:
-        return _ParseProblem("too many hex fields to fit an embedded IPv4 at the end of the address", rest)
+        return _IPParseFailure("too many hex fields to fit an embedded IPv4 at the end of the address", rest)
     return _diagnose_ipv4(rest)
 
 
-_NO_PROBLEM: Final = _ParseProblem("")
-_DIAGNOSERS: Final[dict[str, Callable[[str], _ParseProblem]]] = {
+_NO_PROBLEM: Final = _IPParseFailure("")
+_DIAGNOSERS: Final[dict[str, Callable[[str], _IPParseFailure]]] = {
     ".": _diagnose_ipv4,
     ":": _diagnose_ipv6,
-    "%": lambda _: _ParseProblem("missing IPv6 address"),
-    "": lambda _: _ParseProblem("unable to parse IP"),
+    "%": lambda _: _IPParseFailure("missing IPv6 address"),
+    "": lambda _: _IPParseFailure("unable to parse IP"),
 }
 """Maps the first punctuation mark of an address to the function that diagnoses it."""
 

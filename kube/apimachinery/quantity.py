@@ -14,7 +14,7 @@ from decimal import Decimal
 from enum import Enum
 from typing import Final, Self, cast
 
-from kube.apimachinery.scalar import PlainStr
+from kube.apimachinery.scalar import PlainStrMeta
 from kube.base.cache import memoize
 
 NANO: Final = 10**9
@@ -36,7 +36,7 @@ class QuantityError(ValueError):
     """Raised for an invalid quantity. The message matches upstream's."""
 
 
-class Format(Enum):
+class QuantityFormat(Enum):
     """The suffix style of a quantity, which is preserved when it is printed."""
 
     DECIMAL_SI = "DecimalSI"
@@ -55,7 +55,7 @@ _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
 """Maps each binary suffix to the maximum number of digits for which upstream prints a quantity as it was written."""
 
 
-class Quantity(str, metaclass=PlainStr):
+class Quantity(str, metaclass=PlainStrMeta):
     """A quantity in canonical form: `Quantity("0.5") == "500m"`. Equal strings are shared through a cache.
 
     Raises QuantityError for an invalid value.
@@ -65,11 +65,11 @@ class Quantity(str, metaclass=PlainStr):
 
     def __new__(cls, value: str | float) -> Self:
         if type(value) is str:
-            return cast("Self", canonicalize(value))
+            return cast("Self", canonicalize_quantity(value))
         if isinstance(value, bool) or not isinstance(value, int | float | str):
             raise QuantityError(_FORMAT_WRONG)
         text = format(Decimal(repr(value)), "f") if isinstance(value, float) else str(value)
-        return cast("Self", canonicalize(text))
+        return cast("Self", canonicalize_quantity(text))
 
 
 _FORMAT_WRONG: Final = f"quantities must match the regular expression '{_SPLIT}'"
@@ -78,12 +78,12 @@ _SUFFIX: Final = "unable to parse quantity's suffix"
 
 
 @memoize(_CACHED)
-def canonicalize(text: str) -> str:
+def canonicalize_quantity(text: str) -> str:
     """Returns the canonical form of a quantity, as `resource.Quantity.String()` prints it."""
     written = text.strip()
-    nano, style = _parse(written)
+    nano, style = _parse_nano_and_format(written)
     result = written if _keeps_original_spelling(written) else format_quantity(nano, style)
-    return text if result == text else canonicalize(result)
+    return text if result == text else canonicalize_quantity(result)
 
 
 def _keeps_original_spelling(text: str) -> bool:
@@ -105,7 +105,7 @@ def _keeps_original_spelling(text: str) -> bool:
 @memoize(_CACHED)
 def parse_quantity(text: str) -> int:
     """Returns the exact amount in nano-units."""
-    return _parse(text)[0]
+    return _parse_nano_and_format(text)[0]
 
 
 def as_scaled_int64(text: str) -> tuple[int, int] | None:
@@ -124,11 +124,11 @@ def as_scaled_int64(text: str) -> tuple[int, int] | None:
 
 
 @memoize(_CACHED)
-def quantity_format(text: str) -> Format:
-    return _parse(text)[1]
+def quantity_format(text: str) -> QuantityFormat:
+    return _parse_nano_and_format(text)[1]
 
 
-def _parse(text: str) -> tuple[int, Format]:
+def _parse_nano_and_format(text: str) -> tuple[int, QuantityFormat]:
     match = _SCAN.fullmatch(text)
     if match is None or not text:
         raise QuantityError(_FORMAT_WRONG)
@@ -138,23 +138,23 @@ def _parse(text: str) -> tuple[int, Format]:
     except ValueError:  # more digits than the interpreter converts
         raise QuantityError(_NUMERIC) from None
     if (binary := _BINARY.get(suffix)) is not None:
-        style = Format.BINARY_SI
+        style = QuantityFormat.BINARY_SI
         nano = min(_to_nano(mantissa << binary, -len(fraction)), _MAX_INT64 * NANO)
         if nano < NANO:
-            style = Format.DECIMAL_SI
+            style = QuantityFormat.DECIMAL_SI
     else:
         style, exponent = _decimal_exponent(suffix)
         nano = _to_nano(mantissa, exponent - len(fraction))
     return (-nano if sign == "-" else nano), style
 
 
-def _decimal_exponent(suffix: str) -> tuple[Format, int]:
+def _decimal_exponent(suffix: str) -> tuple[QuantityFormat, int]:
     if suffix in _DECIMAL:
-        return Format.DECIMAL_SI, _DECIMAL[suffix]
+        return QuantityFormat.DECIMAL_SI, _DECIMAL[suffix]
     match = _EXPONENT.fullmatch(suffix)
     if match is None or (exponent := int(match[1])) > _LARGEST_EXPONENT:
         raise QuantityError(_SUFFIX)
-    return Format.DECIMAL_EXPONENT, exponent
+    return QuantityFormat.DECIMAL_EXPONENT, exponent
 
 
 def _to_nano(mantissa: int, exponent: int) -> int:
@@ -171,7 +171,7 @@ def _power_of_ten(exponent: int) -> int:
     return cast("int", 10**exponent)
 
 
-def format_quantity(nano: int, style: Format = Format.DECIMAL_SI) -> str:
+def format_quantity(nano: int, style: QuantityFormat = QuantityFormat.DECIMAL_SI) -> str:
     """Formats an amount in nano-units as a canonical quantity.
 
     A binary quantity below 1024, or with a fraction, is printed with decimal suffixes.
@@ -180,7 +180,7 @@ def format_quantity(nano: int, style: Format = Format.DECIMAL_SI) -> str:
         return "0"
     magnitude = abs(nano)
     sign = "-" if nano < 0 else ""
-    if style is Format.BINARY_SI and magnitude >= 1024 * NANO and magnitude % NANO == 0:
+    if style is QuantityFormat.BINARY_SI and magnitude >= 1024 * NANO and magnitude % NANO == 0:
         number, power = magnitude // NANO, 0
         while number & 1023 == 0 and power < len(_BINARY_SUFFIX) - 1:
             number, power = number >> 10, power + 1
@@ -188,7 +188,7 @@ def format_quantity(nano: int, style: Format = Format.DECIMAL_SI) -> str:
     number, exponent = magnitude, -9
     while number % 1000 == 0:
         number, exponent = number // 1000, exponent + 3
-    suffix = None if style is Format.DECIMAL_EXPONENT else _DECIMAL_SUFFIX.get(exponent)
+    suffix = None if style is QuantityFormat.DECIMAL_EXPONENT else _DECIMAL_SUFFIX.get(exponent)
     if suffix is None:
         suffix = f"e{exponent}" if exponent else ""
     return f"{sign}{number}{suffix}"
@@ -207,13 +207,13 @@ def is_zero(quantity: Quantity) -> bool:
     return parse_quantity(quantity) == 0
 
 
-def compare(left: Quantity, right: Quantity) -> int:
+def compare_quantities(left: Quantity, right: Quantity) -> int:
     """Returns -1, 0 or 1 if left is less than, equal to or greater than right."""
     a, b = parse_quantity(left), parse_quantity(right)
     return (a > b) - (a < b)
 
 
-def _result_suffix_format(left: Quantity, right: Quantity) -> Format:
+def _result_suffix_format(left: Quantity, right: Quantity) -> QuantityFormat:
     return quantity_format(right if is_zero(left) else left)
 
 
@@ -227,7 +227,7 @@ def sub(left: Quantity, right: Quantity) -> Quantity:
     return from_nano(parse_quantity(left) - parse_quantity(right), _result_suffix_format(left, right))
 
 
-def from_nano(nano: int, style: Format = Format.DECIMAL_SI) -> Quantity:
+def from_nano(nano: int, style: QuantityFormat = QuantityFormat.DECIMAL_SI) -> Quantity:
     return Quantity(format_quantity(nano, style))
 
 

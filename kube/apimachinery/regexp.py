@@ -13,14 +13,14 @@ from weakref import WeakValueDictionary
 from kube.apimachinery import regexp_interpreter as interpreter
 from kube.apimachinery.regexp_classes import (
     REPETITION,
-    Alphabet,
     TooLargeError,
-    reduce_pattern,
-    tokenize,
+    UnicodeClassPartition,
+    reduce_pattern_alphabet,
+    tokenize_pattern,
     translate_class_names,
 )
 from kube.base.cache import memoize
-from kube.base.cost import LOOP_BUDGET, spend
+from kube.base.cost import LOOP_BUDGET, charge_loop_work_budget
 
 _MEMORY_LIMITS: Final = (256 << 10, 4 << 20)
 """The RE2 memory limits to try when compiling a pattern, in bytes. RE2 uses the memory that the compiled
@@ -60,7 +60,7 @@ class RegexpError(ValueError):
 class Regexp:
     """A compiled pattern. ``size`` is its instruction count, and ``max_bytes`` is the most memory that it can use."""
 
-    def __init__(self, program: Any, alphabet: Alphabet | None) -> None:
+    def __init__(self, program: Any, alphabet: UnicodeClassPartition | None) -> None:
         self._program = program
         self._alphabet = alphabet
         self.size: int = program.programsize
@@ -90,7 +90,7 @@ class Regexp:
     def _encode_input(self, text: str) -> bytes:
         """Encodes the input as bytes, which saves the RE2 wrapper from converting offsets to characters."""
         if self._alphabet is not None and not text.isascii():
-            spend(5 * len(text))
+            charge_loop_work_budget(5 * len(text))
             text = self._alphabet.reduce_string(text)
         return text.encode()
 
@@ -98,9 +98,9 @@ class Regexp:
 class _InterpretedRegexp(Regexp):
     def __init__(self, pattern: str) -> None:
         """Raises RegexpError and TooLargeError."""
-        parts = list(tokenize(pattern))
-        _check_syntax(parts)
-        self._program, self._alphabet = interpreter.parse(parts), None
+        parts = list(tokenize_pattern(pattern))
+        _check_pattern_syntax(parts)
+        self._program, self._alphabet = interpreter.compile_tokens(parts), None
         self.size = len(self._program)
         self.max_bytes = 100 * self.size
 
@@ -108,7 +108,7 @@ class _InterpretedRegexp(Regexp):
         return next(self.find_all(text), None) is not None
 
     def _match_spans(self, octets: bytes) -> Iterator[tuple[int, int]]:
-        spend(LOOP_BUDGET)
+        charge_loop_work_budget(LOOP_BUDGET)
         return interpreter.find_match_spans(self._program, octets, _compile_token)
 
 
@@ -123,7 +123,7 @@ def _compile_char_class(pattern: str) -> Any:
     return _compile_re2_program(pattern)
 
 
-def _check_syntax(parts: list[tuple[str, str]]) -> None:
+def _check_pattern_syntax(parts: list[tuple[str, str]]) -> None:
     """Raises RegexpError if the pattern has invalid syntax. To avoid compiling the pattern, this adds an
     unclosed group, so RE2 parses everything and then always fails.
     """
@@ -153,16 +153,16 @@ def compile_regexp(text: str) -> Regexp:
 
 
 def _compile(text: str) -> Regexp:
-    spend(10 * len(text))
+    charge_loop_work_budget(10 * len(text))
     pattern = text
     if "\\C" in text or "<" in text:
-        spend(30 * len(text))
-        pattern = "".join(_restrict_to_go_syntax(part) for part, _ in tokenize(text))
+        charge_loop_work_budget(30 * len(text))
+        pattern = "".join(_restrict_to_go_syntax(part) for part, _ in tokenize_pattern(text))
     try:
         if len(text) + sum(map(int, _COUNT.findall(text))) <= _MAX_LENGTH:
             with suppress(TooLargeError):
                 return _compile_with_re2(pattern)
-        spend(LOOP_BUDGET)
+        charge_loop_work_budget(LOOP_BUDGET)
         return _InterpretedRegexp(pattern)
     except TooLargeError:
         raise RegexpError("expression too large", text) from None
@@ -173,11 +173,11 @@ def _compile(text: str) -> Regexp:
 def _compile_with_re2(text: str) -> Regexp:
     pattern, alphabet = text, None
     if "\\p" in text or "\\P" in text:
-        spend(LOOP_BUDGET)
-        pattern, alphabet = reduce_pattern(pattern, _compile_re2_program)
+        charge_loop_work_budget(LOOP_BUDGET)
+        pattern, alphabet = reduce_pattern_alphabet(pattern, _compile_re2_program)
     if sum(int(count or 1) for count in _OPTIONAL.findall(text)) > _MAX_JOINED:
-        spend(LOOP_BUDGET)
-        pattern = _separate_repetitions(pattern)
+        charge_loop_work_budget(LOOP_BUDGET)
+        pattern = _separate_adjacent_repetitions(pattern)
     return Regexp(_compile_re2_program(pattern), alphabet)
 
 
@@ -190,12 +190,12 @@ def _restrict_to_go_syntax(part: str) -> str:
     return "(?:" if _NAMED_GROUP.fullmatch(part) else part
 
 
-def _separate_repetitions(pattern: str) -> str:
+def _separate_adjacent_repetitions(pattern: str) -> str:
     """Inserts empty groups so that RE2 does not merge ``a{0,9}a{0,9}`` into ``a{0,18}``, which compiles in
     quadratic time.
     """
     parts, is_repeated = [], False
-    for part, _ in tokenize(pattern):
+    for part, _ in tokenize_pattern(pattern):
         is_operator = REPETITION.fullmatch(part) is not None
         parts.append("()" + part if is_repeated and not is_operator else part)
         is_repeated = is_operator
@@ -220,5 +220,5 @@ def _compile_re2_program(pattern: str) -> Any:
         problem, _, where = detail.partition(": ")
         if not problem.startswith("pattern too large"):
             raise RegexpError(_GO_ERROR_MESSAGES.get(problem, problem), where)
-        spend(LOOP_BUDGET)
+        charge_loop_work_budget(LOOP_BUDGET)
     raise TooLargeError

@@ -69,7 +69,7 @@ class TooLargeError(Exception):
     """Raised if compiling the pattern would take too much time or memory."""
 
 
-class Alphabet:
+class UnicodeClassPartition:
     """Partitions Unicode into groups that belong to the same classes. Each group is represented by its first
     character.
     """
@@ -96,14 +96,14 @@ class Alphabet:
     def _representative_for(self, character: re.Match[str]) -> str:
         return self._stand_ins[bisect_right(self._starts, ord(character[0])) - 1]
 
-    def format_class(self, bounds: _Bounds) -> str:
+    def format_character_class(self, bounds: _Bounds) -> str:
         """Returns a character class that matches the representatives of the code points in ``bounds``."""
         members = {letter for letter in self._letters if bisect_right(bounds, letter) % 2}
         ranges = _format_ranges(sorted(members ^ {letter + 1 for letter in members}))
         return f"(?-i:[{ranges}])" if ranges else r"[^\x00-\x{10ffff}]"
 
 
-def tokenize(pattern: str) -> Iterator[tuple[str, str]]:
+def tokenize_pattern(pattern: str) -> Iterator[tuple[str, str]]:
     """Yields each token of a pattern (an escape, a class or another character) with the flags in effect there."""
     active = [""]
     for match in _TOKEN.finditer(pattern):
@@ -122,12 +122,14 @@ def tokenize(pattern: str) -> Iterator[tuple[str, str]]:
         yield token, active[-1]
 
 
-def reduce_pattern(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet]:
+def reduce_pattern_alphabet(pattern: str, compile_class: _Compile) -> tuple[str, UnicodeClassPartition]:
     """Rewrites the pattern for a reduced alphabet. Raises TooLargeError, or the error of ``compile_class``
     for a bad class.
     """
     counts = Counter(
-        key for key in tokenize(pattern) if _UNICODE_SENSITIVE_TOKEN.search(key[0]) and key[0][0] != "("
+        key
+        for key in tokenize_pattern(pattern)
+        if _UNICODE_SENSITIVE_TOKEN.search(key[0]) and key[0][0] != "("
     )
     if len(counts) > MAX_CLASSES:
         raise TooLargeError
@@ -135,11 +137,11 @@ def reduce_pattern(pattern: str, compile_class: _Compile) -> tuple[str, Alphabet
         key: _matching_code_points(translate_class_names(*key, compile_class), compile_class)
         for key in counts
     }
-    alphabet = Alphabet(tuple(classes.values()))
-    written = {key: alphabet.format_class(bounds) for key, bounds in classes.items()}
+    alphabet = UnicodeClassPartition(tuple(classes.values()))
+    written = {key: alphabet.format_character_class(bounds) for key, bounds in classes.items()}
     if sum(len(written[key]) * count for key, count in counts.items()) > _MAX_WRITTEN:
         raise TooLargeError
-    return "".join(written.get(key, key[0]) for key in tokenize(pattern)), alphabet
+    return "".join(written.get(key, key[0]) for key in tokenize_pattern(pattern)), alphabet
 
 
 def translate_class_names(token: str, flags: str, compile_class: _Compile) -> str:
@@ -187,7 +189,7 @@ def _matching_code_points(pattern: str, compile_class: _Compile) -> _Bounds:
     compile_class(pattern)
     runs = compile_class(f"(?:{pattern})+")
     bounds: list[int] = []
-    for block in map(_encode_block, _BLOCKS):
+    for block in map(_code_point_range_to_utf8, _BLOCKS):
         for run in runs.finditer(block):
             start, stop = run.span()
             first = block[start : start + 4].decode(errors="ignore")[0]
@@ -207,5 +209,5 @@ _BLOCKS: Final = (
 
 
 @memoize(len(_BLOCKS))
-def _encode_block(block: tuple[int, int]) -> bytes:
+def _code_point_range_to_utf8(block: tuple[int, int]) -> bytes:
     return array("I", range(*block)).tobytes().decode(f"utf-32-{byteorder[0]}e").encode()

@@ -16,7 +16,7 @@ _MAX_DEPTH: Final = 1000
 """The size and depth limits are the same as Go's."""
 
 
-class _Loop(NamedTuple):
+class _RepetitionInstruction(NamedTuple):
     """The instruction that starts a repetition. ``most`` is -1 if unbounded, and ``end`` is the jump offset
     past the loop.
     """
@@ -34,13 +34,13 @@ class _Loop(NamedTuple):
         return max(self.least, self.most, 1) + 1
 
 
-Program = list[str | int | tuple[int, int] | _Loop | None]
+Program = list[str | int | tuple[int, int] | _RepetitionInstruction | None]
 """A list of instructions. A string is FLAGS:TOKEN to match, an int is a relative jump, and a pair is a branch
 with the preferred jump first. None pushes a counter for the following loop.
 """
 
 
-def parse(tokens: Iterable[tuple[str, str]]) -> Program:
+def compile_tokens(tokens: Iterable[tuple[str, str]]) -> Program:
     """Compiles the (token, flags) pairs of a valid pattern into a program. Raises TooLargeError."""
     program: Program = []
     groups: list[list[int]] = [[0]]  # where the alternatives of each open group begin
@@ -56,7 +56,7 @@ def parse(tokens: Iterable[tuple[str, str]]) -> Program:
                 int(counts[3] or -1 if counts[2] else counts[1]),
             )
             length = len(program) - last
-            program[last:last] = None, _Loop(least, most, "U" not in flags, length + 2)
+            program[last:last] = None, _RepetitionInstruction(least, most, "U" not in flags, length + 2)
             program.append(-length - 1)
         elif part == "|":
             program.insert(groups[-1][-1], (1, len(program) - groups[-1][-1] + 2))
@@ -72,15 +72,15 @@ def parse(tokens: Iterable[tuple[str, str]]) -> Program:
             last = len(program)
             program.append(f"{flags}:{part}")
         is_repeated = counts is not None
-    _check_size(program)
+    _enforce_compiled_size_limit(program)
     return program
 
 
-def _check_size(program: Program) -> None:
+def _enforce_compiled_size_limit(program: Program) -> None:
     """Raises TooLargeError if the program exceeds Go's limits, which bound the number of VM threads in a search."""
     size, times = 0, [1]
     for step in program:
-        if isinstance(step, _Loop):
+        if isinstance(step, _RepetitionInstruction):
             size += times[-1] * max(step.most - step.least, step.most < 2 or step.end == 2)
             times.append(times[-1] * (step.radix - 1))
         elif isinstance(step, int) and step < 0:
@@ -96,12 +96,12 @@ def find_match_spans(
 ) -> Iterator[tuple[int, int]]:
     """Yields the UTF-8 byte offsets of all matches, from left to right."""
     at = 0
-    while at <= len(text) and (found := _search(program, text, at, compile_part)):
+    while at <= len(text) and (found := _find_first_match_span(program, text, at, compile_part)):
         yield found
         at = max(found[1], found[0] + 1)
 
 
-def _search(
+def _find_first_match_span(
     program: Program, text: bytes, first: int, compile_part: Callable[[str], Any]
 ) -> tuple[int, int] | None:
     found = None
@@ -131,18 +131,19 @@ def _search(
                     (threads if ends[step] > at else stack).append((here + 1, counters, start))
             else:
                 stack += [
-                    (here + by, then, start) for by, then in reversed(_next_jumps(program, here, counters))
+                    (here + by, then, start)
+                    for by, then in reversed(_list_successor_jumps(program, here, counters))
                 ]
     return found
 
 
-def _next_jumps(program: Program, here: int, counters: int) -> list[tuple[int, int]]:
+def _list_successor_jumps(program: Program, here: int, counters: int) -> list[tuple[int, int]]:
     """Returns the (jump offset, counters) pairs that can follow an instruction, in order of preference."""
     step: Any = program[here]
     if step is None:
         loop: Any = program[here + 1]
         return [(1, counters * loop.radix)]
-    if not isinstance(step, _Loop):
+    if not isinstance(step, _RepetitionInstruction):
         return [(by, counters) for by in ((step,) if isinstance(step, int) else step)]
     outer, count = divmod(counters, step.radix)
     again = [(1, counters + (count < step.radix - 1))] * (count != step.most)

@@ -7,7 +7,7 @@ ordinary strings in canonical form, and as fast as any string.
 from __future__ import annotations
 
 
-class PlainStr(type):
+class PlainStrMeta(type):
     """The metaclass of a `str` subclass without instances: calling it returns a plain string."""
 
     def __instancecheck__(cls, instance: object) -> bool:

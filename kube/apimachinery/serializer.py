@@ -40,7 +40,7 @@ class DecodeError(ValueError):
         self.mismatch = mismatch
 
 
-class Decoded(msgspec.Struct, Generic[T], frozen=True):
+class DecodeResult(msgspec.Struct, Generic[T], frozen=True):
     """A decoded object, with messages such as `unknown field "spec.x"` and `duplicate field "spec.y"`."""
 
     object: T
@@ -48,7 +48,7 @@ class Decoded(msgspec.Struct, Generic[T], frozen=True):
 
 
 _SCALARS: Final[dict[type, Callable[[str], str]]] = {
-    Quantity: quantity.canonicalize,
+    Quantity: quantity.canonicalize_quantity,
     Time: time.decode_time,
     MicroTime: time.decode_micro_time,
     Duration: time.canonical_duration,
@@ -98,7 +98,7 @@ def ensure_decoder(kind: type[T]) -> type[T]:
     return kind
 
 
-def is_same(new: Any, old: Any) -> bool:
+def is_json_equal(new: Any, old: Any) -> bool:
     """Returns whether two objects or trees are equal. Unlike in Python, ``1`` does not equal ``true``."""
     return new is old or (new == old and encode(new) == encode(old))
 
@@ -121,7 +121,7 @@ def decode(kind: type[T], data: bytes) -> T:
 
 def decode_strict(
     kind: type[T], data: bytes, mode: str = STRICT, *, encoded: bool = False, converts: bool = False
-) -> Decoded[T]:
+) -> DecodeResult[T]:
     """Decodes an object and, unless the mode is Ignore, reports its unknown and duplicate fields. Raises
     DecodeError.
 
@@ -136,17 +136,17 @@ def decode_strict(
         found: T = _DECODERS[kind].decode(data)
     except _FAILURES:
         decoded = _decode_like_go(kind, data, DecodeContext(converts=converts))
-        return Decoded(decoded.object) if mode == IGNORE else decoded
+        return DecodeResult(decoded.object) if mode == IGNORE else decoded
     # The fast decoder detects neither duplicate fields nor invalid data inside free-form values.
     if encoded or (
         jsontext.is_well_formed(data) if mode == IGNORE else not jsontext.may_have_duplicate_keys(data)
     ):
-        return Decoded(found)
+        return DecodeResult(found)
     decoded = _decode_like_go(kind, data, DecodeContext())
-    return Decoded(decoded.object) if mode == IGNORE else decoded
+    return DecodeResult(decoded.object) if mode == IGNORE else decoded
 
 
-def _decode_like_go(kind: type, data: bytes, walk: DecodeContext) -> Decoded[Any]:
+def _decode_like_go(kind: type, data: bytes, walk: DecodeContext) -> DecodeResult[Any]:
     """Decodes the object as Go would, reporting unknown and duplicate fields. Raises DecodeError."""
     try:
         found = _normalized_body_decoder(kind).decode(encode(exact_decoder.normalize_body(kind, data, walk)))
@@ -156,7 +156,7 @@ def _decode_like_go(kind: type, data: bytes, walk: DecodeContext) -> Decoded[Any
         raise DecodeError(str(error), error.mismatch) from None
     except (JsonSyntaxError, msgspec.MsgspecError) as error:
         raise DecodeError(str(error)) from None
-    return Decoded(found, tuple(walk.problems))
+    return DecodeResult(found, tuple(walk.problems))
 
 
 @cache
@@ -167,19 +167,19 @@ def _normalized_body_decoder(kind: type) -> msgspec.json.Decoder[Any]:
     )
 
 
-def decode_tree(
+def decode_json_tree(
     data: bytes, mode: str = IGNORE, *, encoded: bool = False, verbatim: bool = False
-) -> Decoded[JsonTree]:
+) -> DecodeResult[JsonTree]:
     """Decodes a body into a tree (see `jsontext.parse`) and, unless the mode is Ignore, reports its duplicate
     fields.
 
     Raises DecodeError.
     """
     try:
-        tree = jsontext.parse(data, verbatim=verbatim, in_range=True)
+        tree = jsontext.parse_json(data, verbatim=verbatim, in_range=True)
         if encoded or mode == IGNORE or not jsontext.may_have_duplicate_keys(data):
-            return Decoded(tree)
-        return Decoded(tree, exact_decoder.find_duplicate_fields(data))
+            return DecodeResult(tree)
+        return DecodeResult(tree, exact_decoder.find_duplicate_fields(data))
     except JsonSyntaxError as error:
         raise DecodeError(str(error)) from None
 

@@ -11,7 +11,7 @@ from math import inf
 from typing import Final, Self, cast
 
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.scalar import PlainStr
+from kube.apimachinery.scalar import PlainStrMeta
 from kube.base.cache import memoize
 
 _RFC3339: Final = "2006-01-02T15:04:05Z07:00"
@@ -57,7 +57,7 @@ ZERO_TIME: Final = cast("Time", _ZeroTime(min(_ZERO_TIMES)))
 """The value of a field that is explicitly set to the zero time. It is falsy but not None, and is encoded as null."""
 
 
-class Time(str, metaclass=PlainStr):
+class Time(str, metaclass=PlainStrMeta):
     """An RFC 3339 timestamp in UTC with whole seconds: `2026-01-31T23:59:59Z`. Fractions are truncated, and
     offsets converted to UTC.
     """
@@ -68,7 +68,7 @@ class Time(str, metaclass=PlainStr):
         return cast("Self", canonical_time(value))
 
 
-class MicroTime(str, metaclass=PlainStr):
+class MicroTime(str, metaclass=PlainStrMeta):
     """An RFC 3339 timestamp in UTC with exactly six fractional digits: `2026-01-31T23:59:59.000000Z`."""
 
     __slots__ = ()
@@ -77,7 +77,7 @@ class MicroTime(str, metaclass=PlainStr):
         return cast("Self", canonical_micro_time(value))
 
 
-class Duration(str, metaclass=PlainStr):
+class Duration(str, metaclass=PlainStrMeta):
     """A duration in Go's format: `1h30m0s`, `1.5s`, `250ms`, `0s`."""
 
     __slots__ = ()
@@ -89,41 +89,41 @@ class Duration(str, metaclass=PlainStr):
 def canonical_time(text: str) -> str:
     if _CANONICAL.fullmatch(text):
         return text
-    return f"{_parse(text, _RFC3339).replace(microsecond=0, tzinfo=None).isoformat()}Z"
+    return f"{_parse_timestamp(text, _RFC3339).replace(microsecond=0, tzinfo=None).isoformat()}Z"
 
 
 def canonical_micro_time(text: str) -> str:
-    moment = _parse(text, _RFC3339_MICRO).replace(tzinfo=None)
+    moment = _parse_timestamp(text, _RFC3339_MICRO).replace(tzinfo=None)
     return f"{moment.isoformat(timespec='microseconds')}Z"
 
 
 @memoize(_CACHED)
 def decode_time(text: str) -> str:
     """Returns the canonical form of a Time field. Raises TimeError if it is invalid or the zero time."""
-    return _require_non_zero(canonical_time(text))
+    return _require_time_is_set(canonical_time(text))
 
 
 @memoize(_CACHED)
 def decode_micro_time(text: str) -> str:
     """Returns the canonical form of a MicroTime field. Raises TimeError if it is invalid or the zero time."""
-    return _require_non_zero(canonical_micro_time(text))
+    return _require_time_is_set(canonical_micro_time(text))
 
 
-def _require_non_zero(moment: str) -> str:
-    if is_zero(moment):
+def _require_time_is_set(moment: str) -> str:
+    if is_zero_time(moment):
         raise TimeError("the time is not set")
     return moment
 
 
-def is_zero(moment: str) -> bool:
+def is_zero_time(moment: str) -> bool:
     """Returns whether a canonical Time or MicroTime is Go's zero value, which usually means unset."""
     return moment in _ZERO_TIMES
 
 
-def _parse(text: str, layout: str) -> datetime:
+def _parse_timestamp(text: str, layout: str) -> datetime:
     match = _PARTS.fullmatch(text)
     if match is None or (layout is _RFC3339_MICRO and len(match[7] or "") != 6):
-        raise _parse_error(text, layout)
+        raise _build_time_parse_error(text, layout)
     year, month, day, hour, minute, second, fraction, zone = match.groups()
     micro = int((fraction or "0")[:6].ljust(6, "0"))
     try:
@@ -169,7 +169,7 @@ _TWO_DIGITS: Final = re.compile(r"[0-9]{2}", re.ASCII)
 _ANY_FRACTION: Final = re.compile(r"\.[0-9]+", re.ASCII)
 
 
-def _parse_error(text: str, layout: str) -> TimeError:
+def _build_time_parse_error(text: str, layout: str) -> TimeError:
     """Returns Go's parse error, which names the first layout element that the input does not match."""
     rest = text
     for element in _ELEMENT.findall(layout):
@@ -193,7 +193,7 @@ def to_seconds(moment: Time | MicroTime) -> float:
     return datetime.fromisoformat(moment).timestamp()
 
 
-def elapsed(since: float, now: float) -> float:
+def elapsed_seconds(since: float, now: float) -> float:
     """Returns the seconds between two Unix timestamps. If ``since`` is more than ten minutes in the future,
     the clock must have been set back. The result is then infinite, so that nothing waits for the clock to
     catch up.
@@ -207,7 +207,7 @@ def _from_whole_seconds(seconds: int) -> Time:
     return cast("Time", f"{moment.isoformat()}Z")
 
 
-def from_seconds(seconds: float) -> Time:
+def time_from_unix_seconds(seconds: float) -> Time:
     """Converts a Unix timestamp to a Time, dropping the fraction. Equal results are shared through a cache.
 
     The result is clamped to the years 0001 to 9999.

@@ -72,7 +72,7 @@ class Url(NamedTuple):
             if not pair or ";" in pair or _find_invalid_escape(pair):
                 continue
             name, _, value = pair.replace("+", " ").partition("=")
-            found.setdefault(_unescape(name), []).append(_unescape(value))
+            found.setdefault(_percent_decode(name), []).append(_percent_decode(value))
         return found
 
     def __str__(self) -> str:
@@ -96,10 +96,10 @@ class Url(NamedTuple):
         return "" if self.user is None else ":".join(_escape(part, _USER) for part in self.user) + "@"
 
 
-def parse(text: str) -> Url:
+def parse_url(text: str) -> Url:
     """Parses like `url.Parse`, which allows relative references and fragments. Raises UrlError."""
     before, _, fragment = text.partition("#")
-    parsed = _parse(before, in_request=False)
+    parsed = _parse_url(before, in_request=False)
     if wrong := _find_invalid_escape(fragment):
         _raise_parse_error(text, f"invalid URL escape {quoted(wrong)}")
     return parsed._replace(fragment=fragment)
@@ -107,14 +107,14 @@ def parse(text: str) -> Url:
 
 def parse_request_uri(text: str) -> Url:
     """Parses an absolute URL or path like `url.ParseRequestURI`, where `#` has no special meaning. Raises UrlError."""
-    return _parse(text, in_request=True)
+    return _parse_url(text, in_request=True)
 
 
 def _raise_parse_error(text: str, message: str) -> NoReturn:
     raise UrlError(f"parse {quoted(text)}: {message}")
 
 
-def _parse(text: str, in_request: bool) -> Url:
+def _parse_url(text: str, in_request: bool) -> Url:
     if _CONTROL.search(text):
         _raise_parse_error(text, "net/url: invalid control character in URL")
     if not text and in_request:
@@ -159,7 +159,7 @@ def _parse_authority(url: Url, authority: str) -> Url:
     for part in user:
         if wrong := _find_invalid_escape(part):
             raise UrlError(f"invalid URL escape {quoted(wrong)}")
-    return url._replace(user=tuple(map(_unescape, user)), host=host, has_authority=True)
+    return url._replace(user=tuple(map(_percent_decode, user)), host=host, has_authority=True)
 
 
 def _parse_host(scheme: str, host: str) -> str:
@@ -170,7 +170,7 @@ def _parse_host(scheme: str, host: str) -> str:
         return _parse_ip_literal(host)
     colon = host.find(":")
     if colon != -1:
-        _check_port(host[colon if scheme in {"http", "https"} else host.rfind(":") :])
+        _validate_port_text(host[colon if scheme in {"http", "https"} else host.rfind(":") :])
     return _unescape_host(host)
 
 
@@ -178,7 +178,7 @@ def _parse_ip_literal(host: str) -> str:
     end = host.rfind("]")
     if end < 0:
         raise UrlError("missing ']' in host")
-    _check_port(host[end + 1 :])
+    _validate_port_text(host[end + 1 :])
     address, percent, zone = host[1:end].partition("%25")
     name = _unescape_host(address) + _unescape_host(percent + zone, in_zone=True)
     try:
@@ -190,7 +190,7 @@ def _parse_ip_literal(host: str) -> str:
     return f"[{name}]{host[end + 1 :]}"
 
 
-def _check_port(text: str) -> None:
+def _validate_port_text(text: str) -> None:
     if not _PORT.fullmatch(text):
         raise UrlError(f"invalid port {quoted(text)} after host")
 
@@ -207,12 +207,12 @@ def _unescape_host(text: str, in_zone: bool = False) -> str:
         if found[0] != "%":
             if _HOST.match(found):
                 raise UrlError(f"invalid character {quoted(found)} in host name")
-        elif not _ESCAPE.fullmatch(found) or len(found) < 3 or not _may_be_escaped(found, in_zone):
+        elif not _ESCAPE.fullmatch(found) or len(found) < 3 or not _is_escape_allowed_in_host(found, in_zone):
             raise UrlError(f"invalid URL escape {quoted(_first_three_bytes(found))}")
-    return _unescape(text)
+    return _percent_decode(text)
 
 
-def _may_be_escaped(escape: str, in_zone: bool) -> bool:
+def _is_escape_allowed_in_host(escape: str, in_zone: bool) -> bool:
     char = chr(int(escape[1:], 16))
     if escape == "%25":
         return True
@@ -232,7 +232,7 @@ def _first_three_bytes(text: str) -> str:
     return text[:3].encode("utf-8", "surrogateescape")[:3].decode("utf-8", "surrogateescape")
 
 
-def _unescape(text: str) -> str:
+def _percent_decode(text: str) -> str:
     return unquote(text, errors="surrogateescape")
 
 
@@ -248,4 +248,4 @@ def _escape_if_needed(text: str, forbidden: re.Pattern[str]) -> str:
     """Returns the string unchanged if it is validly escaped, and otherwise re-escapes it in the standard way."""
     if not forbidden.search(_KEPT.sub("", text)):
         return text
-    return _escape(_unescape(text), forbidden)
+    return _escape(_percent_decode(text), forbidden)

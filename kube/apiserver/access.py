@@ -10,8 +10,8 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.field import aggregate
-from kube.apiserver.admission.plugins.lookup import Lookup, Stores
+from kube.apimachinery.field import aggregate_error_messages
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Stores
 from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokenAuthenticator
 from kube.apiserver.authentication.configuration import ANYONE, AuthenticationConfiguration
 from kube.apiserver.authentication.interface import MASTERS, Authenticator, TokenAuthenticator
@@ -30,19 +30,19 @@ from kube.apiserver.authorization.interface import (
     ALLOW_ALL,
     DENY_ALL,
     Authorizer,
-    PrivilegedGroups,
+    PrivilegedGroupAuthorizer,
     UnionAuthorizer,
 )
-from kube.apiserver.authorization.node import Cache, NodeAuthorizer, node_name_from_user
+from kube.apiserver.authorization.node import NodeAuthorizer, ObjectCacheReader, node_name_from_user
 from kube.apiserver.authorization.options import AuthorizationOptions, WebhookAuthorization
-from kube.apiserver.authorization.rbac import Policy
-from kube.apiserver.registry.auth.access_reviews import access_review_handlers
+from kube.apiserver.authorization.rbac import RbacPolicy
+from kube.apiserver.registry.auth.access_reviews import build_access_review_handlers
 from kube.apiserver.registry.auth.escalation import EscalationGuard
-from kube.apiserver.registry.auth.identity_reviews import identity_review_handlers
+from kube.apiserver.registry.auth.identity_reviews import build_identity_review_handlers
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
@@ -50,7 +50,7 @@ if TYPE_CHECKING:
     from kube.apiserver.webhook.client import WebhookClient
 
 
-class AccessControl:
+class AuthnAuthzStack:
     """Holds the API server's authenticators and authorizers.
 
     ``service_account_key`` (PEM) signs service account tokens, and ``tokens`` are the static tokens.
@@ -76,7 +76,7 @@ class AccessControl:
         self._client = client
         self._clock = clock
         self._metrics = metrics
-        self.policy = Policy(default_rbac_objects(has_gangs, aggregated=aggregates_roles))
+        self.policy = RbacPolicy(default_rbac_objects(has_gangs, aggregated=aggregates_roles))
         self._authorization = authorization
         self.authorizer = UnionAuthorizer(*self._build_authorizers(authorization))
         self.guard = EscalationGuard(self.authorizer, self.policy)
@@ -111,13 +111,13 @@ class AccessControl:
         if authentication.request_header is not None:
             certificates = ProxyAuthenticator(authentication.request_header, certificates, client_ca)
         self.authenticator = RequestAuthenticator(certificates, bearer, anonymous=anonymous)
-        self.reviews = access_review_handlers(
-            self.authorizer, self.policy, self._rule_resolution_error, offload=offload
-        ) | identity_review_handlers(bearer)
+        self.reviews = build_access_review_handlers(
+            self.authorizer, self.policy, self._rule_resolution_error, offload=run_in_thread_if_slow
+        ) | build_identity_review_handlers(bearer)
         """The REST handlers for the review kinds, such as TokenReview and SubjectAccessReview."""
         self._stores: Stores = {}
         self._api: TypedClient | None = None
-        self._lookups: dict[str, Lookup] = {}
+        self._lookups: dict[str, CachedObjectReader] = {}
         self._log = get_logger(__name__)
 
     def watch_config_files(self, tasks: TaskOwner) -> None:
@@ -153,7 +153,7 @@ class AccessControl:
         self.authorizer.authorizers = tuple(self._build_authorizers(found))
 
     def _build_authorizers(self, options: AuthorizationOptions) -> Iterator[Authorizer]:
-        yield PrivilegedGroups(MASTERS)
+        yield PrivilegedGroupAuthorizer(MASTERS)
         webhooks = iter(options.webhooks)
         for mode in options.modes:
             yield self._build_authorizer(mode, webhooks)
@@ -180,7 +180,9 @@ class AccessControl:
         """Returns an error message naming the authorizers that can't list the user's permissions, or ""."""
         gaps = {"Node": node_name_from_user(user) is not None, "Webhook": True}
         found = (mode.lower() for mode in self._authorization.modes if gaps.get(mode))
-        return aggregate(f"{mode} authorizer does not support user rule resolution" for mode in found)
+        return aggregate_error_messages(
+            f"{mode} authorizer does not support user rule resolution" for mode in found
+        )
 
     def _external_authenticators(self, options: AuthenticationOptions) -> Iterator[TokenAuthenticator]:
         """Yields the authenticators that call external servers. The webhook comes last, because it gets every
@@ -206,20 +208,20 @@ class AccessControl:
         self._stores = stores
         self._api = client
 
-    def _get_cache(self, group: str, plural: str) -> Cache:
-        return cast("Cache", self._stores[group, plural].storage)
+    def _get_cache(self, group: str, plural: str) -> ObjectCacheReader:
+        return cast("ObjectCacheReader", self._stores[group, plural].storage)
 
     async def _find_object(self, plural: str, namespace: str, name: str) -> Any:
         """Returns a core object, or None. The store is only queried on a cache miss."""
-        return await self._get_lookup(plural).find(namespace, name)
+        return await self._get_resource_lookup(plural).get_cached_or_live(namespace, name)
 
     async def _find_cached_object(self, plural: str, namespace: str, name: str) -> Any:
         """Returns a core object from the cache only, so a newly created object may be missed."""
-        return await self._get_lookup(plural).get(namespace, name)
+        return await self._get_resource_lookup(plural).get(namespace, name)
 
-    def _get_lookup(self, plural: str) -> Lookup:
+    def _get_resource_lookup(self, plural: str) -> CachedObjectReader:
         if plural not in self._lookups:
-            self._lookups[plural] = Lookup(self._stores["", plural])
+            self._lookups[plural] = CachedObjectReader(self._stores["", plural])
         return self._lookups[plural]
 
     async def _record_token_use(self, secret: Secret, day: str) -> None:

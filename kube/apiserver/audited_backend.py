@@ -18,7 +18,7 @@ from kube.apiserver.endpoints.filters import build_request_attributes
 from kube.apiserver.endpoints.requestinfo import request_info
 from kube.apiserver.endpoints.resources import success_status_code
 from kube.apiserver.http.messages import HttpRequest
-from kube.apiserver.local import field_manager
+from kube.apiserver.local import field_manager_for_user
 from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
@@ -46,7 +46,7 @@ class AuditedBackend:
         if record is None:
             return await self._backend.call(request, user, warnings, manager)
         _record_request_body(record, request)
-        with self._audit_errors(record) as observation:
+        with self._audit_annotations_and_errors(record) as observation:
             result = await self._backend.call(request, user, warnings, manager, observation=observation)
             document = await encode_for_audit(record, result, request.resource)
         self._auditor.log_response(record, success_status_code(result), document)
@@ -57,17 +57,17 @@ class AuditedBackend:
         if record is None:
             return await self._backend.watch(request, user, sink)
         watch = ConvertingWatch(sink, None)
-        with self._audit_errors(record) as observation:
+        with self._audit_annotations_and_errors(record) as observation:
             handle = await self._backend.watch(request, user, watch, observation=observation)
         self._auditor.log_response_started(record, 200)
-        watch.attach(handle, partial(self._auditor.log_response_complete, record))
+        watch.attach_watch_handle(handle, partial(self._auditor.log_response_complete, record))
         return watch
 
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
         record = self._begin_audit_record(request, user)
         if record is None:
             return await self._backend.connect(request, user, path)
-        with self._audit_errors(record) as observation:
+        with self._audit_annotations_and_errors(record) as observation:
             stream = await self._backend.connect(request, user, path, observation=observation)
         self._auditor.log_response(record, 200)
         return stream
@@ -75,7 +75,7 @@ class AuditedBackend:
     def _begin_audit_record(
         self, request: Request, user: UserInfo, manager: str = ""
     ) -> "AuditRecord | None":
-        agent = f"{manager or field_manager(user)}/{KUBERNETES_GIT_VERSION}"
+        agent = f"{manager or field_manager_for_user(user)}/{KUBERNETES_GIT_VERSION}"
         posted = request.verb == "create" and not request.subresource
         path = request.resource.path(request.namespace, "" if posted else request.name, request.subresource)
         query = urlencode(tuple(encode_query(request)), errors="backslashreplace")
@@ -94,7 +94,7 @@ class AuditedBackend:
         return record
 
     @contextmanager
-    def _audit_errors(self, record: "AuditRecord") -> Iterator[RequestTelemetry]:
+    def _audit_annotations_and_errors(self, record: "AuditRecord") -> Iterator[RequestTelemetry]:
         """Collects admission annotations in the audit record, and logs any exception as the response."""
         try:
             yield RequestTelemetry(record.annotations)

@@ -25,7 +25,7 @@ def make_file_poller(path: Path, data: bytes, read: Callable[[bytes], T]) -> Cha
     """
     known = data
 
-    def poll_file() -> T | None:
+    def read_file_if_changed() -> T | None:
         nonlocal known
         found = path.read_bytes()
         if found == known:
@@ -33,7 +33,7 @@ def make_file_poller(path: Path, data: bytes, read: Callable[[bytes], T]) -> Cha
         known = found
         return read(found)
 
-    return poll_file
+    return read_file_if_changed
 
 
 async def reload_on_change(

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from kube.api.types.rbac_v1 import PolicyRule
-from kube.apiserver.authorization.policy import RULES, rule
+from kube.apiserver.authorization.policy import RULES, build_policy_rule
 from kube.apiserver.authorization.rbac import GROUP
 
 CERTIFICATES: Final = "certificates.k8s.io"
@@ -30,18 +30,20 @@ def extra_rbac_rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRul
     """Yields the additional RBAC rules needed to store ``obj``. They apply in the object's namespace."""
     match obj.kind, subresource:
         case "ClusterRole", _ if obj.aggregation_rule is not None:
-            yield rule("escalate", GROUP, "clusterroles")
+            yield build_policy_rule("escalate", GROUP, "clusterroles")
         case "Role" | "ClusterRole", _:
             # To write a role, a user must hold all the permissions that it grants. The alternative, the
             # `escalate` verb, would allow far more.
             yield from obj.rules
         case "RoleBinding" | "ClusterRoleBinding", _:
-            yield _rule_for_name("bind", GROUP, f"{obj.role_ref.kind.lower()}s", obj.role_ref.name)
+            yield _build_rule_for_resource_name(
+                "bind", GROUP, f"{obj.role_ref.kind.lower()}s", obj.role_ref.name
+            )
         case "CertificateSigningRequest", "approval":
-            yield _rule_for_name("approve", CERTIFICATES, "signers", obj.spec.signer_name)
+            yield _build_rule_for_resource_name("approve", CERTIFICATES, "signers", obj.spec.signer_name)
         case "CertificateSigningRequest", "status":
-            yield _rule_for_name("sign", CERTIFICATES, "signers", obj.spec.signer_name)
+            yield _build_rule_for_resource_name("sign", CERTIFICATES, "signers", obj.spec.signer_name)
 
 
-def _rule_for_name(verb: str, group: str, resource: str, name: str) -> PolicyRule:
+def _build_rule_for_resource_name(verb: str, group: str, resource: str, name: str) -> PolicyRule:
     return PolicyRule(verbs=(verb,), api_groups=(group,), resources=(resource,), resource_names=(name,))

@@ -13,67 +13,67 @@ from functools import cache, partial
 from ipaddress import ip_network
 from typing import TYPE_CHECKING
 
-from kube.api.discovery import Discovery
+from kube.api.discovery import DiscoveryDocuments
 from kube.api.releases.features import LATEST
 from kube.api.resources import POD_GROUPS
 from kube.api.resources.extension import METRICS, RESOURCE_LIST, RESOURCE_METRICS
-from kube.api.resources.table import make_served_predicate as served_paths
+from kube.api.resources.table import make_is_resource_served_check as served_paths
 from kube.api.resources.table import stored_resources_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver import server, server_metrics
-from kube.apiserver.access import AccessControl
-from kube.apiserver.admission.chain import Chain
-from kube.apiserver.admission.dynamic import AdmissionDependencies, dynamic_plugins
-from kube.apiserver.admission.plugins.chain import default_chain, optional_plugins
-from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apiserver.access import AuthnAuthzStack
+from kube.apiserver.admission.chain import AdmissionChain
+from kube.apiserver.admission.dynamic import AdmissionDependencies, build_dynamic_admission_plugins
+from kube.apiserver.admission.plugins.chain import build_optional_admission_plugins, default_chain
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.plugins.simulated_tests import SimulatedHelmTestWarner
 from kube.apiserver.aggregator.controller import Aggregator
-from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionRest
+from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionServerRestHandler
 from kube.apiserver.apiextensions.controller import CrdController
 from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.follower import PolicyWatcher
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.backend.verbs import VerbDispatcher
-from kube.apiserver.bootstrap.kubernetes_service import Address
+from kube.apiserver.bootstrap.kubernetes_service import ApiServerAddress
 from kube.apiserver.bootstrap.master_leases import MasterLeases
-from kube.apiserver.bootstrap.objects import Add, Bootstrap
+from kube.apiserver.bootstrap.objects import Add, DefaultObjectBootstrapper
 from kube.apiserver.bootstrap.service_addresses import IPAddressRepairController
-from kube.apiserver.bootstrap.system_objects import NO_SERVER, SystemObjects
-from kube.apiserver.coordination.session import REVOKE_TIMEOUT_SECONDS, Session
-from kube.apiserver.endpoints.access_metrics import AccessMetrics
+from kube.apiserver.bootstrap.system_objects import NO_SERVER, SystemObjectReconciler
+from kube.apiserver.coordination.session import REVOKE_TIMEOUT_SECONDS, KeepAliveLeaseSession
+from kube.apiserver.endpoints.access_metrics import AuthnAuthzMetrics
 from kube.apiserver.endpoints.body import BodyReader
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
 from kube.apiserver.endpoints.filters import Filter, FilterChain
 from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.openid_metadata import OpenIDMetadataHandler
-from kube.apiserver.endpoints.paths import LazyDocumentHandler, PathHandler, StaticDocumentHandler
+from kube.apiserver.endpoints.paths import LazyDocumentHandler, NonResourcePathHandler, StaticDocumentHandler
 from kube.apiserver.endpoints.pods.connections import ConnectionHandler
-from kube.apiserver.endpoints.pods.kubelets import FindKubelet, find_no_kubelet
-from kube.apiserver.endpoints.resources import ResourceHandler
+from kube.apiserver.endpoints.pods.kubelets import FindKubelet, null_kubelet_finder
+from kube.apiserver.endpoints.resources import ResourceRequestHandler
 from kube.apiserver.endpoints.zpages import ZPages
 from kube.apiserver.flowcontrol.controller import FlowController
 from kube.apiserver.http import tls
 from kube.apiserver.http.address import NetworkListener, advertised_address
 from kube.apiserver.http.messages import Handler
-from kube.apiserver.interception import InterceptedBackend, Interceptor, Routes
-from kube.apiserver.local import LocalTransport, field_manager
-from kube.apiserver.options import ServerOptions, as_flags
+from kube.apiserver.interception import ApiRequestInterceptor, InterceptedBackend, Routes
+from kube.apiserver.local import LocalTransport, field_manager_for_user
+from kube.apiserver.options import ServerOptions, options_to_flags
 from kube.apiserver.outgoing import OutboundClients
 from kube.apiserver.pki import (
     FRONT_PROXY,
     AutoRenewingKeyPair,
     CertificateAuthority,
     KeyPair,
-    generate_token_key,
+    generate_token_signing_key,
 )
 from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.services.strategy import ServiceStrategy
 from kube.apiserver.registry.table import install_all_resources
-from kube.apiserver.start_hooks import Hook, StartHooks
+from kube.apiserver.start_hooks import PostStartHook, StartHooks
 from kube.apiserver.storage.check import StoreHealthCheck
-from kube.apiserver.storage.compaction import Compactor
+from kube.apiserver.storage.compaction import StoreCompactor
 from kube.apiserver.storage.factory import StorageFactory
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
@@ -108,7 +108,7 @@ else:
     serving = LazyModule("kube.apiserver.apiextensions.serving")
 
 
-class Instance:
+class ApiServerInstance:
     def __init__(
         self,
         store: Store,
@@ -122,9 +122,9 @@ class Instance:
         tasks: TaskOwner,
         front_proxy: CertificateAuthority | None = None,
         service_account_key: bytes = b"",
-        session: Session | None = None,
-        find_kubelet: FindKubelet = find_no_kubelet,
-        interceptor: Interceptor | None = None,
+        session: KeepAliveLeaseSession | None = None,
+        find_kubelet: FindKubelet = null_kubelet_finder,
+        interceptor: ApiRequestInterceptor | None = None,
         routes: Routes | None = None,
     ) -> None:
         """Background tasks run in `tasks`, whose owner receives their exceptions.
@@ -135,7 +135,7 @@ class Instance:
         """
         self.options = options
         self.metrics = metrics
-        self._store = store if causes.tracer is None else traces.traced_store(store, causes.tracer)
+        self._store = store if causes.tracer is None else traces.wrap_store_with_tracing(store, causes.tracer)
         self._clock = clock
         self._host_now = get_non_jumping_clock(clock).now
         self._rng = chance
@@ -160,15 +160,16 @@ class Instance:
         self._store_check = StoreHealthCheck(store, clock, metrics)
         self._stopping = False
 
-        self.access = AccessControl(
+        self.access = AuthnAuthzStack(
             authentication=options.authentication,
             authorization=options.authorization,
             tokens=options.tokens,
             has_gangs=POD_GROUPS in self.table,
             client_ca=self._client_authorities,
             aggregates_roles=options.aggregates_roles,
-            service_account_key=service_account_key or generate_token_key(chance.fork("service-account-key")),
-            client=lambda: self.outgoing.servers,
+            service_account_key=service_account_key
+            or generate_token_signing_key(chance.fork("service-account-key")),
+            client=lambda: self.outgoing.external_server_client,
             clock=clock,
             metrics=metrics,
         )
@@ -218,7 +219,7 @@ class Instance:
         self._auditor: Auditor | None = None
         if options.audit is not None:
             self._auditor = audit.create_auditor(
-                options.audit, self.authorizer, lambda: self.outgoing.servers, clock, metrics
+                options.audit, self.authorizer, lambda: self.outgoing.external_server_client, clock, metrics
             )
             self.local = audited_backend.AuditedBackend(self.backend, self._auditor, chance.fork("audit"))
         if causes.tracer is not None:
@@ -232,9 +233,9 @@ class Instance:
             add = partial(
                 self.backend.add_default_object,
                 user=loopback_user(),
-                field_manager=field_manager(loopback_user()),
+                field_manager=field_manager_for_user(loopback_user()),
             )
-        self._bootstrap = Bootstrap(client, add)
+        self._bootstrap = DefaultObjectBootstrapper(client, add)
         self._service_addresses = self._create_ip_repair_controller(client)
         self._conversions = TaskOwner("conversions")
         self._definitions = CrdController(
@@ -245,7 +246,7 @@ class Instance:
             chance=chance,
         )
         self._aggregator = self._create_aggregator(client, add)
-        metrics_rest = ExtensionRest(self._aggregator.get_extension_server)
+        metrics_rest = ExtensionServerRestHandler(self._aggregator.get_extension_server)
         for row in METRICS:
             self.registry.install(ResourceHandlers(resource=row, rest=metrics_rest))
         self.registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRest(self.table)))
@@ -253,7 +254,7 @@ class Instance:
         self._requests = RequestMetrics(metrics)
         self._causes = causes
         self._http: server.Server | None = None
-        self._objects: SystemObjects | None = None
+        self._objects: SystemObjectReconciler | None = None
         self._add_health_checks()
         metrics.register_callback(
             "apiserver_resource_objects",
@@ -269,7 +270,9 @@ class Instance:
         options, encryption = self.options, None
         if options.encryption:
             random = self._rng.fork("encryption").token
-            encryption = partial(encryption_configuration.read(options.encryption).transformer, random=random)
+            encryption = partial(
+                encryption_configuration.read(options.encryption).transformer_for_resource, random=random
+            )
         return StorageFactory(
             self._store,
             self._clock,
@@ -278,17 +281,17 @@ class Instance:
             metrics=self.metrics,
         )
 
-    def _create_admission_chain(self) -> Chain:
+    def _create_admission_chain(self) -> AdmissionChain:
         dynamic = AdmissionDependencies(
             registry=self.registry,
             stores=self.stores,
             authorizer=self.authorizer,
-            client=lambda: self.outgoing.servers,
+            client=lambda: self.outgoing.external_server_client,
             metrics=self.metrics,
             clock=self._clock,
             chance=self._rng.fork("dynamic admission"),
         )
-        optional = optional_plugins(self.options.enabled_plugins, self.table, self.authorizer)
+        optional = build_optional_admission_plugins(self.options.enabled_plugins, self.table, self.authorizer)
         if self.options.unscripted is not None:
             optional += (SimulatedHelmTestWarner(self.stores, self.options.unscripted),)
         return default_chain(
@@ -297,7 +300,7 @@ class Instance:
             clock=self._clock,
             chance=self._rng.fork("admission"),
             metrics=self.metrics,
-            dynamic=dynamic_plugins(dynamic),
+            dynamic=build_dynamic_admission_plugins(dynamic),
             optional=optional,
             disabled=self.options.disabled_plugins.union(
                 *(each.plugins for each in self.options.features.disabled_features())
@@ -309,7 +312,7 @@ class Instance:
             self.registry,
             self.factory,
             lambda definition: conversion_webhook.WebhookConverter(
-                definition, self.outgoing.servers, self._rng
+                definition, self.outgoing.external_server_client, self._rng
             ),
             self._conversions,
         )
@@ -325,11 +328,11 @@ class Instance:
             registry=self.registry,
             client=client,
             add=add,
-            outgoing=lambda: self.outgoing.servers,
+            outgoing=lambda: self.outgoing.external_server_client,
             identity=issued if given is None else partial(KeyPair, *given),
             lookups=(
-                Lookup(self.stores["", "services"]),
-                Lookup(self.stores["discovery.k8s.io", "endpointslices"]),
+                CachedObjectReader(self.stores["", "services"]),
+                CachedObjectReader(self.stores["discovery.k8s.io", "endpointslices"]),
             ),
             clock=self._clock,
             substitutes=self._builtin_metrics_resources(),
@@ -338,13 +341,15 @@ class Instance:
     def _builtin_metrics_resources(self) -> Iterator[ResourceHandlers]:
         """Yields the built-in metrics.k8s.io resources, for clusters without a metrics-server."""
 
-        def create_rest(plural: str) -> object:
+        def create_metrics_rest_handler(plural: str) -> object:
             rest = resource_metrics.NodeMetricsRest if plural == "nodes" else resource_metrics.PodMetricsRest
             summaries = resource_metrics.SummaryFetcher(self._find_kubelet, lambda: self.outgoing.kubelets)
-            return rest(Lookup(self.stores["", plural]), summaries)
+            return rest(CachedObjectReader(self.stores["", plural]), summaries)
 
         for resource in RESOURCE_METRICS:
-            yield ResourceHandlers(resource=resource, rest=LazyObject(partial(create_rest, resource.plural)))
+            yield ResourceHandlers(
+                resource=resource, rest=LazyObject(partial(create_metrics_rest_handler, resource.plural))
+            )
 
     def _create_ip_repair_controller(self, client: TypedClient) -> IPAddressRepairController:
         """Creates the controller that repairs IPAddress objects. It also creates the missing IPAddresses of
@@ -372,7 +377,7 @@ class Instance:
         """The server's port, or 0 if it is not listening."""
         return 0 if self._http is None else self._http.port
 
-    def sockets(self) -> list[socket.socket]:
+    def listening_sockets(self) -> list[socket.socket]:
         return [] if self._http is None else self._http.sockets()
 
     def _host_and_port(self) -> str:
@@ -398,20 +403,20 @@ class Instance:
         Raises ListenError.
         """
         self.factory.start()
-        self._tasks.start(Compactor(self._store, self._clock).run(self.factory.grown), name="compaction")
+        self._tasks.start(StoreCompactor(self._store, self._clock).run(self.factory.grown), name="compaction")
         self.access.watch_config_files(self._tasks)
         if self.options.listen:
             self._http = self._create_http_server()
             await self._http.start()
-            self._attach_listener(self.options.entrance)
+            self._serve_on_listening_sockets(self.options.entrance)
         objects, hooks = self._create_system_objects(), self.hooks
         self._objects = objects
-        await hooks.run(Hook.NAMESPACES, self._bootstrap.ensure_namespaces)
-        await hooks.run(Hook.PRIORITY_CLASSES, self._bootstrap.ensure_priority_classes)
-        await hooks.run(Hook.AUTHENTICATION, objects.ensure_authentication_config)
-        await hooks.run(Hook.ADDRESSES, self._service_addresses.try_start)
-        await hooks.run(Hook.SERVICE, objects.ensure_service, objects.ensure_endpoints)
-        await hooks.run(Hook.DEFINITIONS, self._definitions.start)
+        await hooks.run(PostStartHook.NAMESPACES, self._bootstrap.ensure_namespaces)
+        await hooks.run(PostStartHook.PRIORITY_CLASSES, self._bootstrap.ensure_priority_classes)
+        await hooks.run(PostStartHook.AUTHENTICATION, objects.ensure_authentication_config)
+        await hooks.run(PostStartHook.ADDRESSES, self._service_addresses.start_or_retry_in_background)
+        await hooks.run(PostStartHook.SERVICE, objects.ensure_service, objects.ensure_endpoints)
+        await hooks.run(PostStartHook.DEFINITIONS, self._definitions.start)
         self._tasks.start(self._run_background_start_hooks(), name="policies")
         self._tasks.start(objects.run_repair_loop(), name="system objects")
         if self._leases is not None:
@@ -419,12 +424,14 @@ class Instance:
 
     async def serve_on_network(self, entrance: NetworkListener) -> None:
         """Also serves clients in another network, and advertises that address. Raises StoreError."""
-        self._attach_listener(entrance)
+        self._serve_on_listening_sockets(entrance)
         if self._objects is not None:
-            await self._objects.change_address(Address(port=entrance.port, ip=entrance.ip))
-            await self.hooks.run(Hook.SERVICE, self._objects.ensure_service, self._objects.ensure_endpoints)
+            await self._objects.set_advertised_address(ApiServerAddress(port=entrance.port, ip=entrance.ip))
+            await self.hooks.run(
+                PostStartHook.SERVICE, self._objects.ensure_service, self._objects.ensure_endpoints
+            )
 
-    def _attach_listener(self, entrance: NetworkListener | None) -> None:
+    def _serve_on_listening_sockets(self, entrance: NetworkListener | None) -> None:
         self.outgoing.entrance = entrance
         if entrance is not None and self._http is not None:
             for each in entrance.sockets:
@@ -461,13 +468,13 @@ class Instance:
         if interceptor is not None:
             test_bench.append(interceptor.filter)
         if self._routes:
-            test_bench.append(partial(bench_routes.serve, self._routes, self.authorizer))
+            test_bench.append(partial(bench_routes.filter_testbench_requests, self._routes, self.authorizer))
         chain = FilterChain(
             authenticator=self.access.authenticator,
             authorizer=self.authorizer,
             table=self.table,
             extension_server=self._aggregator.get_extension_server,
-            resources=ResourceHandler(
+            resources=ResourceRequestHandler(
                 backend,
                 BodyReader(self.table, options.features),
                 self._clock,
@@ -479,26 +486,28 @@ class Instance:
                 watches_first=options.watches_first,
                 features=options.features,
             ),
-            paths=PathHandler(
-                DiscoveryHandler(Discovery(self.table), self._host_and_port),
+            paths=NonResourcePathHandler(
+                DiscoveryHandler(DiscoveryDocuments(self.table), self._host_and_port),
                 self.health,
                 self._render_metrics,
                 LazyDocumentHandler("/openapi", self._create_openapi_handler),
                 OpenIDMetadataHandler(self.access.issuer, self._host_and_port),
                 StaticDocumentHandler(options.documents),
-                zpages=ZPages(self._clock, partial(as_flags, options), options.features),
+                zpages=ZPages(self._clock, partial(options_to_flags, options), options.features),
                 features=options.features,
             ),
             metrics=self._requests,
-            access=AccessMetrics(self.metrics, self._clock),
+            access=AuthnAuthzMetrics(self.metrics, self._clock),
             flows=FlowController(
-                Lookup(self.stores["flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"]),
-                Lookup(self.stores["flowcontrol.apiserver.k8s.io", "flowschemas"]),
+                CachedObjectReader(
+                    self.stores["flowcontrol.apiserver.k8s.io", "prioritylevelconfigurations"]
+                ),
+                CachedObjectReader(self.stores["flowcontrol.apiserver.k8s.io", "flowschemas"]),
                 client=TypedClient(self.transport(loopback_user()), resources=self.table),
                 tasks=self._tasks,
                 clock=self._clock,
                 metrics=self.metrics,
-                seats=options.tuning.seats,
+                seats=options.tuning.total_inflight_limit,
             ),
             tuning=options.tuning,
             clock=self._clock,
@@ -528,20 +537,20 @@ class Instance:
         return server.Server(chain.handle, host=options.host, port=options.port, tls=context)
 
     def _create_openapi_handler(self) -> "openapi.OpenAPIHandler":
-        documents = openapi_documents.OpenAPI(self.table, self.options.features.git_version)
+        documents = openapi_documents.OpenAPIDocumentBuilder(self.table, self.options.features.git_version)
         return openapi.OpenAPIHandler(documents, self._aggregator.documents)
 
-    def _create_system_objects(self) -> SystemObjects:
+    def _create_system_objects(self) -> SystemObjectReconciler:
         options, listens = self.options, self.options.listen
-        address = Address(port=self.port, ip=advertised_address(options.host)) if listens else None
+        address = ApiServerAddress(port=self.port, ip=advertised_address(options.host)) if listens else None
         if options.entrance is not None:
-            address = Address(port=options.entrance.port, ip=options.entrance.ip)
+            address = ApiServerAddress(port=options.entrance.port, ip=options.entrance.ip)
         if self._session is not None:
             self._leases = MasterLeases(self._store, self._session, address)
         proxies = options.authentication.request_header or RequestHeader(
             client_ca=self.front_proxy.certificate
         )
-        return SystemObjects(
+        return SystemObjectReconciler(
             self._bootstrap,
             self._clock,
             service_ip=self._service_ip,
@@ -558,17 +567,17 @@ class Instance:
         # Until the default roles are stored, the policy uses their built-in definitions. After that it
         # watches the store.
         roles = partial(self._bootstrap.ensure_roles, aggregated=self.options.aggregates_roles)
-        await self.hooks.run(Hook.ROLES, roles, self._follower.start)
+        await self.hooks.run(PostStartHook.ROLES, roles, self._follower.start)
         if self.options.listen:
-            await self.hooks.run(Hook.FLOW_CONTROL, self._bootstrap.ensure_flow_control)
-            await self.hooks.run(Hook.API_SERVICES, self._aggregator.start)
+            await self.hooks.run(PostStartHook.FLOW_CONTROL, self._bootstrap.ensure_flow_control)
+            await self.hooks.run(PostStartHook.API_SERVICES, self._aggregator.start)
             now = self._clock.now()
             await self.hooks.run(
-                Hook.LEGACY_TRACKING, lambda: self._bootstrap.ensure_legacy_token_tracking(now)
+                PostStartHook.LEGACY_TRACKING, lambda: self._bootstrap.ensure_legacy_token_tracking(now)
             )
             addresses = self.options.service_range
             await self.hooks.run(
-                Hook.SERVICE_RANGE, lambda: self._bootstrap.ensure_service_cidr(addresses, now)
+                PostStartHook.SERVICE_RANGE, lambda: self._bootstrap.ensure_service_cidr(addresses, now)
             )
 
     async def _release_master_lease(self) -> None:

@@ -13,7 +13,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.filters import Inner, RequestState
 from kube.apiserver.endpoints.resources import success_status_code
 from kube.apiserver.further_permissions import CHECKED_GROUPS, extra_rbac_rules_for_write, rbac_rules_for_path
-from kube.apiserver.http.deadlines import Deadline
+from kube.apiserver.http.deadlines import RequestDeadline
 from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpgrade, UpgradableConnection
 from kube.apiserver.registry.rest import ObjectResult, Result
 from kube.apiserver.request_log import IN_PROCESS, WRITES, LoggedRequest, RequestLog
@@ -86,12 +86,14 @@ def _changed_stored_state(request: Request, result: Result) -> bool:
     return True
 
 
-class OpenWatch:
+class InterceptedWatch:
     """An intercepted watch, acting as both its sink and its handle. An injected fault replaces ``sink``."""
 
     __slots__ = ("_open", "call", "handle", "sink")
 
-    def __init__(self, call: InterceptedCall, sink: EventSink, open_watches: "dict[OpenWatch, None]") -> None:
+    def __init__(
+        self, call: InterceptedCall, sink: EventSink, open_watches: "dict[InterceptedWatch, None]"
+    ) -> None:
         self.call = call
         self.sink: EventSink = sink
         self.handle: WatchHandle | None = None
@@ -117,21 +119,21 @@ class FaultInjector(Protocol):
     """Injects faults into requests. Implemented by ``testbench.faults.Faults``."""
 
     async def disturb(
-        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: OpenWatch | None
+        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T: ...
 
 
-class Interceptor:
+class ApiRequestInterceptor:
     """Holds a cluster's request log, open watches and injected faults. It survives API server restarts."""
 
     def __init__(self) -> None:
         self.requests = RequestLog()
-        self.watches: dict[OpenWatch, None] = {}
+        self.watches: dict[InterceptedWatch, None] = {}
         self.faults: FaultInjector | None = None
         """None while no fault rules are active."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
-        self.deadline: Deadline | None = None
+        self.deadline: RequestDeadline | None = None
         """The timeout for HTTP write requests, or None before the first request. The fault injector suspends
         it to delay a request beyond the timeout.
         """
@@ -185,7 +187,7 @@ class InterceptedBackend:
     request that has no ``observation`` argument is attributed to ``Cluster.client``.
     """
 
-    def __init__(self, backend: Any, interceptor: Interceptor, *, is_outside: bool = True) -> None:
+    def __init__(self, backend: Any, interceptor: ApiRequestInterceptor, *, is_outside: bool = True) -> None:
         self._backend = backend
         self._interceptor = interceptor
         self._agent = IN_PROCESS if is_outside else None
@@ -229,7 +231,7 @@ class InterceptedBackend:
 
     async def watch(self, request: Request, user: UserInfo, sink: EventSink, **more: Any) -> WatchHandle:
         call, watches = self._create_call(request, user, more), self._interceptor.watches
-        watch = OpenWatch(call, sink, watches)
+        watch = InterceptedWatch(call, sink, watches)
 
         async def start_watch() -> WatchHandle:
             watches[watch] = None
@@ -256,7 +258,7 @@ class InterceptedBackend:
         return InterceptedCall(request, user.username, observation.agent)
 
     async def _run_with_faults(
-        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: OpenWatch | None
+        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T:
         interceptor, status = self._interceptor, 0
         faults = interceptor.faults

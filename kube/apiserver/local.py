@@ -34,7 +34,7 @@ _PROGRAMS: Final = {
 """Maps each component's username to its upstream program name."""
 
 
-def field_manager(user: UserInfo) -> str:
+def field_manager_for_user(user: UserInfo) -> str:
     """Returns the field manager for a user's in-process writes. Over HTTP it would be the program name in the
     User-Agent.
     """
@@ -54,7 +54,7 @@ class LocalTransport:
     def __init__(self, backend: Backend, user: UserInfo, manager: str = "") -> None:
         self._backend = backend
         self.user = user
-        self._manager = manager or field_manager(user)
+        self._manager = manager or field_manager_for_user(user)
         self._watches: dict[_LocalWatch, None] = {}
         self._closed = False
 
@@ -77,7 +77,7 @@ class LocalTransport:
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         watch = _LocalWatch(self._watches, sink)
-        watch.attach(await self._backend.watch(request, self.user, watch))
+        watch.attach_watch_handle(await self._backend.watch(request, self.user, watch))
         if self._closed:
             watch.cancel_and_notify()
         return watch
@@ -100,7 +100,7 @@ class _LocalWatch:
         self._handle: WatchHandle | None = None
         self._over = False
 
-    def attach(self, handle: WatchHandle) -> None:
+    def attach_watch_handle(self, handle: WatchHandle) -> None:
         self._handle = handle
         if not self._over:
             self._watches[self] = None

@@ -6,15 +6,15 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.resources import ResourceTable, builtin_table
+from kube.api.resources import ResourceTable, build_builtin_resource_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import generic_server_response, service_unavailable
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.backend.interface import Backend
 from kube.apiserver.endpoints.options import validate_and_default_options
 from kube.apiserver.http.address import NetworkListener
-from kube.apiserver.instance import Instance
-from kube.apiserver.interception import InterceptedBackend, Interceptor
+from kube.apiserver.instance import ApiServerInstance
+from kube.apiserver.interception import ApiRequestInterceptor, InterceptedBackend
 from kube.apiserver.local import LocalTransport
 from kube.apiserver.registry.rest import Result
 from kube.apiserver.storage.interface import EventSink
@@ -23,10 +23,10 @@ from kube.client.interface import NO_OPTIONS, Request, WatchHandle
 ADMIN: Final = UserInfo(username="kubernetes-admin", groups=(MASTERS, ALL_AUTHENTICATED))
 
 
-class _ExternalClientBackend:
+class _OptionValidatingBackend:
     """Delegates to the current instance's backend, validating and defaulting options as for an HTTP query."""
 
-    def __init__(self, find: Callable[[], Instance]) -> None:
+    def __init__(self, find: Callable[[], ApiServerInstance]) -> None:
         self._find = find
 
     def __getattr__(self, method: str) -> Any:
@@ -35,7 +35,7 @@ class _ExternalClientBackend:
 
     @staticmethod
     def _validate_and_call(
-        instance: Instance, method: Callable[..., Any], request: Request, *more: Any, **keywords: Any
+        instance: ApiServerInstance, method: Callable[..., Any], request: Request, *more: Any, **keywords: Any
     ) -> Any:
         if instance.hidden and request.resource.gvr in instance.hidden:
             raise generic_server_response(404, "")
@@ -49,7 +49,7 @@ class _ExternalClientBackend:
         return method(request, *more, **keywords)
 
 
-class Loopback:
+class LoopbackBackend:
     """The API for in-process components. It stays valid when a restart replaces the API server instance.
 
     Implements Backend. While no instance is running, calls fail with 503, which clients retry.
@@ -58,29 +58,29 @@ class Loopback:
     def __init__(self, *, intercepts_http: bool = False) -> None:
         """If ``intercepts_http`` is true, HTTP requests also pass through the interceptor, at about 12 µs each."""
         self.intercepts_http = intercepts_http
-        self.instance: Instance | None = None
-        self.interceptor = Interceptor()
+        self.instance: ApiServerInstance | None = None
+        self.interceptor = ApiRequestInterceptor()
         self.port = 0
         """The first instance's port, which is reused after restarts."""
         self.entrance: NetworkListener | None = None
 
-    def attach_instance(self, instance: Instance) -> None:
+    def attach_instance(self, instance: ApiServerInstance) -> None:
         self.instance = instance
         self.port = instance.port
 
-    async def serve_on_network(self, entrance: NetworkListener) -> None:
+    async def serve_on_additional_network(self, entrance: NetworkListener) -> None:
         """Also serves clients in another network, including after restarts. Raises StoreError."""
         self.entrance = entrance
         if self.instance is not None:
             await self.instance.serve_on_network(entrance)
 
-    def detach_instance(self, instance: Instance) -> None:
+    def detach_instance(self, instance: ApiServerInstance) -> None:
         if self.instance is instance:
             self.instance = None
 
     def resources(self) -> ResourceTable:
         """Returns the table of served resources, including custom resources."""
-        return builtin_table() if self.instance is None else self.instance.table
+        return build_builtin_resource_table() if self.instance is None else self.instance.table
 
     def transport(self, user: UserInfo, manager: str = "") -> LocalTransport:
         """Returns an in-process transport that acts as `user` and works across restarts."""
@@ -90,11 +90,11 @@ class Loopback:
         """Returns an in-process transport with cluster-admin rights, like upstream's loopback client."""
         return self.transport(ADMIN, manager)
 
-    def external_backend(self) -> Backend:
+    def build_external_client_backend(self) -> Backend:
         """Returns the backend for ``Cluster.client``. Its requests are logged and subject to fault injection,
         like HTTP requests.
         """
-        return InterceptedBackend(_ExternalClientBackend(self._require_instance), self.interceptor)
+        return InterceptedBackend(_OptionValidatingBackend(self._require_instance), self.interceptor)
 
     def call(
         self, request: Request, user: UserInfo, warnings: list[str], manager: str = ""
@@ -111,7 +111,7 @@ class Loopback:
     async def connect(self, request: Request, user: UserInfo, path: str = "") -> Any:
         return await self._require_backend().connect(request, user, path)
 
-    def _require_instance(self) -> Instance:
+    def _require_instance(self) -> ApiServerInstance:
         if self.instance is None:
             raise service_unavailable("the API server is not running")
         return self.instance

@@ -62,7 +62,7 @@ class FailureTrackingBackend:
             self._failed.pop(_describe_request(request), None)
         return result
 
-    def find_failures(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
+    def find_failed_requests(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
         """Returns the failed or stuck requests for which `concerns` is true, as a map from the request's
         description to the reason.
         """

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from msgspec import Struct, field
 
 from kube.api.helpers.services import DEFAULT_CIDR
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.time import format_duration
 from kube.apiserver.authentication.options import AuthenticationOptions
@@ -38,7 +38,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """The controllers that run for this cluster (see `kube.controllers.initializers`), or None if unknown."""
     components: frozenset[str] = frozenset()
     """Which of `scheduler` and `controller-manager` run in this process, for `kubectl get componentstatuses`."""
-    features: Features = LATEST
+    features: EnabledFeatureGates = LATEST
     """The Kubernetes version and the feature gates."""
     runtime_config: Mapping[str, bool] = field(default_factory=dict)
     """The API versions and resources to enable or disable, as in ``{"batch/v1": False}``."""
@@ -63,7 +63,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """An EncryptionConfiguration, YAML or JSON."""
 
 
-def as_flags(options: ServerOptions) -> dict[str, str]:
+def options_to_flags(options: ServerOptions) -> dict[str, str]:
     """Returns the options as kube-apiserver flags, for `/flagz`.
 
     Tokens, keys and the content of configuration files are left out, because monitoring may read the page.
@@ -72,19 +72,19 @@ def as_flags(options: ServerOptions) -> dict[str, str]:
     issuer = authentication.service_account_issuer
     versions = (f"{name}={str(is_on).lower()}" for name, is_on in sorted(options.runtime_config.items()))
     return {
-        "api-audiences": _format_flag_list(authentication.api_audiences),
+        "api-audiences": _format_flag_list_value(authentication.api_audiences),
         "authentication-token-webhook-cache-ttl": _format_seconds(authentication.webhook_seconds),
-        "authorization-mode": _format_flag_list(options.authorization.modes),
+        "authorization-mode": _format_flag_list_value(options.authorization.modes),
         "bind-address": options.host,
-        "oidc-signing-algs": _format_flag_list(authentication.oidc_signing_algorithms),
+        "oidc-signing-algs": _format_flag_list_value(authentication.oidc_signing_algorithms),
         "runtime-config": ",".join(versions),
         "secure-port": str(options.port),
-        "service-account-issuer": _format_flag_list((issuer,)),
+        "service-account-issuer": _format_flag_list_value((issuer,)),
         "service-account-max-token-expiration": _format_seconds(authentication.max_token_seconds),
     }
 
 
-def _format_flag_list(values: tuple[str, ...]) -> str:
+def _format_flag_list_value(values: tuple[str, ...]) -> str:
     return f"[{','.join(values)}]"
 
 

@@ -7,9 +7,9 @@ from contextlib import AsyncExitStack
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
-from kube.apiserver.endpoints.pods.pod_ports import PodPorts
+from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
 from kube.apiserver.http.address import NetworkListener
 from kube.apiserver.pki import MASTERS, AutoRenewingKeyPair, CertificateAuthority
 from kube.apiserver.registry.store import Store
@@ -55,19 +55,21 @@ class OutboundClients:
         self._metrics = metrics
 
     @cached_property
-    def servers(self) -> "client.WebhookClient":
+    def external_server_client(self) -> "client.WebhookClient":
         """The HTTP client for webhooks, extension servers and identity providers."""
         resolver = ServiceResolver(
-            Lookup(self._stores["", "services"]),
-            Lookup(self._stores["discovery.k8s.io", "endpointslices"]),
+            CachedObjectReader(self._stores["", "services"]),
+            CachedObjectReader(self._stores["discovery.k8s.io", "endpointslices"]),
             self._rng,
             self.pod_ports,
         )
         return client.WebhookClient(resolver, self._metrics)
 
     @cached_property
-    def pod_ports(self) -> PodPorts:
-        return PodPorts(Lookup(self._stores["", "pods"]), self._find_kubelet, lambda: self.kubelets)
+    def pod_ports(self) -> KubeletPodPortResolver:
+        return KubeletPodPortResolver(
+            CachedObjectReader(self._stores["", "pods"]), self._find_kubelet, lambda: self.kubelets
+        )
 
     @cached_property
     def kubelets(self) -> "remote_kubelets.RemoteKubelets":
@@ -76,28 +78,32 @@ class OutboundClients:
             partial(self._authority.issue_client_cert, _KUBELET_CLIENT, (MASTERS,)), self._clock.now
         )
 
-        def current_trust() -> "tls.TlsConfig":
+        def current_tls_config() -> "tls.TlsConfig":
             pair = identity()
             return tls.TlsConfig(ca=self._authority.certificate, certificate=pair.certificate, key=pair.key)
 
-        async def dial(host: str, port: int) -> "socket.socket | None":
+        async def dial_kubelet(host: str, port: int) -> "socket.socket | None":
             entrance = self.entrance
             return None if entrance is None or entrance.dial is None else await entrance.dial(host, port)
 
-        return remote_kubelets.RemoteKubelets(Lookup(self._stores["", "nodes"]), current_trust, dial)
+        return remote_kubelets.RemoteKubelets(
+            CachedObjectReader(self._stores["", "nodes"]), current_tls_config, dial_kubelet
+        )
 
     def overdue_requests(self) -> Sequence[str]:
         """Returns the outbound requests whose response is overdue. See ``WebhookClient.overdue_requests``."""
-        return self.servers.overdue_requests if "servers" in self.__dict__ else ()
+        return (
+            self.external_server_client.overdue_requests if "external_server_client" in self.__dict__ else ()
+        )
 
     @property
-    def is_waiting(self) -> bool:
+    def has_pending_requests(self) -> bool:
         """Whether a request to a webhook or another server is in flight."""
-        return "servers" in self.__dict__ and self.servers.has_pending_requests
+        return "external_server_client" in self.__dict__ and self.external_server_client.has_pending_requests
 
     async def aclose(self) -> None:
         async with AsyncExitStack() as parts:
             if "kubelets" in self.__dict__:  # only if it was created
                 parts.push_async_callback(self.kubelets.ports.aclose)
-            if "servers" in self.__dict__:
-                parts.push_async_callback(self.servers.aclose)
+            if "external_server_client" in self.__dict__:
+                parts.push_async_callback(self.external_server_client.aclose)

@@ -19,7 +19,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 from msgspec import Struct
 
 from kube.base.chance import SeededRandom
-from kube.base.private_files import write_private
+from kube.base.private_files import write_owner_only_file
 from kube.base.wire import certificate as certificates
 from kube.base.wire import pem
 from kube.base.wire.certificate_request import CertificateRequest
@@ -105,7 +105,7 @@ class KeyPair(Struct, frozen=True):
 
         Existing files are replaced atomically. Raises OSError.
         """
-        write_private(directory / f"{name}.key", self.key)
+        write_owner_only_file(directory / f"{name}.key", self.key)
         (directory / f"{name}.crt").write_bytes(self.certificate)
 
 
@@ -244,7 +244,7 @@ class CertificateAuthority:
         )
 
 
-def generate_token_key(chance: SeededRandom) -> bytes:
+def generate_token_signing_key(chance: SeededRandom) -> bytes:
     """Generates a private key for signing service account tokens, in PEM format."""
     return _generate_private_key(chance).private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
@@ -301,12 +301,12 @@ def _random_serial_number(chance: SeededRandom) -> int:
 
 
 def _default_key_usage(*, sign_certificates: bool) -> x509.KeyUsage:
-    return _build_key_usage(
+    return _build_x509_key_usage(
         "digital_signature", *(("key_cert_sign", "crl_sign") if sign_certificates else ())
     )
 
 
-def _build_key_usage(*names: str) -> x509.KeyUsage:
+def _build_x509_key_usage(*names: str) -> x509.KeyUsage:
     """Builds a KeyUsage. `encipher_only` and `decipher_only` are dropped without ``key_agreement``, because
     `cryptography` rejects that combination.
     """
@@ -323,7 +323,7 @@ def _parse_usages(usages: Iterable[str]) -> tuple[x509.KeyUsage | None, list[x50
         raise ValueError(f"unrecognized usage values: {unknown}")
     flags = [_USAGES[usage] for usage in known if usage in _USAGES]
     purposes = {_PURPOSES[usage]: None for usage in known if usage in _PURPOSES}
-    return _build_key_usage(*flags) if flags else None, sorted(
+    return _build_x509_key_usage(*flags) if flags else None, sorted(
         purposes, key=lambda purpose: purpose.dotted_string
     )
 

@@ -24,5 +24,5 @@ class ReloadMetrics:
 
     def record_reload(self, *, failed: bool) -> None:
         labels = "failure" if failed else "success", _NO_ID
-        self._count.child(*labels).inc()
-        self._last.child(*labels).set(self._clock.now())
+        self._count.get_or_create_series(*labels).inc()
+        self._last.get_or_create_series(*labels).set(self._clock.now())

@@ -98,22 +98,22 @@ class RequestLog:
         """Records a request and the RBAC permissions that it needs."""
         self.dropped += len(self._requests) == LIMIT
         self._requests.append(request)
-        self._record_permission(request, request.verb)
+        self._record_required_permission(request, request.verb)
         if request.status == 201 and request.verb != "create":  # an apply or update created the object
-            self._record_permission(request, "create")
+            self._record_required_permission(request, "create")
         # A watching client also needs `list` on servers without streaming lists.
         elif request.verb == "watch":
-            self._record_permission(request, "list")
+            self._record_required_permission(request, "list")
         elif request.resource in _STREAMS:
-            self._record_permission(request, "get")
-            self._record_permission(request, "create")
+            self._record_required_permission(request, "get")
+            self._record_required_permission(request, "create")
 
     def add_rule(self, user: str, agent: str, namespace: str, rule: PolicyRule) -> None:
         """Adds a rule to the output of ``role``. An empty namespace puts it in the ClusterRole."""
         if len(self._rules) < LIMIT:
             self._rules[user, agent, namespace, rule] = None
 
-    def _record_permission(self, request: LoggedRequest, verb: str) -> None:
+    def _record_required_permission(self, request: LoggedRequest, verb: str) -> None:
         key = (request.user, request.agent, request.group, request.resource, verb)
         known = self._needs.get(key)
         if known is None and len(self._needs) < LIMIT:

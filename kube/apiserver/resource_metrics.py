@@ -20,15 +20,15 @@ from kube.api.types import metrics_v1, metrics_v1beta1
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.quantity import Format, Quantity, from_nano
-from kube.apimachinery.time import Time, duration_from_seconds, from_seconds, to_seconds
-from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apimachinery.quantity import Quantity, QuantityFormat, from_nano
+from kube.apimachinery.time import Time, duration_from_seconds, time_from_unix_seconds, to_seconds
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
-from kube.apiserver.storage.interface import Entry, ListOptions, ListResult, Selection
-from kube.base.checkpoints import checkpoint
+from kube.apiserver.storage.interface import ListOptions, ListResult, Selection, StoredObjectVersion
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.cri.interface import RuntimeServiceError
 
 if TYPE_CHECKING:
@@ -44,7 +44,7 @@ _PATH: Final = "/stats/summary"
 _BILLION: Final = 10**9
 
 
-class _Usage(Struct, rename="camel"):
+class _KubeletUsageSample(Struct, rename="camel"):
     """The ``cpu`` or ``memory`` section of a node or container in the kubelet's stats summary."""
 
     time: Time
@@ -58,8 +58,8 @@ class _UsageStats(Struct, rename="camel"):
 
     name: str = ""
     start_time: Time | None = None
-    cpu: _Usage | None = None
-    memory: _Usage | None = None
+    cpu: _KubeletUsageSample | None = None
+    memory: _KubeletUsageSample | None = None
 
 
 class _PodReference(Struct):
@@ -67,19 +67,19 @@ class _PodReference(Struct):
     namespace: str
 
 
-class _Pod(Struct, rename="camel"):
+class _KubeletPodStats(Struct, rename="camel"):
     pod_ref: _PodReference
     containers: tuple[_UsageStats, ...] = ()
 
 
-class Summary(Struct):
+class KubeletStatsSummary(Struct):
     """The fields of a kubelet's stats summary that the metrics API needs."""
 
     node: _UsageStats
-    pods: tuple[_Pod, ...] = ()
+    pods: tuple[_KubeletPodStats, ...] = ()
 
 
-class Measurement(Struct, frozen=True):
+class ResourceUsageSample(Struct, frozen=True):
     """A resource usage sample. CPU usage was measured over the ``window`` seconds before ``time``."""
 
     usage: Mapping[str, Quantity]
@@ -87,10 +87,10 @@ class Measurement(Struct, frozen=True):
     window: float
 
 
-_DECODER: Final = msgspec.json.Decoder(Summary)
+_DECODER: Final = msgspec.json.Decoder(KubeletStatsSummary)
 
 
-def to_measurement(consumer: _UsageStats) -> Measurement | None:
+def to_measurement(consumer: _UsageStats) -> ResourceUsageSample | None:
     """Returns the usage of a node or container, or None unless both CPU and memory usage are known.
 
     The first report for a real container has only its cumulative CPU time, so the average since its start is
@@ -107,9 +107,9 @@ def to_measurement(consumer: _UsageStats) -> Measurement | None:
         cores, window = int(cpu.usage_core_nano_seconds / age), age
     usage = {
         "cpu": from_nano(cores),
-        "memory": from_nano(memory.working_set_bytes * _BILLION, Format.BINARY_SI),
+        "memory": from_nano(memory.working_set_bytes * _BILLION, QuantityFormat.BINARY_SI),
     }
-    return Measurement(usage, cpu.time, window)
+    return ResourceUsageSample(usage, cpu.time, window)
 
 
 class SummaryFetcher:
@@ -123,12 +123,12 @@ class SummaryFetcher:
         self._remote = remote
         self._request_slots = asyncio.Semaphore(_MAX_REMOTE_REQUESTS)
 
-    async def fetch_summaries(self, nodes: Iterable[str]) -> dict[str, Summary]:
+    async def fetch_summaries(self, nodes: Iterable[str]) -> dict[str, KubeletStatsSummary]:
         """Returns the summaries by node name, omitting nodes whose summary is unavailable."""
-        found: dict[str, Summary | None] = {}
+        found: dict[str, KubeletStatsSummary | None] = {}
         others = []
         for name in nodes:
-            await checkpoint()
+            await yield_if_time_slice_spent()
             kubelet = self._find_kubelet(name)
             if kubelet is None:
                 others.append(name)
@@ -142,9 +142,9 @@ class SummaryFetcher:
         found.update(zip(others, answers, strict=True))
         return {name: summary for name, summary in found.items() if summary is not None}
 
-    async def _fetch_remote_summary(self, node: str) -> Summary | None:
+    async def _fetch_remote_summary(self, node: str) -> KubeletStatsSummary | None:
         request = HttpRequest("GET", f"{_PATH}?only_cpu_and_memory=true", CIMultiDict())
-        request.finish_body()
+        request.mark_body_complete()
         try:
             async with self._request_slots, asyncio.timeout(KUBELET_TIMEOUT_SECONDS):
                 answer = await self._remote().proxy_request(request, node, _PATH)
@@ -159,12 +159,12 @@ class SummaryFetcher:
 
 
 class NodeMetricsRest:
-    def __init__(self, nodes: Lookup, reports: SummaryFetcher) -> None:
+    def __init__(self, nodes: CachedObjectReader, reports: SummaryFetcher) -> None:
         self._nodes = nodes
         self._reports = reports
 
     async def get(self, ctx: Context) -> ObjectResult:
-        found = await self._collect_metrics([await self._nodes.require("", ctx.name)], ctx)
+        found = await self._collect_metrics([await self._nodes.get_or_raise_not_found("", ctx.name)], ctx)
         return _to_object_result(found, "nodemetrics", ctx.name)
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:
@@ -182,7 +182,7 @@ class NodeMetricsRest:
             measurement = None if summary is None else to_measurement(summary.node)
             if measurement is not None:
                 found.append(
-                    _get_types_module(ctx).NodeMetrics(
+                    _metrics_types_module_for_version(ctx).NodeMetrics(
                         metadata=_build_metadata(node, ctx.now),
                         timestamp=measurement.time,
                         window=duration_from_seconds(measurement.window),
@@ -193,12 +193,14 @@ class NodeMetricsRest:
 
 
 class PodMetricsRest:
-    def __init__(self, pods: Lookup, reports: SummaryFetcher) -> None:
+    def __init__(self, pods: CachedObjectReader, reports: SummaryFetcher) -> None:
         self._pods = pods
         self._reports = reports
 
     async def get(self, ctx: Context) -> ObjectResult:
-        found = await self._collect_metrics([await self._pods.require(ctx.namespace, ctx.name)], ctx)
+        found = await self._collect_metrics(
+            [await self._pods.get_or_raise_not_found(ctx.namespace, ctx.name)], ctx
+        )
         return _to_object_result(found, "podmetrics", f"{ctx.namespace}/{ctx.name}")
 
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:
@@ -229,11 +231,11 @@ def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: Context
     if len(found) < len(parts):
         return None
 
-    def build_container_metrics(name: str, part: Measurement) -> Any:
-        return _get_types_module(ctx).ContainerMetrics(name=name, usage=part.usage)
+    def build_container_metrics(name: str, part: ResourceUsageSample) -> Any:
+        return _metrics_types_module_for_version(ctx).ContainerMetrics(name=name, usage=part.usage)
 
     earliest = min(found.values(), key=lambda part: part.time)
-    return _get_types_module(ctx).PodMetrics(
+    return _metrics_types_module_for_version(ctx).PodMetrics(
         metadata=_build_metadata(pod, ctx.now),
         timestamp=earliest.time,
         window=duration_from_seconds(earliest.window),
@@ -241,7 +243,7 @@ def _build_pod_metrics(pod: Pod, containers: Sequence[_UsageStats], ctx: Context
     )
 
 
-def _get_types_module(ctx: Context) -> Any:
+def _metrics_types_module_for_version(ctx: Context) -> Any:
     """Returns the module with the metrics.k8s.io types of the requested API version. All versions have the
     same fields.
     """
@@ -251,7 +253,10 @@ def _get_types_module(ctx: Context) -> Any:
 def _build_metadata(measured_object: Node | Pod, now: float) -> ObjectMeta:
     meta = measured_object.metadata
     return ObjectMeta(
-        name=meta.name, namespace=meta.namespace, labels=meta.labels, creation_timestamp=from_seconds(now)
+        name=meta.name,
+        namespace=meta.namespace,
+        labels=meta.labels,
+        creation_timestamp=time_from_unix_seconds(now),
     )
 
 
@@ -271,4 +276,4 @@ def _to_object_result(found: Sequence[Any], resource: str, name: str) -> ObjectR
 
 def _to_list_result(found: Iterable[Any]) -> ListResult:
     ordered = sorted(found, key=lambda each: (each.metadata.namespace, each.metadata.name))
-    return ListResult(entries=[Entry(b"", 0, each) for each in ordered], resource_version="")
+    return ListResult(entries=[StoredObjectVersion(b"", 0, each) for each in ordered], resource_version="")

@@ -8,9 +8,9 @@ from contextlib import suppress
 from typing import Final
 
 from kube.apimachinery.netip import join_host_port
-from kube.apiserver.http.connection import Connection, ServerState
+from kube.apiserver.http.connection import Connection, SharedHttpServerState
 from kube.apiserver.http.messages import Handler
-from kube.base.acceptor import Acceptor
+from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import SystemClock
 from kube.base.errors import PicklableError
 from kube.base.tasks import TaskOwner, wait_for_task
@@ -42,8 +42,8 @@ class Server:
         self._wanted_port = port
         self._tls = tls
         self._tasks = TaskOwner("http server")
-        self._acceptor: Acceptor | None = None
-        self._shared = ServerState(handler, SystemClock(), self._tasks)
+        self._acceptor: ConnectionAcceptor | None = None
+        self._shared = SharedHttpServerState(handler, SystemClock(), self._tasks)
 
     @property
     def port(self) -> int:
@@ -56,7 +56,7 @@ class Server:
 
     def sockets(self) -> list[socket.socket]:
         """Returns the listening sockets and the sockets of all open connections."""
-        listeners = () if self._acceptor is None else self._acceptor.listeners
+        listeners = () if self._acceptor is None else self._acceptor.listening_sockets
         return [*listeners, *filter(None, (each.socket for each in tuple(self._shared.connections)))]
 
     async def start(self, listening: socket.socket | None = None) -> None:
@@ -64,7 +64,7 @@ class Server:
         Raises ListenError.
         """
         loop = asyncio.get_running_loop()
-        self._acceptor = Acceptor(
+        self._acceptor = ConnectionAcceptor(
             lambda: Connection(self._shared, loop),
             self._tls,
             handshake_timeout=_HANDSHAKE_SECONDS,

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable
 
-from kube.api.helpers.api_services import is_available
+from kube.api.helpers.api_services import is_api_service_available
 from kube.apiserver.storage.interface import Storage
 from kube.base.metrics import Metrics, Reading
 from kube.base.process_metrics import add_build_info, add_process_metrics
@@ -17,7 +17,7 @@ def add_server_metrics(
 
     def read_unavailable_services() -> Reading:
         found = (entry.object for entry in services.peek_all())
-        return [((service.metadata.name,), float(not is_available(service))) for service in found]
+        return [((service.metadata.name,), float(not is_api_service_available(service))) for service in found]
 
     def read_object_counts() -> Reading:
         return [((f"{plural}.{group}" if group else plural,), count) for (group, plural), count in counts()]

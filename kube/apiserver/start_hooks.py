@@ -35,7 +35,7 @@ WEBHOOK_SECONDS: Final = 1.0
 Work = Callable[[], Awaitable[None]]
 
 
-class Hook(StrEnum):
+class PostStartHook(StrEnum):
     """The post-start hooks, with their upstream names."""
 
     NAMESPACES = "start-system-namespaces-controller"
@@ -52,19 +52,24 @@ class Hook(StrEnum):
 
 
 _HTTP_ONLY_HOOKS: Final = frozenset(
-    {Hook.FLOW_CONTROL, Hook.API_SERVICES, Hook.SERVICE_RANGE, Hook.LEGACY_TRACKING}
+    {
+        PostStartHook.FLOW_CONTROL,
+        PostStartHook.API_SERVICES,
+        PostStartHook.SERVICE_RANGE,
+        PostStartHook.LEGACY_TRACKING,
+    }
 )
 """The hooks whose objects matter only to HTTP clients."""
 
-_HOOK_ALIASES: Final[Mapping[Hook, tuple[str, ...]]] = {
-    Hook.NAMESPACES: (
+_HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
+    PostStartHook.NAMESPACES: (
         "storage-readiness",
         "generic-apiserver-start-informers",
         "start-apiserver-admission-initializer",
     ),
-    Hook.SERVICE: ("bootstrap-controller",),
-    Hook.DEFINITIONS: ("start-apiextensions-informers", "start-apiextensions-controllers"),
-    Hook.API_SERVICES: (
+    PostStartHook.SERVICE: ("bootstrap-controller",),
+    PostStartHook.DEFINITIONS: ("start-apiextensions-informers", "start-apiextensions-controllers"),
+    PostStartHook.API_SERVICES: (
         "start-kube-aggregator-informers",
         "apiservice-status-local-available-controller",
         "apiservice-status-remote-available-controller",
@@ -95,21 +100,28 @@ class StartHooks:
         self._reported: LruCache[str, None] = LruCache(64)
         self._tasks = tasks
         self._unanswered = unanswered
-        self._pending = dict.fromkeys(hook for hook in Hook if listens or hook not in _HTTP_ONLY_HOOKS)
+        self._pending = dict.fromkeys(
+            hook for hook in PostStartHook if listens or hook not in _HTTP_ONLY_HOOKS
+        )
         self._clock = clock
         self._done = asyncio.Event()
         self._log = get_logger(__name__)
         for hook in self._pending:
             for name in (hook, *_HOOK_ALIASES.get(hook, ())):
-                health.add(f"poststarthook/{name}", partial(self._check_hook_finished, hook))
-        health.add("informer-sync", partial(self._check_hook_finished, Hook.DEFINITIONS), "readyz")
+                health.add(f"poststarthook/{name}", partial(self._health_error_if_hook_pending, hook))
+        health.add(
+            "informer-sync", partial(self._health_error_if_hook_pending, PostStartHook.DEFINITIONS), "readyz"
+        )
         if listens:
-            health.add("autoregister-completion", partial(self._check_hook_finished, Hook.API_SERVICES))
+            health.add(
+                "autoregister-completion",
+                partial(self._health_error_if_hook_pending, PostStartHook.API_SERVICES),
+            )
 
-    def _check_hook_finished(self, name: Hook) -> str:
+    def _health_error_if_hook_pending(self, name: PostStartHook) -> str:
         return "not finished" if name in self._pending else ""
 
-    async def run(self, name: Hook, *works: Work) -> None:
+    async def run(self, name: PostStartHook, *works: Work) -> None:
         """Runs the steps of a hook in order. Blocks for as long as the store is unavailable."""
         for work in works:
             try:
@@ -127,7 +139,7 @@ class StartHooks:
         """Wait until all hooks have finished."""
         await self._done.wait()
 
-    async def _run_with_retries(self, name: Hook, work: Work, refusals: float) -> bool:
+    async def _run_with_retries(self, name: PostStartHook, work: Work, refusals: float) -> bool:
         """Retries ``work``. Returns True on success, or False after ``refusals`` failures. Store outages
         don't count as failures.
         """
@@ -146,29 +158,29 @@ class StartHooks:
             attempt += 1
 
     @asynccontextmanager
-    async def _timeout_on_hung_webhook(self, name: Hook) -> AsyncIterator[None]:
+    async def _timeout_on_hung_webhook(self, name: PostStartHook) -> AsyncIterator[None]:
         """Times out the ``with`` block only if a webhook is not responding. There is no fixed timeout,
         because a hook may be slow just because the store is large.
         """
         later = asyncio.get_running_loop().call_later
         timer: asyncio.TimerHandle
 
-        def check_webhooks() -> None:
+        def fail_if_webhook_unanswered() -> None:
             nonlocal timer
             if requests := self._unanswered():
                 self._report_error(name, f"no answer to {requests[0]}")
                 limit.reschedule(0)
             else:
-                timer = later(WEBHOOK_SECONDS, check_webhooks)
+                timer = later(WEBHOOK_SECONDS, fail_if_webhook_unanswered)
 
         async with asyncio.timeout(None) as limit:
-            timer = later(WEBHOOK_SECONDS, check_webhooks)
+            timer = later(WEBHOOK_SECONDS, fail_if_webhook_unanswered)
             try:
                 yield
             finally:
                 timer.cancel()
 
-    def _report_error(self, name: Hook, error: str) -> None:
+    def _report_error(self, name: PostStartHook, error: str) -> None:
         """Records a hook error. Each distinct error is logged only once."""
         self.obstacle = f"{name}: {error}"
         if self.obstacle not in self._reported:

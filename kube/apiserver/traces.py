@@ -33,7 +33,9 @@ async def trace_request(tracer: Tracer, inner: Inner, exchange: RequestState) ->
     if agent := request.header("User-Agent"):
         attributes["user_agent.original"] = agent
     trusted = not _TRUSTED.isdisjoint(exchange.user.groups)
-    with tracer.trace(_SERVICE, name, attributes, headers=request.headers, trusted=trusted) as found:
+    with tracer.trace_external_request(
+        _SERVICE, name, attributes, headers=request.headers, trusted=trusted
+    ) as found:
         answer = await inner(exchange)
         found["http.response.status_code"] = answer.status
         return answer
@@ -95,5 +97,5 @@ class _TracedStore:
             return await request
 
 
-def traced_store(store: Store, tracer: Tracer) -> Store:
+def wrap_store_with_tracing(store: Store, tracer: Tracer) -> Store:
     return cast("Store", _TracedStore(store, tracer))

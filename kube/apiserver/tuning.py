@@ -36,7 +36,7 @@ class Tuning(Struct, frozen=True, kw_only=True):
         for name in ("request_timeout", "min_request_timeout"):
             if getattr(self, name) is not None and not getattr(self, name) > 0:
                 raise ValueError(f"--{name.replace('_', '-')} must be positive")
-        if self.enable_priority_and_fairness and not self.seats:
+        if self.enable_priority_and_fairness and not self.total_inflight_limit:
             raise ValueError(
                 "with priority and fairness, --max-requests-inflight and --max-mutating-requests-inflight "
                 "must add up to something positive"
@@ -46,7 +46,7 @@ class Tuning(Struct, frozen=True, kw_only=True):
             raise ValueError(f"--service-node-port-range: {first}-{last} is not a range of ports")
 
     @property
-    def seats(self) -> int:
+    def total_inflight_limit(self) -> int:
         return self.max_requests_inflight + self.max_mutating_requests_inflight
 
 

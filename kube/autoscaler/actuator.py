@@ -11,11 +11,11 @@ from kube.api.helpers.pods import is_pod_terminal
 from kube.api.helpers.taints import NO_SCHEDULE, PREFER_NO_SCHEDULE
 from kube.api.types.core_v1 import Node, Pod, Taint
 from kube.api.types.policy_v1 import Eviction
-from kube.apimachinery.errors import ApiError, ignoring, is_conflict, is_not_found
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.autoscaler.provider import CloudProvider
 from kube.autoscaler.scale_down import is_daemon_or_mirror_pod
-from kube.autoscaler.snapshot import is_expendable
+from kube.autoscaler.snapshot import is_expendable_pod
 from kube.client.events import NORMAL, WARNING
 from kube.controllers.framework.interface import Environment, Result
 from kube.controllers.nodelifecycle.pods import BY_NODE
@@ -38,7 +38,7 @@ class NodeDeletion(Struct, frozen=True):
     is_drain: bool
 
 
-class Actuator:
+class NodeDeletionActuator:
     def __init__(self, environment: Environment, provider: CloudProvider) -> None:
         self._environment = environment
         self._provider = provider
@@ -61,14 +61,14 @@ class Actuator:
         if unremovable:
             annotations[UNREMOVABLE] = unremovable
         spec = replace(spec, taints=tuple(taints), unschedulable=is_cordoned)
-        with ignoring(is_conflict, is_not_found):  # the next scan tries again
+        with ignoring_errors(is_conflict, is_not_found):  # the next scan tries again
             await self._environment.client.update(
                 replace(node, metadata=replace(metadata, annotations=annotations), spec=spec)
             )
             return True
         return False
 
-    async def start_deletion(self, node: Node, *, is_drain: bool) -> None:
+    async def start_node_deletion(self, node: Node, *, is_drain: bool) -> None:
         if await self.set_taint(node, TO_BE_DELETED):
             self.deletions[node.metadata.name] = NodeDeletion(self._environment.monotonic(), is_drain)
             self._environment.recorder.event(
@@ -81,7 +81,7 @@ class Actuator:
         if deletion is None:
             return Result()
         pods = [pod for pod in self._pods.by_index(BY_NODE, name) if not is_pod_terminal(pod)]
-        awaited = [pod for pod in pods if not is_daemon_or_mirror_pod(pod) and not is_expendable(pod)]
+        awaited = [pod for pod in pods if not is_daemon_or_mirror_pod(pod) and not is_expendable_pod(pod)]
         if node is None or not awaited:
             await self.delete_node(name)
             del self.deletions[name]
@@ -98,7 +98,7 @@ class Actuator:
 
     async def delete_node(self, name: str) -> None:
         await self._provider.delete(name)
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             await self._environment.client.delete(Node, name)
 
     async def _evict_pods(self, pods: Iterable[Pod]) -> Sequence[str]:

@@ -14,9 +14,9 @@ from kube.api.types import apps_v1, core_v1, resource_v1, storage_v1
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.autoscaler import scale_up
-from kube.autoscaler.actuator import DELETION_CANDIDATE, Actuator
+from kube.autoscaler.actuator import DELETION_CANDIDATE, NodeDeletionActuator
 from kube.autoscaler.provider import CloudProvider
-from kube.autoscaler.scale_down import Planner, pods_to_move
+from kube.autoscaler.scale_down import ScaleDownPlanner, pods_to_move
 from kube.autoscaler.snapshot import Snapshot
 from kube.base.logging import get_logger
 from kube.client.events import NORMAL
@@ -69,10 +69,10 @@ class ClusterAutoscaler:
         self._options = options = options or AutoscalerOptions()
         listers = environment.listers
         self._snapshot = Snapshot(listers.lister, environment.rest, **profiles)
-        self._planner = Planner(
+        self._planner = ScaleDownPlanner(
             self._snapshot, listers.lister(PodDisruptionBudget), options.scale_down_utilization_threshold
         )
-        self._actuator = Actuator(environment, provider)
+        self._actuator = NodeDeletionActuator(environment, provider)
         self._last_scale_up = -inf
         self._unhelped: set[str] = set()
         """The UIDs of the pods that already received a NotTriggerScaleUp event."""
@@ -81,9 +81,9 @@ class ClusterAutoscaler:
 
     def watches(self) -> Sequence[Watch[Any]]:
         others = (Watch[Any](kind, self._schedule_scan) for kind in _READ_IN_SIMULATIONS)
-        return (Watch(Node, self._node_changed), Watch(Pod, self._schedule_scan, INDEX), *others)
+        return (Watch(Node, self._on_node_changed), Watch(Pod, self._schedule_scan, INDEX), *others)
 
-    def _node_changed(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _on_node_changed(self, old: Node | None, new: Node | None) -> Iterable[str]:
         if new is None or (is_node_ready(new) and not has_taint(new.spec.taints, NOT_READY, NO_SCHEDULE)):
             node = new or old
             assert node is not None
@@ -101,7 +101,7 @@ class ClusterAutoscaler:
         if key != SCAN:
             return await self._actuator.continue_deletion(key)
         self._has_changed = False
-        is_waiting = await self._scan()
+        is_waiting = await self._run_autoscaling_pass()
         # Stop scanning when there is nothing to do, so that an idle cluster uses no CPU.
         self._is_scanning = bool(
             is_waiting
@@ -113,7 +113,7 @@ class ClusterAutoscaler:
         )
         return Result(SCAN_INTERVAL if self._is_scanning else None)
 
-    async def _scan(self) -> bool:
+    async def _run_autoscaling_pass(self) -> bool:
         """Returns whether pods are waiting for a node."""
         snapshot, upcoming = self._snapshot, self._provider.upcoming
         for name, each in tuple(upcoming.items()):
@@ -126,7 +126,7 @@ class ClusterAutoscaler:
             self._planner.unneeded = {}
             return False
         pods = list(filter(scale_up.is_unschedulable, snapshot.pods()))
-        with snapshot.fork():
+        with snapshot.temporary_changes():
             for name, node in starting.items():
                 snapshot.remove_node(name)
                 snapshot.add_node(node)
@@ -223,7 +223,7 @@ class ClusterAutoscaler:
             )
             if is_due and not is_busy and spare[group] > 0:
                 spare[group] -= 1
-                await actuator.start_deletion(node, is_drain=is_drain)
+                await actuator.start_node_deletion(node, is_drain=is_drain)
         writes = 0
         for name, (node, _) in nodes.items():
             if name not in actuator.deletions and writes < _MAX_MARKS_PER_SCAN:

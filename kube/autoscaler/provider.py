@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from kube.api.types.core_v1 import Node
 from kube.kubelet.config import KubeletConfig
-from kube.kubelet.node.status import initial_node
+from kube.kubelet.node.status import build_initial_node
 from kube.kubelet.simulated.node_groups import NodeGroup
 
 
@@ -31,4 +31,4 @@ class CloudProvider(Protocol):
 
 def build_template_node(config: KubeletConfig) -> Node:
     """Returns the Node that a machine with this configuration will register."""
-    return initial_node(config, "", 0.0)
+    return build_initial_node(config, "", 0.0)

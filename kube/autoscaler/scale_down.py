@@ -11,7 +11,7 @@ from kube.api.helpers.pods import is_mirror_pod
 from kube.api.helpers.resource_names import CPU, MEMORY
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
-from kube.apimachinery.labels import stored_selector_matches
+from kube.apimachinery.labels import labels_match_stored_selector
 from kube.apimachinery.meta.accessor import controller_of
 from kube.autoscaler.scale_up import get_resource_amount, pod_age
 from kube.autoscaler.snapshot import Snapshot
@@ -41,7 +41,7 @@ def pods_to_move(pods: Iterable[Pod]) -> list[Pod]:
     return [pod for pod in pods if not is_daemon_or_mirror_pod(pod) and not pod.metadata.deletion_timestamp]
 
 
-def utilization(snapshot: Snapshot, node: Node) -> float:
+def compute_node_utilization(snapshot: Snapshot, node: Node) -> float:
     """Returns the requested fraction of the node's GPUs or, without GPUs, the larger of the CPU and memory
     fractions.
     """
@@ -76,7 +76,7 @@ def find_eviction_blocker(pod: Pod, budgets: Mapping[str, int], now: float) -> s
     return next((f"is protected by PodDisruptionBudget {name}" for name in exhausted), "")
 
 
-class Planner:
+class ScaleDownPlanner:
     def __init__(self, snapshot: Snapshot, budgets: Lister[PodDisruptionBudget], threshold: float) -> None:
         self._snapshot = snapshot
         self._budgets = budgets
@@ -93,7 +93,7 @@ class Planner:
             node.metadata.name
             for node in candidates
             if node.metadata.annotations.get(SCALE_DOWN_DISABLED) != "true"
-            and utilization(snapshot, node) <= self._threshold
+            and compute_node_utilization(snapshot, node) <= self._threshold
         ]
         # Nodes that were unneeded in the previous scan go first, so that the choice is stable from scan to
         # scan.
@@ -105,11 +105,11 @@ class Planner:
         known, self.unremovable = self.unremovable, {}
         disrupted: Counter[str] = Counter()
         destinations = {node.metadata.name for node in snapshot.nodes()} - set(leaving)
-        with snapshot.fork():
+        with snapshot.temporary_changes():
             for name in leaving:
                 pods = pods_to_move(snapshot.pods_on(name))
                 snapshot.remove_node(name)
-                await snapshot.schedule_all(pods, destinations)
+                await snapshot.schedule_until_first_failure(pods, destinations)
             for name in underused:
                 if name in known and now < known[name][1]:
                     self.unremovable[name] = known[name]
@@ -140,8 +140,8 @@ class Planner:
             uids += (each.metadata.uid for each in budgets)
         mark = snapshot.savepoint()
         snapshot.remove_node(name)
-        if (stuck := await snapshot.schedule_all(pods, destinations)) is not None:
-            snapshot.revert(mark)
+        if (stuck := await snapshot.schedule_until_first_failure(pods, destinations)) is not None:
+            snapshot.revert_to_undo_mark(mark)
             return f"pod {stuck.metadata.namespace}/{stuck.metadata.name} fits on no other node"
         disrupted.update(uids)
         return ""
@@ -150,5 +150,5 @@ class Planner:
         return [
             budget
             for budget in self._budgets.objects_in_namespace(pod.metadata.namespace).values()
-            if stored_selector_matches(budget.spec.selector, pod.metadata.labels)
+            if labels_match_stored_selector(budget.spec.selector, pod.metadata.labels)
         ]

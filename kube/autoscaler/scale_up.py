@@ -14,7 +14,7 @@ from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.quantity import parse_quantity
 from kube.apimachinery.time import duration_nanoseconds, to_seconds
 from kube.autoscaler.provider import build_template_node
-from kube.autoscaler.snapshot import Snapshot, is_expendable
+from kube.autoscaler.snapshot import Snapshot, is_expendable_pod
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_groups import NodeGroup
 from kube.scheduler.cache.pod_facts import to_scheduler_units
@@ -42,7 +42,7 @@ def is_unschedulable(pod: Pod) -> bool:
     if pod.spec.node_name or pod.status.nominated_node_name or pod.metadata.deletion_timestamp:
         return False
     condition = find_condition(pod.status.conditions, "PodScheduled")
-    return condition is not None and condition.reason == "Unschedulable" and not is_expendable(pod)
+    return condition is not None and condition.reason == "Unschedulable" and not is_expendable_pod(pod)
 
 
 def pod_age(pod: Pod, now: float) -> float:
@@ -64,7 +64,7 @@ async def filter_out_schedulable(snapshot: Snapshot, pods: Iterable[Pod]) -> lis
     """Places pods on existing or starting nodes in the snapshot, and returns the pods that did not fit."""
 
     def sort_key(pod: Pod) -> tuple[int, int]:
-        return -(pod.spec.priority or 0), -_request_cost(snapshot.pod_requests(pod))
+        return -(pod.spec.priority or 0), -_requests_as_memory_equivalent(snapshot.pod_requests(pod))
 
     return [pod for pod in sorted(pods, key=sort_key) if not await snapshot.schedule(pod)]
 
@@ -77,7 +77,7 @@ async def estimate_scale_up(
     """
     assert group.max is not None
     limit = min(group.max - zones.total(), MAX_NODES_PER_SCALE_UP)
-    sample = _new_node(group, 0, "").status
+    sample = _build_template_node(group, 0, "").status
     zones, added, helped = zones.copy(), dict[str, str](), list[Pod]()
     hopeless: set[object] = set()
     sizes = {resource: get_resource_amount(sample.allocatable, resource) or 1 for resource in (CPU, MEMORY)}
@@ -87,16 +87,16 @@ async def estimate_scale_up(
 
     async def schedule_on_new_node(pod: Pod) -> bool:
         for zone in group.zones_by_fewest_nodes(zones) if len(added) < limit else ():
-            mark, node = snapshot.savepoint(), _new_node(group, len(added), zone)
+            mark, node = snapshot.savepoint(), _build_template_node(group, len(added), zone)
             snapshot.add_node(node)
             if await snapshot.schedule(pod, (node.metadata.name,)):
                 added[node.metadata.name] = zone
                 zones[zone] += 1
                 return True
-            snapshot.revert(mark)
+            snapshot.revert_to_undo_mark(mark)
         return False
 
-    with snapshot.fork():
+    with snapshot.temporary_changes():
         for pod in sorted(pods, key=requested_node_fraction, reverse=True):
             if (signature := snapshot.pod_signature(pod)) in hopeless:
                 continue
@@ -113,12 +113,12 @@ async def estimate_scale_up(
     )
 
 
-def _new_node(group: NodeGroup, number: int, zone: str) -> Node:
+def _build_template_node(group: NodeGroup, number: int, zone: str) -> Node:
     name = f"template-node-{number}"
     return build_template_node(group.config(name, zone, KubeletConfig(node_name=name)))
 
 
-def _request_cost(requests: Mapping[str, int]) -> int:
+def _requests_as_memory_equivalent(requests: Mapping[str, int]) -> int:
     """Combines CPU and memory requests into one cost, expressed in bytes of memory."""
     return requests.get(CPU, 0) * _BYTES_PER_MILLICORE + requests.get(MEMORY, 0)
 
@@ -133,7 +133,9 @@ _SCORES: Final[Mapping[str, Callable[[ScaleUpOption], float]]] = {
     "least-waste": _unused_capacity_fraction,
     "least-nodes": lambda option: len(option.zones),
     "price": lambda option: (
-        len(option.zones) * (option.group.price or 0) / (_request_cost(option.requested) or 1)
+        len(option.zones)
+        * (option.group.price or 0)
+        / (_requests_as_memory_equivalent(option.requested) or 1)
     ),
     "priority": lambda option: -option.group.priority,
 }

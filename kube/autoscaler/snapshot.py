@@ -28,7 +28,7 @@ EXPENDABLE_BELOW: Final = -10
 """Pods below this priority neither trigger a scale-up nor block a scale-down (--expendable-pods-priority-cutoff)."""
 
 
-def is_expendable(pod: Pod) -> bool:
+def is_expendable_pod(pod: Pod) -> bool:
     return (pod.spec.priority or 0) < EXPENDABLE_BELOW
 
 
@@ -65,7 +65,7 @@ class Snapshot:
     def _update_pod(self, old: Pod | None, new: Pod | None) -> None:
         """Updates a pod in the cache. A pod that is waiting for preemption is counted on its nominated node."""
         node = "" if new is None else new.spec.node_name or new.status.nominated_node_name
-        if new is not None and node and not is_pod_terminal(new) and not is_expendable(new):
+        if new is not None and node and not is_pod_terminal(new) and not is_expendable_pod(new):
             self._cache.put_pod(_with_node_name(new, node))
         elif old is not None:
             self._cache.remove_pod(old.metadata.uid)
@@ -109,18 +109,18 @@ class Snapshot:
     # Simulated changes
 
     @contextmanager
-    def fork(self) -> Iterator[None]:
+    def temporary_changes(self) -> Iterator[None]:
         """Reverts all changes made in the ``with`` block when it exits."""
         mark = self.savepoint()
         try:
             yield
         finally:
-            self.revert(mark)
+            self.revert_to_undo_mark(mark)
 
     def savepoint(self) -> int:
         return len(self._undo)
 
-    def revert(self, mark: int) -> None:
+    def revert_to_undo_mark(self, mark: int) -> None:
         while len(self._undo) > mark:
             self._undo.pop()()
 
@@ -156,7 +156,9 @@ class Snapshot:
         if not self._cache.columns.count:
             return ""
         pod = _with_node_name(pod, "")
-        evaluation = self._get_scheduling_cycle(pod).evaluate(PodInfo(pod, self._cache.facts.get_facts(pod)))
+        evaluation = self._get_scheduling_cycle(pod).evaluate_nodes_for_pod(
+            PodInfo(pod, self._cache.facts.get_facts(pod))
+        )
         if not isinstance(evaluation, RejectionResult):
             for row in evaluation.feasible_node_indexes().tolist():
                 name: str = self._cache.columns.names[row]
@@ -165,7 +167,7 @@ class Snapshot:
                     return name
         return ""
 
-    async def schedule_all(self, pods: Iterable[Pod], among: Container[str]) -> Pod | None:
+    async def schedule_until_first_failure(self, pods: Iterable[Pod], among: Container[str]) -> Pod | None:
         """Places the pods in order. Returns the first pod that fits on no node, or None."""
         for pod in pods:
             if not await self.schedule(pod, among):

@@ -42,7 +42,7 @@ Python's ssl module aborts the handshake.
 log = get_logger(__name__)
 
 
-class _Listener(socket.socket):
+class _AcceptTrackingSocket(socket.socket):
     """Remembers accepted connections until a task handles them, because a cancelled ``sock_accept`` would lose them."""
 
     def __init__(self, listening: socket.socket) -> None:
@@ -56,7 +56,7 @@ class _Listener(socket.socket):
         return connected, client
 
 
-class Acceptor:
+class ConnectionAcceptor:
     def __init__(
         self,
         make: Callable[[], asyncio.Protocol],
@@ -79,7 +79,7 @@ class Acceptor:
                 "ssl_handshake_timeout": handshake_timeout,
                 "ssl_shutdown_timeout": shutdown_timeout,
             }
-        self._listeners: list[_Listener] = []
+        self._listeners: list[_AcceptTrackingSocket] = []
         self._accepting = TaskOwner("acceptor")
         self._connecting = TaskOwner("handshakes")
         self._last_warned: dict[str, float] = {}
@@ -93,7 +93,7 @@ class Acceptor:
         return host, port
 
     @property
-    def listeners(self) -> tuple[socket.socket, ...]:
+    def listening_sockets(self) -> tuple[socket.socket, ...]:
         return tuple(self._listeners)
 
     async def listen(self, host: str, port: int, *, backlog: int = 1024) -> None:
@@ -115,9 +115,9 @@ class Acceptor:
 
     def serve(self, listening: socket.socket) -> None:
         """Accept connections from a listening socket."""
-        listener = _Listener(listening)
+        listener = _AcceptTrackingSocket(listening)
         self._listeners.append(listener)
-        self._accepting.start(self._accept(listener), name="accept")
+        self._accepting.start(self._accept_connections(listener), name="accept")
 
     async def aclose(self) -> None:
         """Stops accepting connections. After this returns, no more protocols are connected to a transport.
@@ -136,21 +136,27 @@ class Acceptor:
                 connected.close()
         self._listeners.clear()
 
-    async def _accept(self, listener: _Listener) -> None:
+    async def _accept_connections(self, listener: _AcceptTrackingSocket) -> None:
         loop = asyncio.get_running_loop()
         while True:
             try:
                 connected, client = await loop.sock_accept(listener)
             except ConnectionAbortedError:  # on macOS, the connection was reset while in the backlog
                 continue
-            if descriptors.are_scarce():
+            if descriptors.are_file_descriptors_scarce():
                 listener.accepted.pop(connected, None)
                 connected.close()
-                self._warn_rate_limited("too many open files: rejecting connections until some are closed")
+                self._log_throttled_warning(
+                    "too many open files: rejecting connections until some are closed"
+                )
             else:
-                self._connecting.start(self._connect(listener, connected, client), name="connect")
+                self._connecting.start(
+                    self._start_accepted_connection(listener, connected, client), name="connect"
+                )
 
-    async def _connect(self, listener: _Listener, connected: socket.socket, client: Any) -> None:
+    async def _start_accepted_connection(
+        self, listener: _AcceptTrackingSocket, connected: socket.socket, client: Any
+    ) -> None:
         listener.accepted.pop(connected, None)
         loop = asyncio.get_running_loop()
         try:
@@ -159,13 +165,13 @@ class Acceptor:
             if getattr(error, "reason", None) in _UNTRUSTED:
                 why = getattr(error, "verify_message", "") or "it has none"
                 where = f"{client[0]}:{client[1]}" if isinstance(client, tuple) else str(client)
-                self._warn_rate_limited(
+                self._log_throttled_warning(
                     "a client's certificate is refused", client=where, why=why, remedy=_REMEDY
                 )
             else:
                 log.debug("TLS handshake failed", client=client, error=str(error))
 
-    def _warn_rate_limited(self, what: str, **fields: str) -> None:
+    def _log_throttled_warning(self, what: str, **fields: str) -> None:
         now = asyncio.get_running_loop().time()
         if now - self._last_warned.get(what, float("-inf")) >= WARNING_INTERVAL_SECONDS:
             self._last_warned[what] = now

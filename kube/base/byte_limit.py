@@ -13,7 +13,7 @@ up. It also exempts a watch's initial state, which is the first item and can be 
 """
 
 
-class ByteLimit(Generic[T]):
+class QueueByteLimitTracker(Generic[T]):
     """Tracks the sizes of the newest items in a FIFO queue. It infers from the queue's length which items
     were consumed.
     """
@@ -25,7 +25,7 @@ class ByteLimit(Generic[T]):
         self._sizes: deque[int] | None = None
         self._bytes = 0
 
-    def is_exceeded(self, waiting: int, added: Iterable[T]) -> bool:
+    def add_and_check_exceeded(self, waiting: int, added: Iterable[T]) -> bool:
         """Records the ``added`` items and returns whether the limit is exceeded. ``waiting`` is the queue
         length before adding them.
         """

@@ -23,20 +23,20 @@ _LARGEST_SHARE: Final = 64
 """A result is not memoized if its size exceeds the cache's byte limit divided by this number."""
 _MAX_RECENT_CALLS: Final = 4
 
-_MEMOIZED: Final[WeakValueDictionary[int, "_MemoCache | _RecentCalls"]] = WeakValueDictionary()
+_MEMOIZED: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResults"]] = WeakValueDictionary()
 
 
-def _encode_field_names(part: object) -> object:
-    """Encodes a Struct class as its field names, so that ``size_of`` counts them. Users choose these names
-    for custom resources.
+def _get_struct_encoded_field_names(part: object) -> object:
+    """Encodes a Struct class as its field names, so that ``estimate_size_bytes`` counts them. Users choose
+    these names for custom resources.
     """
     return getattr(part, "__struct_encode_fields__", None)
 
 
-_ENCODE: Final = msgspec.msgpack.Encoder(enc_hook=_encode_field_names).encode
+_ENCODE: Final = msgspec.msgpack.Encoder(enc_hook=_get_struct_encoded_field_names).encode
 
 
-def size_of(value: object) -> int:
+def estimate_size_bytes(value: object) -> int:
     """Estimates the size in bytes of the strings and numbers in a value. Other objects count as one byte."""
     if value.__class__ is str:
         return len(value)
@@ -46,8 +46,8 @@ def size_of(value: object) -> int:
         return len(repr(value))
 
 
-def _size_of_key(key: object, _: object) -> int:
-    return len(key) if type(key) is str else size_of(key)
+def _estimate_key_bytes(key: object, _: object) -> int:
+    return len(key) if type(key) is str else estimate_size_bytes(key)
 
 
 class LruCache(OrderedDict[K, V]):
@@ -62,7 +62,7 @@ class LruCache(OrderedDict[K, V]):
     __slots__ = ("_bytes", "_max_bytes", "_size", "_weigh")
 
     def __init__(
-        self, size: int, max_bytes: int = MAX_BYTES, weigh: Callable[[Any, Any], int] = _size_of_key
+        self, size: int, max_bytes: int = MAX_BYTES, weigh: Callable[[Any, Any], int] = _estimate_key_bytes
     ) -> None:
         super().__init__()
         self._size = size
@@ -131,7 +131,9 @@ def memoize(
     ``weigh`` returns the size of a result in bytes. Pass it if results can be much larger than their
     arguments.
     """
-    weight = _size_of_key if weigh is None else lambda key, result: size_of(key) + weigh(result)
+    weight = (
+        _estimate_key_bytes if weigh is None else lambda key, result: estimate_size_bytes(key) + weigh(result)
+    )
 
     def decorate(function: F) -> F:
         code = getattr(function, "__code__", None)
@@ -158,7 +160,7 @@ class LockedLazyDict(dict[K, V]):
         return self[key]
 
 
-class _RecentCalls(list[tuple[Any, Any]]):
+class _RecentCallResults(list[tuple[Any, Any]]):
     """A list of (arguments, result) pairs, newest first. It is a subclass because a plain list can't be
     weakly referenced.
     """
@@ -170,7 +172,7 @@ def memoize_recent_calls(function: Callable[[*Values], V]) -> Callable[[*Values]
     Many objects are created from the same template, and comparing their specs is cheaper than processing them
     again.
     """
-    known = _RecentCalls()
+    known = _RecentCallResults()
     _MEMOIZED[id(known)] = known
 
     def wrapper(*values: *Values) -> V:

@@ -5,7 +5,7 @@ awaited.
 import inspect
 
 
-def require_sync(what: str, function: object) -> None:
+def require_non_async_function(what: str, function: object) -> None:
     """Raises TypeError if ``function`` is async. ``what`` is the argument's name for the error message."""
     is_object = callable(function) and not isinstance(function, type)
     forms = (function, type(function).__call__) if is_object else ()

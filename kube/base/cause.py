@@ -22,7 +22,7 @@ class Cause(Struct, frozen=True, gc=False):
     depth: int = 0
     """The number of links before this one in the chain."""
 
-    def chain(self) -> Iterator["Cause"]:
+    def iter_self_and_ancestors(self) -> Iterator["Cause"]:
         """Yields the cause itself, then its parents up to the root."""
         cause: Cause | None = self
         while cause is not None:
@@ -30,7 +30,7 @@ class Cause(Struct, frozen=True, gc=False):
             cause = cause.parent
 
     def __str__(self) -> str:
-        return " < ".join(f"{cause.name}[{cause.id}]" for cause in self.chain())
+        return " < ".join(f"{cause.name}[{cause.id}]" for cause in self.iter_self_and_ancestors())
 
 
 CURRENT: ContextVar[Cause | None] = ContextVar("kube_cause", default=None)
@@ -77,7 +77,7 @@ class Tracer(Protocol):
     ) -> AbstractContextManager[Attributes]:
         """Records a span in the trace of the current cause. Does nothing if there is no such trace."""
 
-    def trace(
+    def trace_external_request(
         self,
         service: str,
         name: str,
@@ -112,13 +112,13 @@ class CauseFactory:
         self._prefix = prefix
         self._numbers = itertools.count(1)
 
-    def new(self, name: str, parent: Cause | None = None) -> Cause:
+    def create_cause(self, name: str, parent: Cause | None = None) -> Cause:
         """Creates a child of `parent`, which defaults to the current cause."""
         above = parent if parent is not None else CURRENT.get()
         if above is None:
             return self.new_root(name)
         if above.depth >= MAX_DEPTH:
-            *_, above = above.chain()
+            *_, above = above.iter_self_and_ancestors()
         return Cause(f"{self._prefix}{next(self._numbers)}", name, above, above.depth + 1)
 
     def new_root(self, name: str) -> Cause:

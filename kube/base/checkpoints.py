@@ -1,4 +1,4 @@
-"""Cooperative scheduling: a busy task awaits `checkpoint` before each unit of work.
+"""Cooperative scheduling: a busy task awaits `yield_if_time_slice_spent` before each unit of work.
 
 One event loop iteration runs every ready task, and there may be thousands, so a per-task limit would not
 bound its duration. Instead, all tasks that do the same kind of work share one time slice per iteration. When
@@ -13,7 +13,7 @@ from itertools import islice
 from typing import Final, Literal, TypeVar
 from weakref import WeakValueDictionary
 
-from kube.base.cost import SLICE, items_per_slice
+from kube.base.cost import SLICE, items_per_time_slice
 
 T = TypeVar("T")
 
@@ -25,10 +25,10 @@ STEP: Final = 32
 _FEW: Final = 8
 
 QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
-"""The queue that the current task most recently passed to `checkpoint`."""
+"""The queue that the current task most recently passed to `yield_if_time_slice_spent`."""
 
 
-async def checkpoint(cost: int = STEP, queue: Queue | None = None) -> None:
+async def yield_if_time_slice_spent(cost: int = STEP, queue: Queue | None = None) -> None:
     """Waits until the next unit of work may start. Returns immediately while the queue's time slice has time
     left.
 
@@ -40,25 +40,25 @@ async def checkpoint(cost: int = STEP, queue: Queue | None = None) -> None:
         queue = QUEUE.get()
     else:
         QUEUE.set(queue)
-    scheduler = loop_scheduler()
-    if not scheduler.try_enter(cost, queue):
-        await scheduler.wait(cost, queue)
+    scheduler = get_loop_scheduler()
+    if not scheduler.try_pass_checkpoint(cost, queue):
+        await scheduler.wait_for_time_slice(cost, queue)
 
 
-async def batches(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]:
+async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> AsyncIterator[Sequence[T]]:
     """Yields ``items`` in batches, with a checkpoint between batches. Use it when a checkpoint per item would
     be too expensive.
 
     ``cost`` is the cost per item, in microseconds.
     """
-    size = items_per_slice(4 * cost)
+    size = items_per_time_slice(4 * cost)
     for start in range(0, len(items), size):
         if start:
-            await checkpoint(int(size * cost))
+            await yield_if_time_slice_spent(int(size * cost))
         yield items[start : start + size]
 
 
-class _TimeSlice:
+class _EventLoopTimeSlice:
     """The time slice and the waiting tasks of one queue."""
 
     __slots__ = ("end", "entered", "holder", "spent", "waiting")
@@ -82,7 +82,7 @@ class _TimeSlice:
         self.entered, self.spent, self.holder = 0, 0, None
 
 
-class LoopScheduler:
+class CheckpointScheduler:
     """The checkpoint queues of one event loop. ``stopwatch`` returns the time in seconds."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
@@ -92,37 +92,37 @@ class LoopScheduler:
         self.stopwatch: Callable[[], float] = (
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
-        self._slices: dict[Queue, _TimeSlice] = {}
-        """The queues that are in use. While this is not empty, a call to ``_renew_slices`` is scheduled."""
+        self._slices: dict[Queue, _EventLoopTimeSlice] = {}
+        """The queues that are in use. While this is not empty, a call to ``_renew_time_slices`` is scheduled."""
         self._context = Context()
 
-    def try_enter(self, cost: int, queue: Queue) -> bool:
+    def try_pass_checkpoint(self, cost: int, queue: Queue) -> bool:
         """A non-blocking checkpoint. If it returns False, the caller must yield to the event loop before
         trying again.
         """
         found = self._slices.get(queue)
         if found is None:
             if not self._slices:
-                self._loop.call_soon(self._renew_slices, context=self._context)
-            found = self._slices[queue] = _TimeSlice()
+                self._loop.call_soon(self._renew_time_slices, context=self._context)
+            found = self._slices[queue] = _EventLoopTimeSlice()
         elif found.waiting and (found.holder is None or found.holder is not asyncio.current_task(self._loop)):
             return False
-        return self._try_charge_slice(found, cost)
+        return self._try_charge_time_slice(found, cost)
 
-    async def wait(self, cost: int, queue: Queue) -> None:
-        """Wait at the end of the queue, after `try_enter` has failed."""
+    async def wait_for_time_slice(self, cost: int, queue: Queue) -> None:
+        """Wait at the end of the queue, after `try_pass_checkpoint` has failed."""
         found, place = self._slices[queue], object()
         try:
             while True:
                 woken = found.waiting[place] = self._loop.create_future()
                 await woken
-                if self._try_charge_slice(found, cost):
+                if self._try_charge_time_slice(found, cost):
                     found.holder = None if len(found.waiting) > _FEW else asyncio.current_task(self._loop)
                     return
         finally:
             del found.waiting[place]
 
-    def _try_charge_slice(self, found: _TimeSlice, cost: int) -> bool:
+    def _try_charge_time_slice(self, found: _EventLoopTimeSlice, cost: int) -> bool:
         if not found.entered:
             found.end = self.stopwatch() + SLICE / 1e6
         elif found.spent + cost > SLICE or self.stopwatch() >= found.end:
@@ -131,23 +131,23 @@ class LoopScheduler:
         found.spent += cost
         return True
 
-    def _renew_slices(self) -> None:
+    def _renew_time_slices(self) -> None:
         self._slices = {queue: found for queue, found in self._slices.items() if found.waiting}
         for found in self._slices.values():
             found.renew()
         if self._slices:
-            self._loop.call_soon(self._renew_slices, context=self._context)
+            self._loop.call_soon(self._renew_time_slices, context=self._context)
 
 
-_SCHEDULERS: Final[WeakValueDictionary[int, LoopScheduler]] = WeakValueDictionary()
+_SCHEDULERS: Final[WeakValueDictionary[int, CheckpointScheduler]] = WeakValueDictionary()
 """Maps each event loop's id to its scheduler. A scheduler is kept alive only by its scheduled callback, its
 waiting tasks and the actor systems that use it.
 """
 
 
-def loop_scheduler() -> LoopScheduler:
+def get_loop_scheduler() -> CheckpointScheduler:
     loop = asyncio.get_running_loop()
     found = _SCHEDULERS.get(id(loop))
     if found is None:
-        found = _SCHEDULERS[id(loop)] = LoopScheduler(loop)
+        found = _SCHEDULERS[id(loop)] = CheckpointScheduler(loop)
     return found

@@ -53,19 +53,19 @@ class Process:
         self._exit: asyncio.Future[int] = self._loop.create_future()
         if hasattr(os, "pidfd_open"):
             file = os.pidfd_open(running.pid)
-            self._loop.add_reader(file, self._reap, file)
+            self._loop.add_reader(file, self._reap_exited_child, file)
         else:
             waiting = self._loop.run_in_executor(None, running.wait)
-            waiting.add_done_callback(lambda _: self._reap(None))
+            waiting.add_done_callback(lambda _: self._reap_exited_child(None))
 
-    def _reap(self, file: int | None) -> None:
+    def _reap_exited_child(self, file: int | None) -> None:
         if file is not None:
             self._loop.remove_reader(file)
             os.close(file)
         self.returncode = self._running.wait()
         self._exit.set_result(self.returncode)
 
-    async def connect_pipes(self) -> None:
+    async def connect_stdio_pipes(self) -> None:
         running = self._running
         if running.stdin is not None:
             transport, protocol = await self._loop.connect_write_pipe(
@@ -125,7 +125,7 @@ async def start_process(*command: str, **options: Any) -> Process:
     running = subprocess.Popen(command, **options)  # noqa: ASYNC220, S603  # blocks only until the process has started
     process = Process(running)
     try:
-        await process.connect_pipes()
+        await process.connect_stdio_pipes()
     except BaseException:
         process.kill()
         await process.wait()

@@ -32,8 +32,8 @@ class Cancellable(Protocol):
     def cancel(self) -> None: ...
 
 
-class Timeline(Protocol):
-    """The time and timer interface that event loops and `JumpingClock` have in common."""
+class TimerSource(Protocol):
+    """The time and timer interface that event loops and `AdvanceableClock` have in common."""
 
     def time(self) -> float: ...
 
@@ -66,7 +66,7 @@ class SystemClock:
 
 
 class _JumpingTimer:
-    """A timer of a `JumpingClock`. During a jump it is not scheduled on the loop, and has no `handle`."""
+    """A timer of a `AdvanceableClock`. During a jump it is not scheduled on the loop, and has no `handle`."""
 
     __slots__ = ("callback", "deadline", "handle", "pending")
 
@@ -94,7 +94,7 @@ class _JumpingTimer:
             self.handle = None
 
 
-class JumpingClock:
+class AdvanceableClock:
     """A clock that tests can advance: the host's time plus `ahead` seconds. The event loop's own time and
     timers are not affected. This clock's timers run on the loop, except inside `suspend_timers`.
     """
@@ -202,7 +202,7 @@ class LoopClock:
         await asyncio.sleep(seconds)
 
 
-class StallGuard:
+class StallTolerantClock:
     """A `Clock` whose `monotonic` and `sleep` count an event loop stall as at most `limit` seconds.
 
     The store's ticks, leases and node monitors use it, so that a debugger, a suspended process or a busy host
@@ -237,7 +237,7 @@ class StallGuard:
             loop = asyncio.get_running_loop()
             # Read the loop's time directly, because these clocks look up the loop on every read, which costs
             # a system call. Clock jumps are added separately by `record_jump`.
-            if type(self._clock) in (SystemClock, JumpingClock):
+            if type(self._clock) in (SystemClock, AdvanceableClock):
                 self._read = loop.time
             self._anchor = self._read()
             if self._limit < math.inf:
@@ -251,7 +251,7 @@ class StallGuard:
             self._accumulate_elapsed()
 
     def record_jump(self, seconds: float) -> None:
-        """Adds a `JumpingClock` jump to the counted time, so that it is not treated as a stall."""
+        """Adds a `AdvanceableClock` jump to the counted time, so that it is not treated as a stall."""
         self._counted += seconds
 
     @property
@@ -296,20 +296,20 @@ class StallGuard:
 def get_stopwatch(clock: Clock) -> Callable[[], float]:
     """Returns a time function for metrics. For clocks that follow real time, this is the faster ``perf_counter``."""
     source = unwrap_stall_guard(clock)
-    return time.perf_counter if isinstance(source, SystemClock | JumpingClock) else source.monotonic
+    return time.perf_counter if isinstance(source, SystemClock | AdvanceableClock) else source.monotonic
 
 
 def unwrap_stall_guard(clock: Clock) -> Clock:
-    return clock.clock if isinstance(clock, StallGuard) else clock
+    return clock.clock if isinstance(clock, StallTolerantClock) else clock
 
 
 def get_non_jumping_clock(clock: Clock) -> Clock:
     """Returns a clock that ignores jumps, for times that other programs check, such as certificate validity dates."""
     source = unwrap_stall_guard(clock)
-    return source.host if isinstance(source, JumpingClock) else clock
+    return source.host if isinstance(source, AdvanceableClock) else clock
 
 
-def get_timeline(clock: Clock) -> Timeline:
+def get_timer_scheduler(clock: Clock) -> TimerSource:
     """Returns the source of callback timers for a clock: the running loop, unless the clock can jump."""
     source = unwrap_stall_guard(clock)
-    return source if isinstance(source, JumpingClock) else asyncio.get_running_loop()
+    return source if isinstance(source, AdvanceableClock) else asyncio.get_running_loop()

@@ -26,7 +26,7 @@ class TooSlowForLoopError(Exception):
     """A computation exceeded its time budget on the event loop."""
 
 
-class WorkBudget:
+class EventLoopWorkBudget:
     __slots__ = ("left",)
 
     def __init__(self, left: int = LOOP_BUDGET) -> None:
@@ -41,7 +41,7 @@ class WorkBudget:
 
 _LOADED: Final[set[str]] = set()
 
-ON_LOOP: Final[ContextVar[WorkBudget | None]] = ContextVar("kube_cost", default=None)
+ON_LOOP: Final[ContextVar[EventLoopWorkBudget | None]] = ContextVar("kube_cost", default=None)
 """The current task's work budget. It is None before the first `offload` call and in worker threads."""
 
 IS_LENGTHY: Final[ContextVar[bool]] = ContextVar("kube_is_lengthy", default=False)
@@ -50,23 +50,23 @@ the same objects go straight to a thread. Each request resets this to False.
 """
 
 
-def items_per_slice(cost: float) -> int:
+def items_per_time_slice(cost: float) -> int:
     """The number of items that fit into a slice, if each takes ``cost`` microseconds."""
     return max(1, int(SLICE / cost))
 
 
-def current_budget() -> WorkBudget:
+def current_budget() -> EventLoopWorkBudget:
     """Returns the current work budget, for code that charges it many times."""
-    return ON_LOOP.get() or WorkBudget(UNLIMITED_BUDGET)
+    return ON_LOOP.get() or EventLoopWorkBudget(UNLIMITED_BUDGET)
 
 
-def remaining_budget() -> int | None:
+def remaining_work_budget() -> int | None:
     """Returns the remaining budget of the current computation, or None if it is not metered."""
     found = ON_LOOP.get()
     return None if found is None or found.left > LOOP_BUDGET else found.left
 
 
-def spend(units: int) -> None:
+def charge_loop_work_budget(units: int) -> None:
     """Charges work to the current budget. Raises TooSlowForLoopError when the budget is exhausted."""
     found = ON_LOOP.get()
     if found is not None:
@@ -78,12 +78,12 @@ def import_off_loop(module: str) -> None:
     in a thread.
     """
     if module not in _LOADED:
-        spend(LOOP_BUDGET)
+        charge_loop_work_budget(LOOP_BUDGET)
         import_module(module)
         _LOADED.add(module)
 
 
-_SORT_CHUNK_SIZE: Final = items_per_slice(0.4)
+_SORT_CHUNK_SIZE: Final = items_per_time_slice(0.4)
 
 
 def sort_in_chunks(items: Sequence[T], key: Callable[[T], Any] | None = None) -> list[T]:

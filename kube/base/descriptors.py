@@ -1,7 +1,7 @@
 """Manages the open file limit and reserves file descriptors for the process's own use.
 
 If clients took every file descriptor, a server could no longer write its log. etcd keeps the same reserve
-(``ReservedInternalFDNum``), and Go raises the soft limit as ``raise_limit`` does.
+(``ReservedInternalFDNum``), and Go raises the soft limit as ``raise_open_file_limit`` does.
 """
 
 import os
@@ -14,16 +14,16 @@ _WITHOUT_HARD_LIMIT: Final = 2**20
 
 if sys.platform == "win32":
 
-    def raise_limit() -> None:
+    def raise_open_file_limit() -> None:
         """Does nothing, because Windows has no open file limit to raise."""
 
-    def are_scarce() -> bool:
+    def are_file_descriptors_scarce() -> bool:
         """Returns False, because Windows has no open file limit."""
         return False
 else:
     import resource
 
-    def raise_limit() -> None:
+    def raise_open_file_limit() -> None:
         """Raises the soft limit on open files as high as the system allows."""
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         # macOS reports no hard limit, but rejects values above kern.maxfilesperproc.
@@ -35,7 +35,7 @@ else:
             except (ValueError, OSError):
                 wanted //= 2
 
-    def are_scarce() -> bool:
+    def are_file_descriptors_scarce() -> bool:
         """Returns whether only the reserved descriptors are left. It relies on the OS allocating the lowest
         free descriptor.
         """

@@ -58,7 +58,8 @@ def _find_exporting_module(name: str) -> str:
         if name in import_module(package).__all__:
             return package
     types = [
-        row.type_reference.rpartition(":") for row in import_module("kube.api.resources").builtin_table()
+        row.type_reference.rpartition(":")
+        for row in import_module("kube.api.resources").build_builtin_resource_table()
     ]
     if found := [module for module, _, kind in types if kind == name]:
         return str(found[0])

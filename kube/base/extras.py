@@ -4,7 +4,7 @@ import sys
 from importlib.util import find_spec
 
 
-def install_command(*packages: str) -> str:
+def build_pip_install_command(*packages: str) -> str:
     """Returns the install command for this interpreter's environment, which may not be the active one.
 
     The command names the packages rather than the extra, because this project is not on a package index. uv

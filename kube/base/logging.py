@@ -1,8 +1,8 @@
 """Structured logging on top of the standard library's `kube.*` loggers.
 
 This library does not configure the application's logging. The only handler on the `kube` logger is
-`_LastResort`, and structlog's global configuration is neither read nor changed. Every line is an ordinary
-`logging.LogRecord` with a fully formatted message, and with its components in `record.event` and
+`_LastResortLogHandler`, and structlog's global configuration is neither read nor changed. Every line is an
+ordinary `logging.LogRecord` with a fully formatted message, and with its components in `record.event` and
 `record.fields`. `configure` is for programs that own their process.
 """
 
@@ -23,12 +23,12 @@ USER: Final = f"{ROOT}.user"
 _PACKAGE: Final = __file__[: -len("base/logging.py")]
 
 
-class _LastResort(logging.Handler):
+class _LastResortLogHandler(logging.Handler):
     """If logging is not configured, passes records about user code to ``logging.lastResort`` and drops all others."""
 
     def emit(self, record: logging.LogRecord) -> None:
         handlers = (each for name in (record.name, ROOT, None) for each in logging.getLogger(name).handlers)
-        is_unheard = all(isinstance(each, _LastResort | logging.NullHandler) for each in handlers)
+        is_unheard = all(isinstance(each, _LastResortLogHandler | logging.NullHandler) for each in handlers)
         if logging.lastResort and is_unheard and _is_from_user_code(record):
             logging.lastResort.handle(record)
 
@@ -42,7 +42,7 @@ def _is_from_user_code(record: logging.LogRecord) -> bool:
     return bool(packages - sys.stdlib_module_names - {ROOT})
 
 
-logging.getLogger(ROOT).addHandler(_LastResort(logging.WARNING))
+logging.getLogger(ROOT).addHandler(_LastResortLogHandler(logging.WARNING))
 
 
 class Logger:
@@ -120,10 +120,10 @@ def configure(stream: IO[str] | None = None, level: int | str = logging.INFO) ->
     configuration.
 
     Only a program that owns the process (`kube up`) should call this, never an embedded cluster.
-    `unconfigure` undoes it.
+    `reset_logging_config` undoes it.
     """
     _import_structlog()  # import now, because importing fails once file descriptors run out
-    unconfigure()
+    reset_logging_config()
     handler = _KubeStreamHandler(stream if stream is not None else sys.stderr)
     handler.setFormatter(logging.Formatter("%(asctime)s %(levelname).1s %(name)s: %(message)s"))
     root = logging.getLogger(ROOT)
@@ -146,7 +146,7 @@ def _import_structlog() -> None:
             del sys.modules["rich"]
 
 
-def unconfigure() -> None:
+def reset_logging_config() -> None:
     """Undoes `configure`, restoring the loggers to their initial state."""
     root = logging.getLogger(ROOT)
     for handler in [handler for handler in root.handlers if isinstance(handler, _KubeStreamHandler)]:
@@ -156,7 +156,7 @@ def unconfigure() -> None:
 
 
 class _KubeStreamHandler(logging.StreamHandler[IO[str]]):
-    """A marker subclass, so that `unconfigure` does not remove the application's handlers."""
+    """A marker subclass, so that `reset_logging_config` does not remove the application's handlers."""
 
 
 def _add_cause(_: Any, __: str, event: MutableMapping[str, Any]) -> MutableMapping[str, Any]:
@@ -166,21 +166,23 @@ def _add_cause(_: Any, __: str, event: MutableMapping[str, Any]) -> MutableMappi
     return event
 
 
-def _to_record(_: Any, __: str, event: MutableMapping[str, Any]) -> tuple[tuple[str], dict[str, Any]]:
+def _to_stdlib_logger_arguments(
+    _: Any, __: str, event: MutableMapping[str, Any]
+) -> tuple[tuple[str], dict[str, Any]]:
     """Converts a structlog event to the arguments of a standard logger method."""
     message = str(event.pop("event", ""))
     arguments = {key: event.pop(key) for key in ("exc_info", "stack_info") if key in event}
     fields = dict(event)
-    text = " ".join((message, *(f"{key}={_quote(value)}" for key, value in fields.items())))
+    text = " ".join((message, *(f"{key}={_quote_log_value(value)}" for key, value in fields.items())))
     return (text,), {"extra": {"event": message, "fields": fields}, "stacklevel": _FRAMES, **arguments}
 
 
-def _quote(value: object) -> str:
+def _quote_log_value(value: object) -> str:
     text = value if isinstance(value, str) else repr(value)
     return json.dumps(text, ensure_ascii=False) if not text or any(c in text for c in ' "=\n\r\t') else text
 
 
-_PROCESSORS: Final = (_add_cause, _to_record)
+_PROCESSORS: Final = (_add_cause, _to_stdlib_logger_arguments)
 
 _FRAMES: Final = 4
 """The number of stack frames up to the caller, skipping structlog's proxy, ``_write`` and the logging method."""

@@ -129,7 +129,7 @@ class Histogram:
 C = TypeVar("C", Counter, Gauge, Histogram)
 
 
-class Family(Generic[C]):
+class MetricFamily(Generic[C]):
     """A metric with one child (time series) per combination of label values."""
 
     __slots__ = ("_bytes", "_children", "_has_warned", "_make", "help", "kind", "labels", "name")
@@ -144,7 +144,7 @@ class Family(Generic[C]):
         self._bytes = 0
         self._has_warned = False
 
-    def child(self, *values: str) -> C:
+    def get_or_create_series(self, *values: str) -> C:
         """Returns the child with these label values, creating it if needed. Hot paths should keep the result.
 
         If the metric has reached ``MAX_FAMILY_BYTES``, a new child can be used but is not exported.
@@ -154,10 +154,10 @@ class Family(Generic[C]):
             if len(values) != len(self.labels):
                 raise ValueError(f"{self.name} has the labels {self.labels}, not values {values}")
             child = self._make()
-            self._add(values, child)
+            self._add_series_within_limit(values, child)
         return child
 
-    def _add(self, values: Labels, child: C) -> None:
+    def _add_series_within_limit(self, values: Labels, child: C) -> None:
         if self._bytes + _series_size(values) <= MAX_FAMILY_BYTES:
             self._children[values] = child
             self._bytes += _series_size(values)
@@ -167,12 +167,12 @@ class Family(Generic[C]):
                 "a metric has too many series, so new series are dropped", metric=self.name
             )
 
-    def set_function(self: "Family[Gauge]", read: Callable[[], float], *values: str) -> None:
+    def add_callback_child(self: "MetricFamily[Gauge]", read: Callable[[], float], *values: str) -> None:
         """Adds a child whose value is computed by `read` at each scrape. It holds a reference to `read` until
         `remove` is called.
         """
         self.remove(*values)
-        self._add(values, CallbackGauge(read))
+        self._add_series_within_limit(values, CallbackGauge(read))
 
     def remove(self, *values: str) -> None:
         """Removes the child with these label values, if it exists."""
@@ -180,7 +180,7 @@ class Family(Generic[C]):
             self._bytes -= _series_size(values)
 
     @property
-    def is_used(self) -> bool:
+    def has_children(self) -> bool:
         return bool(self._children)
 
     def children(self) -> Iterator[tuple[Labels, C]]:
@@ -195,27 +195,27 @@ class Metrics:
     """The metrics registry of one cluster. Registering the same name twice returns the same family."""
 
     def __init__(self) -> None:
-        self._families: dict[str, Family[Any]] = {}
+        self._families: dict[str, MetricFamily[Any]] = {}
         self._readings: dict[str, tuple[str, str, Labels, Callable[[], Reading]]] = {}
         self._collectors: dict[str, Callable[[], None]] = {}
         self._forgetters: dict[str, Callable[[], None]] = {}
 
-    def counter(self, name: str, help_: str, labels: Sequence[str] = ()) -> Family[Counter]:
+    def counter(self, name: str, help_: str, labels: Sequence[str] = ()) -> MetricFamily[Counter]:
         """Registers a counter. By upstream convention, `name` ends in `_total`."""
-        return self._register_family(Family(name, help_, tuple(labels), "counter", Counter))
+        return self._register_family(MetricFamily(name, help_, tuple(labels), "counter", Counter))
 
-    def gauge(self, name: str, help_: str, labels: Sequence[str] = ()) -> Family[Gauge]:
-        return self._register_family(Family(name, help_, tuple(labels), "gauge", Gauge))
+    def gauge(self, name: str, help_: str, labels: Sequence[str] = ()) -> MetricFamily[Gauge]:
+        return self._register_family(MetricFamily(name, help_, tuple(labels), "gauge", Gauge))
 
     def histogram(
         self, name: str, help_: str, labels: Sequence[str] = (), buckets: Sequence[float] = DEFAULT_BUCKETS
-    ) -> Family[Histogram]:
+    ) -> MetricFamily[Histogram]:
         """Registers a histogram. `buckets` are the upper bounds in ascending order, and +Inf is added."""
         bounds = tuple(buckets)
         if list(bounds) != sorted(bounds):
             raise ValueError(f"{name}: bounds must ascend, not {bounds}")
         return self._register_family(
-            Family(name, help_, tuple(labels), "histogram", lambda: Histogram(bounds))
+            MetricFamily(name, help_, tuple(labels), "histogram", lambda: Histogram(bounds))
         )
 
     def register_callback(
@@ -276,7 +276,7 @@ class Metrics:
         self.settle()
         lines: list[str] = []
         for family in self._families.values():
-            if not family.is_used:
+            if not family.has_children:
                 continue
             lines += _format_header(family.name, family.kind, family.help)
             for values, child in family.children():
@@ -298,7 +298,7 @@ class Metrics:
                 lines += (*_format_header(name, kind, help_), *samples)
         return "".join(lines).encode()
 
-    def _register_family(self, family: Family[C]) -> Family[C]:
+    def _register_family(self, family: MetricFamily[C]) -> MetricFamily[C]:
         known = self._families.setdefault(family.name, family)
         if (known.kind, known.labels) != (family.kind, family.labels) or family.name in self._readings:
             raise ValueError(f"{family.name} is a {known.kind} with labels {known.labels} already")

@@ -1,7 +1,7 @@
 """Runs computations on the event loop, and moves slow ones to a thread so that they don't block other tasks.
 
-A computation reports its cost with `cost.spend`. If it exceeds a time slice, it is rerun in a thread. It must
-therefore have no side effects, and the objects that it reads must not change.
+A computation reports its cost with `cost.charge_loop_work_budget`. If it exceeds a time slice, it is rerun in
+a thread. It must therefore have no side effects, and the objects that it reads must not change.
 """
 
 import asyncio
@@ -11,15 +11,15 @@ from functools import partial
 from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
-from kube.base.checkpoints import QUEUE, STEP, checkpoint
+from kube.base.checkpoints import QUEUE, STEP, yield_if_time_slice_spent
 from kube.base.cost import (
     IS_LENGTHY,
     LOOP_BUDGET,
     ON_LOOP,
     UNITS,
     UNLIMITED_BUDGET,
+    EventLoopWorkBudget,
     TooSlowForLoopError,
-    WorkBudget,
 )
 
 T = TypeVar("T")
@@ -37,14 +37,14 @@ _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDict
 """The number of pending `run_in_thread` calls per loop."""
 
 
-async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
+async def run_in_thread_if_slow(check: Callable[[*Values], T], *values: *Values) -> T:
     """Returns ``check(*values)``, which is run in a thread if it is slow. The cost is charged to the current
     time slice, so the call may yield to the event loop.
     """
     if not IS_LENGTHY.get():
         work = ON_LOOP.get()
         if work is None:  # reuse one budget per task, because setting a ContextVar is slow
-            ON_LOOP.set(work := WorkBudget())
+            ON_LOOP.set(work := EventLoopWorkBudget())
         work.left = LOOP_BUDGET
         try:
             result = check(*values)
@@ -54,7 +54,7 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
             spent, work.left = LOOP_BUDGET - work.left, UNLIMITED_BUDGET
         if not IS_LENGTHY.get():
             if spent > _NEGLIGIBLE or QUEUE.get() != "requests":
-                await checkpoint(STEP + spent // UNITS)
+                await yield_if_time_slice_spent(STEP + spent // UNITS)
             return result
     async with _THREAD_LOCKS.setdefault(asyncio.get_running_loop(), asyncio.Lock()):
         elsewhere = copy_context()

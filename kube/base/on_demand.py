@@ -72,8 +72,8 @@ class LazyObject:
         self._make = make
 
     @cached_property
-    def _instance(self) -> object:
+    def _loaded_instance(self) -> object:
         return self._make()
 
     def __getattr__(self, attribute: str) -> Any:
-        return getattr(self._instance, attribute)
+        return getattr(self._loaded_instance, attribute)

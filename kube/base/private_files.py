@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 
 
-def write_private(path: Path, data: bytes) -> None:
+def write_owner_only_file(path: Path, data: bytes) -> None:
     """Atomically replaces the file with one that only its owner can read. Follows symbolic links. Raises OSError."""
     from tempfile import mkstemp  # noqa: PLC0415  # tempfile also imports shutil
 

@@ -53,7 +53,7 @@ def add_process_metrics(metrics: Metrics, *wanted: str) -> None:
         reads |= {
             "process_resident_memory_bytes": lambda: _read_statm_bytes(1),
             "process_virtual_memory_bytes": lambda: _read_statm_bytes(0),
-            "process_start_time_seconds": _start_time,
+            "process_start_time_seconds": _read_process_start_time,
             "process_open_fds": lambda: sum(1 for _ in (_PROC_SELF / "fd").iterdir()),
             "process_max_fds": _read_open_file_limit,
         }
@@ -78,7 +78,7 @@ def _read_open_file_limit() -> float:
 
 
 @cache
-def _start_time() -> float:
+def _read_process_start_time() -> float:
     """Returns the process start time as Unix time. The parsing allows for spaces in the program name."""
     boot = next(line for line in Path("/proc/stat").read_text().splitlines() if line.startswith("btime"))
     ticks = int((_PROC_SELF / "stat").read_text().rpartition(")")[2].split()[19])

@@ -28,7 +28,7 @@ def process_identity(pid: int | None = None) -> str:
     return "" if fields[0] == "Z" else f"{boot} {namespace} {pid or os.getpid()} {fields[19]}"
 
 
-def has_exited(mark: str) -> bool | None:
+def has_process_exited(mark: str) -> bool | None:
     """Returns whether the process has exited, or None if that is unknown because it ran on another host or in
     another container.
     """

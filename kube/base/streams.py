@@ -8,18 +8,18 @@ from asyncio import StreamWriter
 
 async def write_and_drain(writer: StreamWriter, data: bytes) -> None:
     """Writes the data and waits for the buffer to drain. Raises OSError."""
-    _check_open(writer)
+    _raise_if_writer_closing(writer)
     writer.write(data)
     await writer.drain()
 
 
 def write_eof(writer: StreamWriter) -> None:
     """Half-closes the connection. Does nothing for TLS, which does not support that. Raises OSError."""
-    _check_open(writer)
+    _raise_if_writer_closing(writer)
     if writer.can_write_eof():
         writer.write_eof()
 
 
-def _check_open(writer: StreamWriter) -> None:
+def _raise_if_writer_closing(writer: StreamWriter) -> None:
     if writer.is_closing():
         raise ConnectionResetError("Connection lost")

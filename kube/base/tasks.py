@@ -110,9 +110,11 @@ async def wait_for_task(task: "asyncio.Task[Any]", seconds: float | None = None)
                 over.set_result(None)
 
         task.add_done_callback(wake_waiter)
-        timer: _LenientTimer | asyncio.Handle | None = None
+        timer: _LoopLagTolerantTimer | asyncio.Handle | None = None
         if seconds is not None:
-            timer = _LenientTimer(seconds, wake_waiter) if seconds > 0 else loop.call_soon(wake_waiter)
+            timer = (
+                _LoopLagTolerantTimer(seconds, wake_waiter) if seconds > 0 else loop.call_soon(wake_waiter)
+            )
         try:
             await over
         finally:
@@ -123,17 +125,17 @@ async def wait_for_task(task: "asyncio.Task[Any]", seconds: float | None = None)
 
 
 @asynccontextmanager
-async def lenient_timeout(seconds: float) -> AsyncIterator[None]:
+async def loop_lag_tolerant_timeout(seconds: float) -> AsyncIterator[None]:
     """Like `asyncio.timeout`, but does not expire until the event loop has also run several iterations."""
     async with asyncio.timeout(None) as limit:
-        timer = _LenientTimer(seconds, lambda: limit.reschedule(0))
+        timer = _LoopLagTolerantTimer(seconds, lambda: limit.reschedule(0))
         try:
             yield
         finally:
             timer.cancel()
 
 
-class _LenientTimer:
+class _LoopLagTolerantTimer:
     """Calls a function once both a delay and several loop iterations have passed. With thousands of ready
     tasks, one iteration can take so long that a plain timer would expire before the awaited task has had a
     chance to run.
@@ -144,15 +146,15 @@ class _LenientTimer:
     def __init__(self, seconds: float, call: Callable[[], object]) -> None:
         self._call = call
         self._left, self._step = _LENIENT_STEPS, seconds / _LENIENT_STEPS
-        self._schedule_step()
+        self._schedule_next_tick()
 
-    def _schedule_step(self) -> None:
-        self._timer = asyncio.get_running_loop().call_later(self._step, self._on_step)
+    def _schedule_next_tick(self) -> None:
+        self._timer = asyncio.get_running_loop().call_later(self._step, self._on_countdown_tick)
 
-    def _on_step(self) -> None:
+    def _on_countdown_tick(self) -> None:
         self._left -= 1
         if self._left:
-            self._schedule_step()
+            self._schedule_next_tick()
         else:
             self._call()
 

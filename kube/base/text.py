@@ -34,13 +34,13 @@ _MISREAD_MARK: Final = codecs.BOM_UTF8.decode("cp1252")
 _INNER_MARK: Final = re.compile(f"^{_MARK}", re.MULTILINE)
 
 
-def decode(data: bytes | str) -> str:
+def decode_and_normalize_text(data: bytes | str) -> str:
     r"""Returns the text with byte order marks removed and line endings normalized to ``\n``. Raises
     EncodingError.
 
     A byte order mark is removed from the start of every line, because concatenated files contain several.
     """
-    text = _check_decoded_text(data) if isinstance(data, str) else _decode(data)
+    text = _check_decoded_text(data) if isinstance(data, str) else _decode_text_bytes(data)
     if "\r" in text:
         text = text.replace("\r\n", "\n").replace("\r", "\n")
     return _INNER_MARK.sub("", text) if _MARK in text else text
@@ -51,11 +51,11 @@ def decode_csv(data: bytes) -> tuple[str, int]:
     non-UTF-8 line number, or 0.
     """
     try:
-        return decode(data), 0
+        return decode_and_normalize_text(data), 0
     except EncodingError as error:
         if detect_encoding(data) != "utf-8" or data.startswith(codecs.BOM_UTF8):
             raise
-        return decode(data.decode("cp1252", "replace")), error.line
+        return decode_and_normalize_text(data.decode("cp1252", "replace")), error.line
 
 
 def _check_decoded_text(text: str) -> str:
@@ -80,7 +80,7 @@ def detect_encoding(data: bytes) -> str:
     return marked or next((name for pattern, name in _UNMARKED if pattern.match(data)), "utf-8")
 
 
-def _decode(data: bytes) -> str:
+def _decode_text_bytes(data: bytes) -> str:
     encoding = detect_encoding(data)
     try:
         return data.decode(encoding)

@@ -21,7 +21,7 @@ class Timer:
 
     __slots__ = ("_timers", "call", "deadline")
 
-    def __init__(self, timers: "Timers", deadline: float, call: Callable[[], object]) -> None:
+    def __init__(self, timers: "TimerScheduler", deadline: float, call: Callable[[], object]) -> None:
         self._timers = timers
         self.deadline = deadline
         self.call: Callable[[], object] | None = call
@@ -39,7 +39,7 @@ class Timer:
         return self.call is not None
 
 
-class Timers:
+class TimerScheduler:
     """Schedules callbacks on a clock and runs them in deadline order.
 
     Unlike `loop.call_later`, this works with any `Clock`, and each timer costs one heap entry instead of a
@@ -57,7 +57,7 @@ class Timers:
         self._sleeping_until: float | None = None
         self._sleeper: Any = None
         self._coalesced_waiters: dict[float, list[asyncio.Future[float]]] = {}
-        """The futures returned by ``wait_coalesced``, keyed by their deadline."""
+        """The futures returned by ``wait_on_shared_timer``, keyed by their deadline."""
 
     def __len__(self) -> int:
         """The number of pending timers."""
@@ -72,7 +72,7 @@ class Timers:
             self._sleep_until(deadline)
         return timer
 
-    def wait_coalesced(self, moment: float, period: float) -> asyncio.Future[float]:
+    def wait_on_shared_timer(self, moment: float, period: float) -> asyncio.Future[float]:
         """Returns a future that resolves to the current time at ``moment``, rounded up to a multiple of
         ``period``.
 
@@ -99,9 +99,9 @@ class Timers:
         if self._sleeper is not None:
             self._sleeper.cancel()
         self._sleeping_until = deadline
-        self._sleeper = Context().run(self._owner.start, self._run(), name="timers")
+        self._sleeper = Context().run(self._owner.start, self._run_timer_loop(), name="timers")
 
-    async def _run(self) -> None:
+    async def _run_timer_loop(self) -> None:
         while self._heap:
             self._sleeping_until = self._heap[0][0]
             # Sleep even for 0 s, so that a chain of zero-delay timers cannot block the event loop.

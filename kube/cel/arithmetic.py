@@ -30,7 +30,7 @@ def add(left: int, right: int) -> int:
     return check_int64(left + right)
 
 
-def subtract(left: int, right: int) -> int:
+def subtract_int(left: int, right: int) -> int:
     return check_int64(left - right)
 
 
@@ -59,10 +59,10 @@ def modulo(left: int, right: int) -> int:
 def wrap_unsigned_operation(operation: Callable[[int, int], int]) -> Callable[[Uint, Uint], Uint]:
     """Wraps an integer operation so that it returns a range-checked ``Uint``."""
 
-    def apply(left: Uint, right: Uint) -> Uint:
+    def apply_with_overflow_check(left: Uint, right: Uint) -> Uint:
         return check_uint64(operation(int(left), int(right)))
 
-    return apply
+    return apply_with_overflow_check
 
 
 def divide_unsigned(left: int, right: int) -> int:
@@ -134,13 +134,13 @@ def conversion_error(source: str, target: str) -> EvaluationError:
     return EvaluationError(f"type conversion error from '{source}' to '{target}'")
 
 
-def build_string_converter(parse: Callable[[str], Any], target: str) -> Callable[[str], Any]:
+def build_from_string_converter(parse: Callable[[str], Any], target: str) -> Callable[[str], Any]:
     """Builds a string conversion function that raises EvaluationError if ``parse`` returns None."""
 
-    def convert(text: str) -> Any:
+    def convert_string(text: str) -> Any:
         value = parse(text)
         if value is None:
             raise conversion_error("string", target)
         return value
 
-    return convert
+    return convert_string

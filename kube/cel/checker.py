@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from kube.cel.errors import Issue
+from kube.cel.errors import CompileIssue
 from kube.cel.functions import Overload
 from kube.cel.syntax import tree as syntax
 from kube.cel.types import (
@@ -19,7 +19,7 @@ from kube.cel.types import (
     type_of,
     type_parameter,
 )
-from kube.cel.unification import Bindings, most_general_type, substitute
+from kube.cel.unification import TypeParameterBindings, most_general_type, substitute_type_parameters
 from kube.cel.values import type_of as type_of_value
 
 
@@ -35,15 +35,15 @@ class Checker:
         self.variables = dict(variables)
         self.functions = functions
         self.types = types
-        self.issues: list[Issue] = []
-        self.bindings = Bindings()
+        self.issues: list[CompileIssue] = []
+        self.bindings = TypeParameterBindings()
         self.fresh = 0
         self.nodes: list[syntax.Node] = []
 
-    def run(self, tree: syntax.Node) -> list[Issue]:
+    def run(self, tree: syntax.Node) -> list[CompileIssue]:
         self.check(tree)
         for node in self.nodes:
-            node.type = substitute(self.bindings, node.type, rest_dyn=True)
+            node.type = substitute_type_parameters(self.bindings, node.type, rest_dyn=True)
         return self.issues
 
     def check(self, node: syntax.Node) -> Type:
@@ -51,8 +51,8 @@ class Checker:
         self.nodes.append(node)
         return node.type
 
-    def report_error(self, node: syntax.Node | syntax.Entry, message: str) -> Type:
-        self.issues.append(Issue(node.position, message))
+    def report_error(self, node: syntax.Node | syntax.LiteralKeyValue, message: str) -> Type:
+        self.issues.append(CompileIssue(node.position, message))
         return ERROR
 
     def report_undeclared(self, node: syntax.Node, name: str) -> Type:
@@ -84,13 +84,13 @@ class Checker:
         if name and "." in name and (found := self.lookup_type(name)) is not None:
             return found
         selected = self.check_field_access(node, node.operand, node.field)
-        return BOOL if node.test else substitute(self.bindings, selected)
+        return BOOL if node.test else substitute_type_parameters(self.bindings, selected)
 
     def check_field_access(
         self, node: syntax.Node, operand: syntax.Node, field: str, *, optional: bool = False
     ) -> Type:
-        target = substitute(self.bindings, self.check(operand))
-        if is_optional(target):
+        target = substitute_type_parameters(self.bindings, self.check(operand))
+        if is_optional_type(target):
             target, optional = target.parameters[0], True
         found = DYN
         if target.kind is Kind.MAP:
@@ -113,7 +113,7 @@ class Checker:
             operand, field = node.arguments
             assert isinstance(field, syntax.Literal)
             self.check(field)
-            return substitute(
+            return substitute_type_parameters(
                 self.bindings, self.check_field_access(node, operand, field.value, optional=True)
             )
         for argument in node.arguments:
@@ -152,14 +152,14 @@ class Checker:
             if not self.bindings.unify(given, wanted):
                 continue
             node.overloads.append(overload)
-            returned = substitute(self.bindings, returned)
+            returned = substitute_type_parameters(self.bindings, returned)
             if result is None:
                 result = returned
             elif result.kind is not Kind.DYN and result != returned:
                 result = DYN
         if result is not None:
             return result
-        shown = [str(substitute(self.bindings, found, rest_dyn=True)) for found in given]
+        shown = [str(substitute_type_parameters(self.bindings, found, rest_dyn=True)) for found in given]
         receiver = f"{shown.pop(0)}." if member else ""
         signature = f"{receiver}({', '.join(shown)})"
         return self.report_error(node, f"found no matching overload for '{name}' applied to '{signature}'")
@@ -169,9 +169,9 @@ class Checker:
         if not overload.parameters:
             return overload.arguments, overload.result
         fresh = {name: self.new_type_variable() for name in overload.parameters}
-        return tuple(substitute(fresh, argument) for argument in overload.arguments), substitute(
-            fresh, overload.result
-        )
+        return tuple(
+            substitute_type_parameters(fresh, argument) for argument in overload.arguments
+        ), substitute_type_parameters(fresh, overload.result)
 
     def check_logical_operator(self, node: syntax.Call) -> Type:
         result = BOOL
@@ -193,7 +193,7 @@ class Checker:
         found = self.check(node)
         if not optional or found.kind is Kind.DYN:
             return found
-        if is_optional(found):
+        if is_optional_type(found):
             return found.parameters[0]
         self.report_type_mismatch(node, optional_of(found), found)
         return found
@@ -256,10 +256,10 @@ class Checker:
         self.variables = outside
         result = self.check(fold.result)
         self.variables = outer
-        return substitute(self.bindings, result)
+        return substitute_type_parameters(self.bindings, result)
 
     def loop_variable_types(self, node: syntax.Comprehension) -> dict[str, Type]:
-        over = substitute(self.bindings, node.over.type)
+        over = substitute_type_parameters(self.bindings, node.over.type)
         first, second = node.variables
         if over.kind is Kind.MAP:
             types = over.parameters
@@ -277,7 +277,7 @@ class Checker:
         return {first: types[0], second: types[1]} if second else {first: types[0]}
 
 
-def is_optional(subject: Type) -> bool:
+def is_optional_type(subject: Type) -> bool:
     return subject.kind is Kind.OPAQUE and subject.name == "optional_type"
 
 

@@ -20,14 +20,14 @@ from kube.cel.types import (
     type_of,
     type_parameter,
 )
-from kube.cel.values import Uint, size
+from kube.cel.values import Uint, cel_size
 from kube.cel.values import type_of as type_of_value
 
 _A: Final = type_parameter("A")
 
 
 def _string_copy_cost(subject: str | bytes, _: Any) -> int:
-    return -(-size(subject) // 10)
+    return -(-cel_size(subject) // 10)
 
 
 def _identity(value: Any) -> Any:
@@ -45,7 +45,7 @@ def _reject_int_to_duration(_: int) -> Any:
     raise arithmetic.conversion_error("int", DURATION.name)
 
 
-def _build_overloads() -> list[Overload]:
+def _build_conversion_overloads() -> list[Overload]:
     signed = (-(1 << 63), (1 << 63) - 1)
     unsigned = (0, (1 << 64) - 1)
 
@@ -66,17 +66,17 @@ def _build_overloads() -> list[Overload]:
     truth = dict.fromkeys(("1", "t", "T", "TRUE", "true", "True"), True)
     truth |= dict.fromkeys(("0", "f", "F", "FALSE", "false", "False"), False)
     rows: list[tuple[str, Type, Type, Callable[[Any], Any]]] = [
-        ("bool", STRING, BOOL, arithmetic.build_string_converter(truth.get, "bool")),
+        ("bool", STRING, BOOL, arithmetic.build_from_string_converter(truth.get, "bool")),
         ("bytes", STRING, BYTES, str.encode),
         ("double", INT, DOUBLE, float),
-        ("double", STRING, DOUBLE, arithmetic.build_string_converter(arithmetic.parse_double, "double")),
+        ("double", STRING, DOUBLE, arithmetic.build_from_string_converter(arithmetic.parse_double, "double")),
         ("double", UINT, DOUBLE, float),
         ("duration", INT, DURATION, _reject_int_to_duration),
         (
             "duration",
             STRING,
             DURATION,
-            arithmetic.build_string_converter(times.parse_duration, DURATION.name),
+            arithmetic.build_from_string_converter(times.parse_duration, DURATION.name),
         ),
         ("int", DOUBLE, INT, arithmetic.double_to_int),
         ("int", DURATION, INT, int),
@@ -84,7 +84,7 @@ def _build_overloads() -> list[Overload]:
             "int",
             STRING,
             INT,
-            arithmetic.build_string_converter(lambda text: arithmetic.parse_int(text, *signed), "int"),
+            arithmetic.build_from_string_converter(lambda text: arithmetic.parse_int(text, *signed), "int"),
         ),
         ("int", TIMESTAMP, INT, lambda moment: moment.nanoseconds // 10**9),
         ("int", UINT, INT, lambda value: arithmetic.check_int64(int(value))),
@@ -95,16 +95,16 @@ def _build_overloads() -> list[Overload]:
         ("string", INT, STRING, str),
         ("string", TIMESTAMP, STRING, times.format_timestamp),
         ("string", UINT, STRING, lambda value: str(int(value))),
-        ("timestamp", INT, TIMESTAMP, lambda seconds: times.checked_timestamp(seconds * 10**9)),
+        ("timestamp", INT, TIMESTAMP, lambda seconds: times.make_range_checked_timestamp(seconds * 10**9)),
         (
             "timestamp",
             STRING,
             TIMESTAMP,
-            arithmetic.build_string_converter(times.parse_timestamp, TIMESTAMP.name),
+            arithmetic.build_from_string_converter(times.parse_timestamp, TIMESTAMP.name),
         ),
         ("uint", DOUBLE, UINT, arithmetic.double_to_uint),
         ("uint", INT, UINT, arithmetic.check_uint64),
-        ("uint", STRING, UINT, arithmetic.build_string_converter(parse_uint, "uint")),
+        ("uint", STRING, UINT, arithmetic.build_from_string_converter(parse_uint, "uint")),
     ]
     rows += [(str(kind).removesuffix("64"), kind, kind, _identity) for kind in names]
     return [
@@ -125,5 +125,5 @@ def _build_overloads() -> list[Overload]:
 FUNCTIONS: Final = (
     Overload("type", "type", (_A,), type_of(_A), type_of_value),
     Overload("dyn", "to_dyn", (_A,), DYN, _identity),
-    *_build_overloads(),
+    *_build_conversion_overloads(),
 )

@@ -7,7 +7,7 @@ The behavior follows cel-go's `checker/cost.go`, including its quirks. Size limi
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from kube.cel.ranges import ONE, UNKNOWN, UNLIMITED, Range, exact_range
+from kube.cel.ranges import ONE, UNKNOWN, UNLIMITED, EstimateRange, exact_range
 from kube.cel.standard_costs import STANDARD
 from kube.cel.syntax import tree as syntax
 from kube.cel.types import Kind, Type
@@ -19,21 +19,21 @@ _NEW_OBJECT: Final = exact_range(40)
 _SCALARS: Final = frozenset((Kind.BOOL, Kind.DOUBLE, Kind.DURATION, Kind.INT, Kind.TIMESTAMP, Kind.UINT))
 
 
-class _EntrySizes(NamedTuple):
+class _KeyValueSizeRanges(NamedTuple):
     """The size ranges of the keys and values in a list or map."""
 
     kind: Kind
-    keys: Range
-    values: Range
+    keys: EstimateRange
+    values: EstimateRange
 
 
-class _Variable(NamedTuple):
+class _ScopedVariableEstimate(NamedTuple):
     path: tuple[str, ...]
-    size: Range | None = None
-    entries: _EntrySizes | None = None
+    size: EstimateRange | None = None
+    entries: _KeyValueSizeRanges | None = None
 
 
-def estimate(tree: syntax.Node, root: Type | None = None) -> Range:
+def estimate_expression_cost(tree: syntax.Node, root: Type | None = None) -> EstimateRange:
     """Returns the cost of a checked expression. `root` is the type that the schema declares for `self`."""
     return CostEstimator(root).estimate_cost(tree)
 
@@ -43,62 +43,62 @@ class CostEstimator:
 
     def __init__(self, root: Type | None) -> None:
         self._root = root
-        self._variables: dict[str, _Variable] = {}
+        self._variables: dict[str, _ScopedVariableEstimate] = {}
         self._paths: dict[syntax.Node, tuple[str, ...]] = {}
-        self._sizes: dict[syntax.Node, Range] = {}
-        self._entries: dict[syntax.Node, _EntrySizes] = {}
+        self._sizes: dict[syntax.Node, EstimateRange] = {}
+        self._entries: dict[syntax.Node, _KeyValueSizeRanges] = {}
 
-    def estimate_size(self, node: syntax.Node) -> Range:
+    def estimate_size(self, node: syntax.Node) -> EstimateRange:
         """Returns the size range of a string, list or map. Other values have size 1, or 0 if a schema declares them."""
         return self._known_size(node) or UNKNOWN
 
-    def element_size(self, node: syntax.Node) -> Range:
+    def element_size(self, node: syntax.Node) -> EstimateRange:
         """Returns the size range of a list's elements."""
         path = self._schema_path(node)
-        return (self._declared_size((*path, "@items")) if path else None) or UNKNOWN
+        return (self._size_range_from_schema((*path, "@items")) if path else None) or UNKNOWN
 
-    def estimate_cost(self, node: syntax.Node) -> Range:
+    def estimate_cost(self, node: syntax.Node) -> EstimateRange:
         return _COSTS[type(node)](self, node)
 
-    def identifier_cost(self, node: syntax.Identifier) -> Range:
+    def identifier_cost(self, node: syntax.Identifier) -> EstimateRange:
         variable = self._variables.get(node.name)
         self._paths[node] = variable.path if variable else (node.name,)
         return ONE
 
-    def select_cost(self, node: syntax.Select) -> Range:
+    def estimate_field_select_cost(self, node: syntax.Select) -> EstimateRange:
         cost = self.estimate_cost(node.operand)
         if node.test:
             return cost
         self._paths[node] = (*self._schema_path(node.operand), node.field)
         return cost.plus(ONE) if node.operand.type.kind in (Kind.MAP, Kind.OBJECT, Kind.PARAMETER) else cost
 
-    def list_literal_cost(self, node: syntax.ListLiteral) -> Range:
+    def list_literal_cost(self, node: syntax.ListLiteral) -> EstimateRange:
         costs, sizes = self._combined_cost_and_size(node.elements)
-        self._entries[node] = _EntrySizes(Kind.LIST, ONE, sizes)
+        self._entries[node] = _KeyValueSizeRanges(Kind.LIST, ONE, sizes)
         return costs.plus(_NEW_LIST)
 
-    def map_literal_cost(self, node: syntax.MapLiteral) -> Range:
+    def map_literal_cost(self, node: syntax.MapLiteral) -> EstimateRange:
         keys, key_sizes = self._combined_cost_and_size([entry.key for entry in node.entries])
         values, value_sizes = self._combined_cost_and_size([entry.value for entry in node.entries])
-        self._entries[node] = _EntrySizes(Kind.MAP, key_sizes, value_sizes)
+        self._entries[node] = _KeyValueSizeRanges(Kind.MAP, key_sizes, value_sizes)
         return keys.plus(values).plus(_NEW_MAP)
 
-    def object_literal_cost(self, node: syntax.ObjectLiteral) -> Range:
+    def object_literal_cost(self, node: syntax.ObjectLiteral) -> EstimateRange:
         return self._combined_cost_and_size([entry.value for entry in node.entries])[0].plus(_NEW_OBJECT)
 
-    def _combined_cost_and_size(self, nodes: list[syntax.Node]) -> tuple[Range, Range]:
+    def _combined_cost_and_size(self, nodes: list[syntax.Node]) -> tuple[EstimateRange, EstimateRange]:
         """Returns the sum of the nodes' costs and the union of their size ranges."""
-        costs, sizes = _NOTHING, Range(UNLIMITED if nodes else 0, 0)
+        costs, sizes = _NOTHING, EstimateRange(UNLIMITED if nodes else 0, 0)
         for node in nodes:
             costs = costs.plus(self.estimate_cost(node))
             sizes = sizes.union(self.estimate_size(node))
         return costs, sizes
 
-    def comprehension_cost(self, node: syntax.Comprehension) -> Range:
+    def comprehension_cost(self, node: syntax.Comprehension) -> EstimateRange:
         fold = node.fold
         cost = self.estimate_cost(node.over).plus(self.estimate_cost(fold.initial))
         outer = self._variables
-        initial = _Variable(
+        initial = _ScopedVariableEstimate(
             self._schema_path(fold.initial),
             self._known_size(fold.initial),
             self._known_entry_sizes(fold.initial),
@@ -124,18 +124,18 @@ class CostEstimator:
                 self._entries[node] = entries
         return cost.plus(rounds.times(round_cost))
 
-    def _loop_variables(self, node: syntax.Comprehension) -> dict[str, _Variable]:
+    def _loop_variables(self, node: syntax.Comprehension) -> dict[str, _ScopedVariableEstimate]:
         path, entries = self._schema_path(node.over), self._known_entry_sizes(node.over)
         is_list = (entries.kind if entries else node.over.type.kind) is Kind.LIST
         keys, values = ("@indices", "@items") if is_list else ("@keys", "@values")
-        key = _Variable((*path, keys), entries and entries.keys)
-        value = _Variable((*path, values), entries and entries.values)
+        key = _ScopedVariableEstimate((*path, keys), entries and entries.keys)
+        value = _ScopedVariableEstimate((*path, values), entries and entries.values)
         first, second = node.variables
         if second:
             return {first: key, second: value}
         return {first: value if is_list else key}
 
-    def call_cost(self, node: syntax.Call) -> Range:
+    def call_cost(self, node: syntax.Call) -> EstimateRange:
         if node.function == "dyn":
             cost = self.estimate_cost(node.arguments[0]).plus(ONE)
             self._copy_size_info(node.arguments[0], node)
@@ -146,11 +146,11 @@ class CostEstimator:
             self._known_size(argument)
         target = _NOTHING if node.target is None else self.estimate_cost(node.target)
         if node.function in ("_&&_", "_||_"):
-            return Range(costs[0].least, min(sum(cost.most for cost in costs), UNLIMITED))
+            return EstimateRange(costs[0].least, min(sum(cost.most for cost in costs), UNLIMITED))
         if node.function == "_?_:_":
             return self._conditional_cost(node, costs)
         operands = node.arguments if node.target is None else [node.target, *node.arguments]
-        total, size = Range(UNLIMITED, 0), None
+        total, size = EstimateRange(UNLIMITED, 0), None
         for overload in node.overloads:
             estimator = overload.estimate or STANDARD.get(overload.id)
             cost, result = estimator(self, *operands) if estimator else (ONE, None)
@@ -165,19 +165,21 @@ class CostEstimator:
         if size:
             self._sizes[node] = size
         if node.function == "_+_":
-            self._merge_entry_sizes(node, *operands)
+            self._merge_container_element_sizes(node, *operands)
         return _sum_ranges([target, total, *costs])
 
-    def _conditional_cost(self, node: syntax.Call, costs: list[Range]) -> Range:
+    def _conditional_cost(self, node: syntax.Call, costs: list[EstimateRange]) -> EstimateRange:
         _, then, otherwise = node.arguments
         self._sizes[node] = self.estimate_size(then).union(self.estimate_size(otherwise))
-        self._merge_entry_sizes(node, then, otherwise)
+        self._merge_container_element_sizes(node, then, otherwise)
         return costs[0].plus(costs[1].union(costs[2]))
 
-    def _merge_entry_sizes(self, node: syntax.Node, left: syntax.Node, right: syntax.Node) -> None:
+    def _merge_container_element_sizes(
+        self, node: syntax.Node, left: syntax.Node, right: syntax.Node
+    ) -> None:
         one, other = self._known_entry_sizes(left), self._known_entry_sizes(right)
         if one and other:
-            self._entries[node] = _EntrySizes(
+            self._entries[node] = _KeyValueSizeRanges(
                 one.kind, one.keys.union(other.keys), one.values.union(other.values)
             )
 
@@ -192,7 +194,7 @@ class CostEstimator:
             return variable.path
         return self._paths.get(node, ())
 
-    def _known_entry_sizes(self, node: syntax.Node) -> _EntrySizes | None:
+    def _known_entry_sizes(self, node: syntax.Node) -> _KeyValueSizeRanges | None:
         found = self._entries.get(node)
         if (
             found is None
@@ -202,12 +204,12 @@ class CostEstimator:
             return variable.entries
         return found
 
-    def _known_size(self, node: syntax.Node) -> Range | None:
+    def _known_size(self, node: syntax.Node) -> EstimateRange | None:
         if size := self._sizes.get(node):
             return size
-        if size := _literal_size(node):
+        if size := _literal_length_range(node):
             return size
-        if size := self._declared_size(self._schema_path(node)):
+        if size := self._size_range_from_schema(self._schema_path(node)):
             self._sizes[node] = size
             return size
         if _is_scalar(node.type):
@@ -215,7 +217,7 @@ class CostEstimator:
         variable = self._variables.get(node.name) if isinstance(node, syntax.Identifier) else None
         return variable.size if variable else None
 
-    def _declared_size(self, path: tuple[str, ...]) -> Range | None:
+    def _size_range_from_schema(self, path: tuple[str, ...]) -> EstimateRange | None:
         """Returns the size range that the schema allows at ``path``, which is assumed to start at `self`."""
         declared = self._root
         if not path or declared is None:
@@ -224,10 +226,10 @@ class CostEstimator:
             declared = _child_type(declared, name)
             if declared is None:
                 return None
-        return Range(0, declared.max_elements or 0)
+        return EstimateRange(0, declared.max_elements or 0)
 
 
-def _sum_ranges(costs: list[Range]) -> Range:
+def _sum_ranges(costs: list[EstimateRange]) -> EstimateRange:
     total = _NOTHING
     for cost in costs:
         total = total.plus(cost)
@@ -244,7 +246,7 @@ def _child_type(declared: Type, name: str) -> Type | None:
     return None if field is None or f"__{name}__" in declared.fields else field.type
 
 
-def _literal_size(node: syntax.Node) -> Range | None:
+def _literal_length_range(node: syntax.Node) -> EstimateRange | None:
     if isinstance(node, syntax.Literal):
         return exact_range(len(node.value) if isinstance(node.value, (str, bytes)) else 1)
     if isinstance(node, syntax.ListLiteral):
@@ -258,7 +260,7 @@ def _is_scalar(declared: Type) -> bool:
     return declared.kind in _SCALARS
 
 
-_COSTS: Final[dict[type[syntax.Node], Callable[..., Range]]] = {
+_COSTS: Final[dict[type[syntax.Node], Callable[..., EstimateRange]]] = {
     syntax.Call: CostEstimator.call_cost,
     syntax.Comprehension: CostEstimator.comprehension_cost,
     syntax.Identifier: CostEstimator.identifier_cost,
@@ -266,6 +268,6 @@ _COSTS: Final[dict[type[syntax.Node], Callable[..., Range]]] = {
     syntax.Literal: lambda *_: _NOTHING,
     syntax.MapLiteral: CostEstimator.map_literal_cost,
     syntax.ObjectLiteral: CostEstimator.object_literal_cost,
-    syntax.Select: CostEstimator.select_cost,
+    syntax.Select: CostEstimator.estimate_field_select_cost,
 }
 _INDEX: Final = {"index_list": "@items", "index_map": "@values"}

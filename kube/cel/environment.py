@@ -4,13 +4,19 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Any, Final
 
-from kube.base.cost import TooSlowForLoopError, remaining_budget, spend
+from kube.base.cost import TooSlowForLoopError, charge_loop_work_budget, remaining_work_budget
 from kube.cel import optionals, standard
 from kube.cel.checker import Checker
-from kube.cel.errors import CompileError, CostExceeded, EvaluationError, Issue, build_compile_error
+from kube.cel.errors import CompileError, CompileIssue, CostExceeded, EvaluationError, build_compile_error
 from kube.cel.functions import Overload
-from kube.cel.interpreter.planner import Planner
-from kube.cel.interpreter.steps import MAX_WORK, WORK_PER_COST, Frame, Step, constant_step
+from kube.cel.interpreter.planner import EvaluationPlanner
+from kube.cel.interpreter.steps import (
+    MAX_WORK,
+    WORK_PER_COST,
+    CompiledEvalStep,
+    Frame,
+    build_constant_evaluator,
+)
 from kube.cel.library import functions as library
 from kube.cel.syntax.parser import parse
 from kube.cel.syntax.tree import Node
@@ -35,9 +41,9 @@ def _builtin_functions() -> dict[str, tuple[Overload, ...]]:
     return _group_by_name((*standard.FUNCTIONS, *optionals.FUNCTIONS, *library.FUNCTIONS))
 
 
-def _type_name_constants(types: Mapping[str, Type]) -> dict[str, Step]:
+def _type_name_constants(types: Mapping[str, Type]) -> dict[str, CompiledEvalStep]:
     """Returns the constant that each type name evaluates to in an expression."""
-    return {name: constant_step(Type(named.kind, named.name)) for name, named in types.items()}
+    return {name: build_constant_evaluator(Type(named.kind, named.name)) for name, named in types.items()}
 
 
 _TYPE_NAMES: Final = _type_name_constants(standard.TYPES)
@@ -46,7 +52,7 @@ _TYPE_NAMES: Final = _type_name_constants(standard.TYPES)
 class Program:
     """A compiled expression. It can be evaluated any number of times."""
 
-    def __init__(self, tree: Node, step: Step, names: Sequence[str], size: int) -> None:
+    def __init__(self, tree: Node, step: CompiledEvalStep, names: Sequence[str], size: int) -> None:
         self.tree = tree
         self._step = step
         self._names = names
@@ -62,19 +68,19 @@ class Program:
         The variables are JSON values, which are neither copied nor modified. Inside `offload`, raises
         TooSlowForLoopError if the evaluation would block the event loop for too long.
         """
-        short = remaining_budget()
+        short = remaining_work_budget()
         if short is None:
-            return self._evaluate(values, budget, [budget, MAX_WORK])
+            return self._evaluate_in_frame(values, budget, [budget, MAX_WORK])
         most, work = min(budget, short), short * WORK_PER_COST
         frame: Frame = [most, work]
         try:
-            return self._evaluate(values, most, frame)
+            return self._evaluate_in_frame(values, most, frame)
         except CostExceeded:
             raise TooSlowForLoopError from None
         finally:
-            spend(max(most - frame[0], (work - frame[1]) // WORK_PER_COST))
+            charge_loop_work_budget(max(most - frame[0], (work - frame[1]) // WORK_PER_COST))
 
-    def _evaluate(self, values: Mapping[str, Any], budget: int, frame: Frame) -> tuple[Any, int]:
+    def _evaluate_in_frame(self, values: Mapping[str, Any], budget: int, frame: Frame) -> tuple[Any, int]:
         frame[0] -= self._step.cost
         try:
             frame += [values[name] for name in self._names]
@@ -127,7 +133,7 @@ class Environment:
 
         Inside `offload`, raises TooSlowForLoopError if compiling would block the event loop for too long.
         """
-        spend(_COMPILATION * len(source))
+        charge_loop_work_budget(_COMPILATION * len(source))
         tree = parse(source, binds=self._binds)
         functions = self._functions
         if without:
@@ -136,10 +142,10 @@ class Environment:
             issues = Checker(self.variables, functions, self.types).run(tree) or validate_literals(tree)
             if issues:
                 raise build_compile_error(source, issues)
-            planner = Planner(self.variables, self._constants)
-            step = planner.plan(tree)
+            planner = EvaluationPlanner(self.variables, self._constants)
+            step = planner.plan_node(tree)
         except RecursionError:
-            raise build_compile_error(source, [Issue(-1, "max recursion depth exceeded")]) from None
+            raise build_compile_error(source, [CompileIssue(-1, "max recursion depth exceeded")]) from None
         except EvaluationError as error:
             # Constant folding failed, as in `int('x')`.
             raise CompileError(str(error)) from None

@@ -23,7 +23,7 @@ class CostExceeded(EvaluationError):  # noqa: N818 - upstream calls it a limit, 
     """The evaluation exceeded its cost budget. Unlike other errors, `&&` and `||` never ignore this one."""
 
 
-class Issue(NamedTuple):
+class CompileIssue(NamedTuple):
     """One compile error. `position` is a character offset in the source, or -1 if the error applies to the
     whole expression.
     """
@@ -32,7 +32,7 @@ class Issue(NamedTuple):
     message: str
 
 
-def build_compile_error(source: str, issues: list[Issue]) -> CompileError:
+def build_compile_error(source: str, issues: list[CompileIssue]) -> CompileError:
     """Builds a CompileError that lists the issues in source order, each with its line and a caret."""
     lines = source.split("\n")
     starts = [0]
@@ -45,7 +45,7 @@ def build_compile_error(source: str, issues: list[Issue]) -> CompileError:
     return CompileError("\n".join(text))
 
 
-def _format_issue(lines: list[str], starts: list[int], issue: Issue) -> str:
+def _format_issue(lines: list[str], starts: list[int], issue: CompileIssue) -> str:
     if issue.position < 0 or lines == [""]:
         return f"ERROR: <input>:{min(issue.position, 0) or 1}:0: {issue.message}"
     row = next(row for row, start in enumerate(starts[1:], 1) if issue.position < start or row == len(lines))

@@ -12,7 +12,7 @@ from kube.cel.errors import CostExceeded
 _MAX_STEPS: Final = 10_000_000
 
 
-def check_step_limit(steps: int) -> None:
+def enforce_work_limit(steps: int) -> None:
     """Raises CostExceeded if ``steps`` is too large. A step is one output character or about 100 ns of work."""
     if steps > _MAX_STEPS:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")

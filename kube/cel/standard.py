@@ -27,7 +27,7 @@ from kube.cel.types import (
     map_of,
     type_parameter,
 )
-from kube.cel.values import Timestamp, equal, size
+from kube.cel.values import Timestamp, cel_size, equal
 
 _A: Final = type_parameter("A")
 _B: Final = type_parameter("B")
@@ -41,15 +41,15 @@ def traversal_cost(length: int) -> int:
 
 
 def _first_argument_traversal_cost(subject: Any, *_: Any) -> int:
-    return traversal_cost(size(subject))
+    return traversal_cost(cel_size(subject))
 
 
 def _comparison_cost(left: Any, right: Any, _: Any) -> int:
-    return traversal_cost(min(size(left), size(right)))
+    return traversal_cost(min(cel_size(left), cel_size(right)))
 
 
 def _concatenation_cost(left: Any, right: Any, _: Any) -> int:
-    return traversal_cost(size(left) + size(right))
+    return traversal_cost(cel_size(left) + cel_size(right))
 
 
 def _substring_search_cost(subject: str, wanted: str, _: Any) -> int:
@@ -61,7 +61,7 @@ def placeholder_implementation(*_: Any) -> Any:
     raise EvaluationError("no such overload")
 
 
-def _comparison_overloads() -> list[Overload]:
+def _build_comparison_overloads() -> list[Overload]:
     """Returns the overloads of the four ordering operators for all comparable pairs of types."""
     names = {BOOL: "bool", INT: "int64", UINT: "uint64", DOUBLE: "double"}
     others = {STRING: "string", BYTES: "bytes", TIMESTAMP: "timestamp", DURATION: "duration"}
@@ -95,10 +95,10 @@ def _comparison_overloads() -> list[Overload]:
 
 def _add_timestamp_and_duration(left: Any, right: Any) -> Timestamp:
     moment, span = (left, right) if isinstance(left, Timestamp) else (right, left)
-    return times.checked_timestamp(moment.nanoseconds + span, moment.offset)
+    return times.make_range_checked_timestamp(moment.nanoseconds + span, moment.offset)
 
 
-def _arithmetic_overloads() -> list[Overload]:
+def _build_arithmetic_overloads() -> list[Overload]:
     double = (
         ("_+_", "add", operator.add),
         ("_-_", "subtract", operator.sub),
@@ -107,7 +107,7 @@ def _arithmetic_overloads() -> list[Overload]:
     )
     signed = (
         ("_+_", "add", arithmetic.add, operator.add),
-        ("_-_", "subtract", arithmetic.subtract, operator.sub),
+        ("_-_", "subtract", arithmetic.subtract_int, operator.sub),
         ("_*_", "multiply", arithmetic.multiply, operator.mul),
         ("_/_", "divide", arithmetic.divide, arithmetic.divide_unsigned),
         ("_%_", "modulo", arithmetic.modulo, arithmetic.modulo_unsigned),
@@ -164,10 +164,10 @@ def _in_list(value: Any, elements: list[Any]) -> bool:
 
 
 def _in_map(key: Any, entries: Mapping[Any, Any]) -> bool:
-    return contains_key(entries, key)
+    return map_contains_key(entries, key)
 
 
-def contains_key(entries: Mapping[Any, Any], key: Any) -> bool:
+def map_contains_key(entries: Mapping[Any, Any], key: Any) -> bool:
     """Returns whether the map has the key. Unlike Python, CEL does not treat `True` and 1 as the same key."""
     try:
         return key in entries and (key not in (0, 1) or any(equal(key, found) for found in entries))
@@ -177,7 +177,7 @@ def contains_key(entries: Mapping[Any, Any], key: Any) -> bool:
 
 _ARITHMETIC: Final = sorted(
     (
-        *_arithmetic_overloads(),
+        *_build_arithmetic_overloads(),
         Overload("_+_", "add_bytes", (BYTES, BYTES), BYTES, operator.add, cost=_concatenation_cost),
         Overload("_+_", "add_string", (STRING, STRING), STRING, operator.add, cost=_concatenation_cost),
         Overload("_+_", "add_list", (_LIST, _LIST), _LIST, operator.add),
@@ -206,7 +206,7 @@ _ARITHMETIC: Final = sorted(
             "subtract_timestamp_duration",
             (TIMESTAMP, DURATION),
             TIMESTAMP,
-            lambda moment, span: times.checked_timestamp(moment.nanoseconds - span, moment.offset),
+            lambda moment, span: times.make_range_checked_timestamp(moment.nanoseconds - span, moment.offset),
         ),
         Overload(
             "_-_",
@@ -232,7 +232,7 @@ FUNCTIONS: Final = (
     Overload("@not_strictly_false", "not_strictly_false", (BOOL,), BOOL, placeholder_implementation),
     Overload("_==_", "equals", (_A, _A), BOOL, placeholder_implementation),
     Overload("_!=_", "not_equals", (_A, _A), BOOL, placeholder_implementation),
-    *_comparison_overloads(),
+    *_build_comparison_overloads(),
     *_ARITHMETIC,
     Overload("_[_]", "index_list", (_LIST, INT), _A, placeholder_implementation),
     Overload("_[_]", "index_map", (_MAP, _A), _B, placeholder_implementation),

@@ -6,24 +6,24 @@ The estimates follow cel-go's checker/cost.go.
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from kube.cel.ranges import ONE, PATTERN, TRAVERSAL, UNLIMITED, Estimate, Range
+from kube.cel.ranges import ONE, PATTERN, TRAVERSAL, UNLIMITED, Estimate, EstimateRange
 from kube.cel.syntax.tree import Node
 from kube.cel.types import Kind
 
 
 class SizeEstimator(Protocol):
-    def estimate_size(self, node: Node) -> Range:
+    def estimate_size(self, node: Node) -> EstimateRange:
         """Returns the size range of a string, list or map."""
 
 
 def _estimate_to_bytes(sizes: SizeEstimator, text: Node) -> Estimate:
     size = sizes.estimate_size(text)
-    return size.scaled(TRAVERSAL), Range(size.least, (size.most * 4) & UNLIMITED)
+    return size.scaled(TRAVERSAL), EstimateRange(size.least, (size.most * 4) & UNLIMITED)
 
 
-def _estimate_to_string(sizes: SizeEstimator, octets: Node) -> Estimate:
+def _estimate_bytes_to_string_cost(sizes: SizeEstimator, octets: Node) -> Estimate:
     size = sizes.estimate_size(octets)
-    return size.scaled(TRAVERSAL), Range(size.least // 4, size.most)
+    return size.scaled(TRAVERSAL), EstimateRange(size.least // 4, size.most)
 
 
 def _estimate_affix_match(sizes: SizeEstimator, _: Node, affix: Node) -> Estimate:
@@ -56,14 +56,16 @@ def _estimate_list_concatenation(sizes: SizeEstimator, left: Node, right: Node) 
 
 def _estimate_comparison(sizes: SizeEstimator, left: Node, right: Node) -> Estimate:
     most = min(sizes.estimate_size(left).most, sizes.estimate_size(right).most)
-    return Range(min(most, 1), most).scaled(TRAVERSAL), None
+    return EstimateRange(min(most, 1), most).scaled(TRAVERSAL), None
 
 
 def _estimate_equality(sizes: SizeEstimator, left: Node, right: Node) -> Estimate:
     """Estimates the cost of `==`. Comparing values of opaque types has a constant cost."""
     name = left.type.name
     if left.type == right.type and left.type.kind is Kind.OPAQUE and name not in _MEASURED:
-        return Range(1, _LONGEST_FORMAT if name == "kubernetes.NamedFormat" else 1).scaled(TRAVERSAL), None
+        return EstimateRange(1, _LONGEST_FORMAT if name == "kubernetes.NamedFormat" else 1).scaled(
+            TRAVERSAL
+        ), None
     return _estimate_comparison(sizes, left, right)
 
 
@@ -74,7 +76,7 @@ STANDARD: Final[dict[str, "Callable[..., Estimate]"]] = {
     "add_bytes": _estimate_concatenation,
     "add_list": _estimate_list_concatenation,
     "add_string": _estimate_concatenation,
-    "bytes_to_string": _estimate_to_string,
+    "bytes_to_string": _estimate_bytes_to_string_cost,
     "contains_string": _estimate_contains,
     "ends_with_string": _estimate_affix_match,
     "equals": _estimate_equality,

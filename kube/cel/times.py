@@ -20,7 +20,7 @@ _RFC3339: Final = re.compile(
 )
 
 
-def checked_timestamp(nanoseconds: int, offset: int = 0) -> Timestamp:
+def make_range_checked_timestamp(nanoseconds: int, offset: int = 0) -> Timestamp:
     """Creates a timestamp. Raises EvaluationError unless the year is between 1 and 9999."""
     if not _FIRST * _SECOND <= nanoseconds < (_LAST + 1) * _SECOND:
         raise EvaluationError("timestamp overflow")
@@ -50,7 +50,7 @@ def parse_timestamp(text: str) -> Timestamp | None:
         offset = (int(hours) * 3600 + int(minutes) * 60) * (-1 if sign == "-" else 1)
     span = moment - _EPOCH
     seconds = span.days * 86400 + span.seconds - offset
-    return checked_timestamp(seconds * _SECOND + int((fraction or "0")[:9].ljust(9, "0")), offset)
+    return make_range_checked_timestamp(seconds * _SECOND + int((fraction or "0")[:9].ljust(9, "0")), offset)
 
 
 def parse_duration(text: str) -> Duration | None:

@@ -10,7 +10,7 @@ _UNKNOWN: Final = (Kind.DYN, Kind.ERROR)
 _COMPOUND: Final = (Kind.LIST, Kind.MAP, Kind.OPAQUE)
 
 
-class Bindings(dict[str, Type]):
+class TypeParameterBindings(dict[str, Type]):
     """Maps each type parameter's name to the type that it is bound to."""
 
     def __init__(self, *args: Any) -> None:
@@ -36,22 +36,26 @@ class Bindings(dict[str, Type]):
         return False
 
 
-def substitute(bindings: Mapping[str, Type], subject: Type, *, rest_dyn: bool = False) -> Type:
+def substitute_type_parameters(
+    bindings: Mapping[str, Type], subject: Type, *, rest_dyn: bool = False
+) -> Type:
     """Replaces the bound parameters in a type. If `rest_dyn` is true, unbound parameters become `dyn`."""
     if subject.kind is Kind.PARAMETER:
         bound = bindings.get(subject.name)
         if bound is not None:
-            return substitute(bindings, bound, rest_dyn=rest_dyn)
+            return substitute_type_parameters(bindings, bound, rest_dyn=rest_dyn)
         return DYN if rest_dyn else subject
     if not subject.parameters:
         return subject
-    replaced = tuple(substitute(bindings, inner, rest_dyn=rest_dyn) for inner in subject.parameters)
-    if all(map(_is_same_object, replaced, subject.parameters)):
+    replaced = tuple(
+        substitute_type_parameters(bindings, inner, rest_dyn=rest_dyn) for inner in subject.parameters
+    )
+    if all(map(_is_identical, replaced, subject.parameters)):
         return subject  # Preserve the fields and limits of a schema type.
     return Type(subject.kind, subject.name, replaced)
 
 
-def _is_same_object(left: object, right: object) -> bool:
+def _is_identical(left: object, right: object) -> bool:
     return left is right
 
 
@@ -74,19 +78,19 @@ def _is_equal_or_less_specific(left: Type, right: Type) -> bool:
     return left.kind is Kind.TYPE or left == right
 
 
-def _all_assignable(bindings: Bindings, given: Sequence[Type], wanted: Sequence[Type]) -> bool:
+def _all_assignable(bindings: TypeParameterBindings, given: Sequence[Type], wanted: Sequence[Type]) -> bool:
     return len(given) == len(wanted) and all(
         _is_assignable(bindings, left, right) for left, right in zip(given, wanted, strict=True)
     )
 
 
-def _is_assignable(bindings: Bindings, given: Type, wanted: Type) -> bool:
+def _is_assignable(bindings: TypeParameterBindings, given: Type, wanted: Type) -> bool:
     if wanted.kind is Kind.PARAMETER:
-        valid, bound = _try_bind(bindings, given, wanted)
+        valid, bound = _try_bind_type_parameter(bindings, given, wanted)
         if valid or bound:
             return valid
     if given.kind is Kind.PARAMETER:
-        return _try_bind(bindings, wanted, given)[0]
+        return _try_bind_type_parameter(bindings, wanted, given)[0]
     if given.kind in _UNKNOWN or wanted.kind in _UNKNOWN:
         return True
     if given.kind is Kind.NULL or wanted.kind is Kind.NULL:
@@ -99,13 +103,15 @@ def _is_assignable(bindings: Bindings, given: Type, wanted: Type) -> bool:
     return given.kind is Kind.TYPE or given.name == wanted.name
 
 
-def _try_bind(bindings: Bindings, subject: Type, parameter: Type) -> tuple[bool, bool]:
+def _try_bind_type_parameter(
+    bindings: TypeParameterBindings, subject: Type, parameter: Type
+) -> tuple[bool, bool]:
     """Tries to bind ``parameter`` to ``subject``. Returns (success, whether the parameter was already bound)."""
     if subject == parameter:
         return True, True
     bound = bindings.get(parameter.name)
     if bound is None:
-        if _occurs_in(bindings, parameter, subject):
+        if _type_parameter_occurs_in(bindings, parameter, subject):
             return False, False
         bindings.bind(parameter.name, subject)
         return True, False
@@ -114,15 +120,15 @@ def _try_bind(bindings: Bindings, subject: Type, parameter: Type) -> tuple[bool,
     if not _is_assignable(bindings, subject, bound):
         return False, True
     wider = most_general_type(subject, bound)
-    if not _occurs_in(bindings, parameter, wider):
+    if not _type_parameter_occurs_in(bindings, parameter, wider):
         bindings.bind(parameter.name, wider)
     return True, True
 
 
-def _occurs_in(bindings: Bindings, parameter: Type, within: Type) -> bool:
+def _type_parameter_occurs_in(bindings: TypeParameterBindings, parameter: Type, within: Type) -> bool:
     if parameter == within:
         return True
     if within.kind is Kind.PARAMETER:
         bound = bindings.get(within.name)
-        return bound is not None and _occurs_in(bindings, parameter, bound)
-    return any(_occurs_in(bindings, parameter, inner) for inner in within.parameters)
+        return bound is not None and _type_parameter_occurs_in(bindings, parameter, bound)
+    return any(_type_parameter_occurs_in(bindings, parameter, inner) for inner in within.parameters)

@@ -6,18 +6,18 @@ The behavior follows cel-go's `cel/validator.go` and the `format` validator in `
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from kube.cel.errors import EvaluationError, Issue
-from kube.cel.library.formatting import ACCEPTED, interpolate, unsupported_type_error
+from kube.cel.errors import CompileIssue, EvaluationError
+from kube.cel.library.formatting import ACCEPTED, interpolate_format_string, unsupported_type_error
 from kube.cel.patterns import compile_pattern
 from kube.cel.syntax.tree import Call, ListLiteral, Literal, MapLiteral, Node, child_nodes
 from kube.cel.types import Kind, Type
 
 
-def validate_literals(tree: Node) -> list[Issue]:
+def validate_literals(tree: Node) -> list[CompileIssue]:
     return [*_find_invalid_arguments(tree), *_find_mixed_literals(tree)]
 
 
-def _find_invalid_arguments(node: Node) -> Iterator[Issue]:
+def _find_invalid_arguments(node: Node) -> Iterator[CompileIssue]:
     """Finds invalid literal arguments, such as in `duration('x')`."""
     if isinstance(node, Call) and node.arguments:
         if node.function == "format":
@@ -26,23 +26,23 @@ def _find_invalid_arguments(node: Node) -> Iterator[Issue]:
             try:
                 check(node, argument.value)
             except EvaluationError:
-                yield Issue(argument.position, f"invalid {node.function} argument")
+                yield CompileIssue(argument.position, f"invalid {node.function} argument")
     for part in child_nodes(node):
         yield from _find_invalid_arguments(part)
 
 
-def _try_conversion(node: Call, value: object) -> None:
+def _probe_literal_conversion(node: Call, value: object) -> None:
     node.overloads[0].implementation(value)
 
 
 _CHECKS: Final[dict[str, Callable[[Call, str], object]]] = {
-    "duration": _try_conversion,
+    "duration": _probe_literal_conversion,
     "matches": lambda _, pattern: compile_pattern(pattern),
-    "timestamp": _try_conversion,
+    "timestamp": _probe_literal_conversion,
 }
 
 
-def _find_mixed_literals(node: Node) -> Iterator[Issue]:
+def _find_mixed_literals(node: Node) -> Iterator[CompileIssue]:
     """Finds list and map literals with mixed element types, which are allowed only in `format` arguments."""
     if isinstance(node, Call) and node.function == "format":
         return
@@ -57,10 +57,10 @@ def _find_mixed_literals(node: Node) -> Iterator[Issue]:
         yield from _find_mixed_literals(part)
 
 
-def _find_type_mismatches(elements: list[tuple[Node, bool]]) -> list[Issue]:
+def _find_type_mismatches(elements: list[tuple[Node, bool]]) -> list[CompileIssue]:
     types = [element.type.parameters[0] if optional else element.type for element, optional in elements]
     return [
-        Issue(element.position, f"expected type '{types[0]}' but found '{found}'")
+        CompileIssue(element.position, f"expected type '{types[0]}' but found '{found}'")
         for (element, _), found in zip(elements, types, strict=True)
         if not _are_types_equivalent(types[0], found)
     ]
@@ -79,10 +79,10 @@ def _are_types_equivalent(left: Type, right: Type) -> bool:
 class _InvalidFormatArgument(Exception):  # noqa: N818 - carries an issue and is not a program error
     def __init__(self, node: Node, reason: EvaluationError) -> None:
         super().__init__()
-        self.issue = Issue(node.position, str(reason))
+        self.issue = CompileIssue(node.position, str(reason))
 
 
-def _validate_format_call(node: Call) -> Iterator[Issue]:
+def _validate_format_call(node: Call) -> Iterator[CompileIssue]:
     """Checks the arguments of `'...'.format([...])` if both the string and the list are literals."""
     text, values = node.target, node.arguments[0]
     if not (isinstance(text, Literal) and isinstance(text.value, str) and isinstance(values, ListLiteral)):
@@ -97,15 +97,15 @@ def _validate_format_call(node: Call) -> Iterator[Issue]:
         return ""
 
     try:
-        interpolate(text.value, len(values.elements), check)
+        interpolate_format_string(text.value, len(values.elements), check)
     except _InvalidFormatArgument as refused:
         yield refused.issue
     except EvaluationError as error:
-        yield Issue(node.position, str(error))
+        yield CompileIssue(node.position, str(error))
     else:
         if used < len(values.elements):
             count = f"(expected {used}, got {len(values.elements)})"
-            yield Issue(node.position, f"too many arguments supplied to string.format {count}")
+            yield CompileIssue(node.position, f"too many arguments supplied to string.format {count}")
 
 
 def _find_unformattable_argument(node: Node, verb: str) -> Node | None:

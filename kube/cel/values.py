@@ -44,7 +44,7 @@ class Timestamp:
         return hash(self.nanoseconds)
 
 
-class DefaultMap(dict[str, Any]):
+class MapWithDefaultValue(dict[str, Any]):
     """A map that returns ``default`` for missing keys, although ``in`` still reports them as absent."""
 
     __slots__ = ("default",)
@@ -102,7 +102,7 @@ def type_of(value: Any) -> Type:
     return _MAP if isinstance(value, Mapping) else _LIST
 
 
-class VisitedPairs:
+class EqualityVisitTracker:
     """Tracks the pairs of lists and maps that an equality check has visited, and counts their elements.
 
     An expression can build a deeply nested list that contains the same list many times, so each pair is
@@ -115,7 +115,7 @@ class VisitedPairs:
         self.elements = 0
         self.pairs: dict[tuple[int, int], tuple[Any, Any]] = {}
 
-    def check_and_add(self, left: Any, right: Any) -> bool:
+    def was_visited_else_record(self, left: Any, right: Any) -> bool:
         """Records the pair and returns whether it was already visited. Both values are kept alive so that
         their ids are not reused.
         """
@@ -127,7 +127,7 @@ class VisitedPairs:
         return False
 
 
-def equal(left: Any, right: Any, seen: VisitedPairs | None = None) -> bool:
+def equal(left: Any, right: Any, seen: EqualityVisitTracker | None = None) -> bool:
     """Implements CEL's `==`. Numbers of different types compare by value, and any other type mismatch is false."""
     kind = type(left)
     if left is right:
@@ -137,8 +137,8 @@ def equal(left: Any, right: Any, seen: VisitedPairs | None = None) -> bool:
             return bool(left == right)
         if len(left) != len(right):
             return False
-        seen = seen or VisitedPairs()
-        if seen.check_and_add(left, right):
+        seen = seen or EqualityVisitTracker()
+        if seen.was_visited_else_record(left, right):
             return True
         if kind is list:
             return all(equal(one, other, seen) for one, other in zip(left, right, strict=True))
@@ -168,7 +168,7 @@ def is_less_than(left: Any, right: Any) -> bool:
 _ORDERED: Final = frozenset((bool, bytes, Duration, float, int, str, Timestamp, Uint))
 
 
-def size(value: Any) -> int:
+def cel_size(value: Any) -> int:
     """Returns a value's size for cost calculation: the length of a string, bytes, list or map, and otherwise 1."""
     kind = type(value)
     if kind in _SIZED:
@@ -176,7 +176,7 @@ def size(value: Any) -> int:
     if kind in _TYPES:
         return 1
     if kind is Optional:
-        return 1 if value is NONE else size(value.value)
+        return 1 if value is NONE else cel_size(value.value)
     return len(value) if isinstance(value, (Mapping, Sequence)) else 1
 
 

@@ -18,7 +18,7 @@ from typing import Any, Final
 
 import click
 
-from kube.base.processes import has_exited, process_identity
+from kube.base.processes import has_process_exited, process_identity
 from kube.base.table import format_table
 from kube.cli.errors import CommandError
 from kube.cli.flags.options import output_option
@@ -90,7 +90,7 @@ class NamedCluster:
             self._lock.close()
 
     @contextlib.contextmanager
-    def register(self, facts: Facts) -> Iterator[None]:
+    def publish_in_cluster_list(self, facts: Facts) -> Iterator[None]:
         """Shows the cluster in ``kube list`` for the duration of the block. An unnamed cluster (only
         --kubeconfig was given) is not listed.
         """
@@ -126,7 +126,7 @@ class NamedCluster:
                 return bool(error.pid == facts["pid"])
         return False
 
-    def unregister_if_unchanged(self, facts: Facts) -> None:
+    def unregister_unless_name_reused(self, facts: Facts) -> None:
         """Removes an exited cluster from ``kube list``, unless a new cluster has taken its name."""
         with self._hold_guard_lock():
             if self.read_info() == facts:
@@ -222,12 +222,12 @@ def _stop_cluster(cluster: NamedCluster) -> None:
         click.echo(f'No cluster with the name "{cluster.name}" is running.{hint}', err=True)
         return
     if not cluster.is_running(facts):
-        cluster.unregister_if_unchanged(facts)
+        cluster.unregister_unless_name_reused(facts)
         log = f" Its log is {cluster.log}" if cluster.log.expanduser().exists() else ""
         click.echo(f'The cluster "{cluster.name}" had already stopped.{log}')
         return
     pid = facts["pid"]
-    ended = has_exited(facts["process"]) if facts["process"] else False
+    ended = has_process_exited(facts["process"]) if facts["process"] else False
     if ended is None:  # the PID is from another host that shares this home directory
         raise CommandError(f'"{cluster.name}" runs on another machine or in another container: stop it there')
     if not ended:
@@ -235,7 +235,7 @@ def _stop_cluster(cluster: NamedCluster) -> None:
             os.kill(pid, signal.SIGTERM)
     for _ in range(STOP_SECONDS * 20):
         if not cluster.is_running(facts):
-            cluster.unregister_if_unchanged(facts)
+            cluster.unregister_unless_name_reused(facts)
             click.echo(f'Stopped the cluster "{cluster.name}".')
             return
         time.sleep(0.05)

@@ -4,7 +4,7 @@ from kube.cli.errors import CommandError
 from kube.etcd.protobuf.extra import MESSAGES, MissingExtraError, require_etcd_extra
 
 
-def require_etcd(modules: tuple[str, ...] = MESSAGES) -> None:
+def require_etcd_dependencies(modules: tuple[str, ...] = MESSAGES) -> None:
     """Raises CommandError, with the install command, if the etcd dependencies are missing."""
     try:
         require_etcd_extra(modules)

@@ -34,9 +34,9 @@ def kubeconfig(name: str | None, source: Path | None, merge: bool, into: Path) -
     try:
         config = files.load(source)
         if not merge:
-            click.echo(text.decode(source.read_bytes()), nl=False)
+            click.echo(text.decode_and_normalize_text(source.read_bytes()), nl=False)
             return
-        files.merge_into(into.expanduser(), config)
+        files.merge_into_kubeconfig_file(into.expanduser(), config)
     except errors.ConfigNotFoundError:
         raise CommandError(f"{source} does not exist; start a cluster first: kube up") from None
     except (errors.KubeconfigError, OSError) as error:

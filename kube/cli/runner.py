@@ -56,7 +56,7 @@ def run(main: Coroutine[Any, Any, T]) -> T:
     """Like asyncio.run, but raises the open file limit and uses uvloop (except on Windows). Raises
     CommandError if an actor does not stop in time.
     """
-    descriptors.raise_limit()
+    descriptors.raise_open_file_limit()
     factory: Callable[[], asyncio.AbstractEventLoop] | None = None
     with suppress(ImportError):
         import uvloop  # noqa: PLC0415  # not available on Windows

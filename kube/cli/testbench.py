@@ -8,7 +8,7 @@ from typing import Any
 import click
 
 from kube.apimachinery.errors import ApiError
-from kube.base.private_files import write_private
+from kube.base.private_files import write_owner_only_file
 from kube.base.table import format_table
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import output_option
@@ -138,7 +138,7 @@ def snapshot(file: Path, kubeconfig: Path | None) -> None:
     --test-bench, or must come from kube envtest.
     """
     try:
-        write_private(file.expanduser(), call_testbench(kubeconfig, "GET", "snapshot"))
+        write_owner_only_file(file.expanduser(), call_testbench(kubeconfig, "GET", "snapshot"))
     except OSError as error:
         raise CommandError(f"cannot write {file}: {error.strerror}") from None
 

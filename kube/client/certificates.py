@@ -21,7 +21,7 @@ from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.signing_request import generate_key_and_csr
 from kube.client.typed import TypedClient
-from kube.client.wait import wait_until_observed
+from kube.client.wait import watch_until_predicate_holds
 
 RETRY: Final = Backoff(2.0, 120.0, factor=2.0, jitter=0.1)
 CSR_TIMEOUT_SECONDS: Final = 900.0
@@ -34,13 +34,13 @@ _RENEWAL_WINDOW: Final = (0.7, 0.9)
 """A certificate is renewed at a random point between these fractions of its lifetime."""
 
 
-class CertificatePurpose(NamedTuple):
+class CertificateSignerAndUsage(NamedTuple):
     signer: str
     usage: str
 
 
-CLIENT: Final = CertificatePurpose("kubernetes.io/kube-apiserver-client-kubelet", "client auth")
-SERVING: Final = CertificatePurpose("kubernetes.io/kubelet-serving", "server auth")
+CLIENT: Final = CertificateSignerAndUsage("kubernetes.io/kube-apiserver-client-kubelet", "client auth")
+SERVING: Final = CertificateSignerAndUsage("kubernetes.io/kubelet-serving", "server auth")
 
 
 class CSRRejectedError(Exception):
@@ -48,7 +48,7 @@ class CSRRejectedError(Exception):
 
 
 async def request_certificate(
-    client: TypedClient, purpose: CertificatePurpose, node: str, addresses: Iterable[str] = ()
+    client: TypedClient, purpose: CertificateSignerAndUsage, node: str, addresses: Iterable[str] = ()
 ) -> Credential:
     """Generates a key and waits until its certificate is signed. ``addresses`` are the DNS names and IP
     addresses for a serving certificate. Raises ApiError or CSRRejectedError.
@@ -64,7 +64,7 @@ async def request_certificate(
         CertificateSigningRequest(metadata=ObjectMeta(generate_name="csr-"), spec=spec)
     )
     name = asked.metadata.name
-    await wait_until_observed(client, CertificateSigningRequest, [("", name)], _is_signed_or_rejected)
+    await watch_until_predicate_holds(client, CertificateSigningRequest, [("", name)], _is_signed_or_rejected)
     status = (await client.get(CertificateSigningRequest, name)).status
     if status.certificate:
         return Credential(client_certificate_data=status.certificate.decode(), client_key_data=key)
@@ -87,7 +87,7 @@ def validity_period(certificate: str) -> tuple[float, float]:
     return leaf.not_before, leaf.not_after
 
 
-def renewal_time(certificate: str, chance: SeededRandom) -> float:
+def compute_renewal_time(certificate: str, chance: SeededRandom) -> float:
     """Returns the time at which to renew the certificate, in seconds since the epoch."""
     begin, end = validity_period(certificate)
     return begin + (end - begin) * chance.uniform(*_RENEWAL_WINDOW)
@@ -95,7 +95,7 @@ def renewal_time(certificate: str, chance: SeededRandom) -> float:
 
 async def _wait_until_renewal(certificate: str, clock: Clock, chance: SeededRandom) -> None:
     """Waits until the renewal time, or until the clock is set back to before the certificate became valid."""
-    due = renewal_time(certificate, chance)
+    due = compute_renewal_time(certificate, chance)
     # If the node's clock is already before notBefore, it lags behind the signer's clock, and renewing would
     # not help. Renew early only if the clock is set back from now on.
     begin = min(validity_period(certificate)[0], clock.now() - _CHECK_SECONDS)
@@ -103,7 +103,7 @@ async def _wait_until_renewal(certificate: str, clock: Clock, chance: SeededRand
         await clock.sleep(min(due - now, _CHECK_SECONDS))
 
 
-async def rotate_certificate(
+async def run_certificate_rotation_loop(
     current: Credential | None,
     request: Callable[[], Awaitable[Credential]],
     use: Callable[[Credential], None],

@@ -13,7 +13,7 @@ else:
     definitions = LazyModule("kube.api.apiextensions.rows")
 
 
-class CustomKinds:
+class CustomResourceTracker:
     """Tracks the custom resources in one resource table, based on the changes from a CRD informer."""
 
     def __init__(self, table: ResourceTable) -> None:
@@ -39,9 +39,11 @@ class CustomKinds:
         for row in before:
             self._table.remove(*row.gvr)
         after: tuple[CustomResource, ...] = ()
-        if new is not None and definitions.is_served(new):
+        if new is not None and definitions.is_crd_served(new):
             after = tuple(
-                row for row in definitions.served_resources(new) if self._table.get(*row.gvr) is None
+                row
+                for row in definitions.iter_served_custom_resources(new)
+                if self._table.get(*row.gvr) is None
             )
             for row in after:
                 self._table.add(row)

@@ -36,7 +36,7 @@ class DocumentError(ValueError):
     """
 
 
-class Document(NamedTuple):
+class ManifestDocument(NamedTuple):
     json: bytes
     text: str
     """The whole input, in which this document begins at ``start``."""
@@ -54,26 +54,28 @@ class Document(NamedTuple):
         return self.line + max(find_line((indent + self.text[self.start :]).encode(), steps) - 1, 0)
 
 
-def parse_documents(data: str | bytes, repeated: list[str] | None = None) -> Iterator[Document]:
+def parse_manifest_documents(
+    data: str | bytes, repeated: list[str] | None = None
+) -> Iterator[ManifestDocument]:
     """Yields all non-empty documents, or raises DocumentError. Duplicate keys are appended to ``repeated`` if
     it is given, and are an error otherwise.
     """
     try:
-        text = texts.decode(data)
+        text = texts.decode_and_normalize_text(data)
         room = MAX_BYTES + _MAX_GROWTH * len(text)
-        for start, found in _split_and_convert(text, repeated):
+        for start, found in _split_documents_to_json(text, repeated):
             room -= len(found)
             if room < 0:
                 raise _error_at(text, start, EXCESSIVE_ALIASING)
             if found != b"null":
-                yield Document(found, text, start)
+                yield ManifestDocument(found, text, start)
     except (texts.EncodingError, YamlError) as error:
         raise DocumentError(str(error)) from None
     except RecursionError:
         raise DocumentError(jsontext.MAX_DEPTH_EXCEEDED) from None
 
 
-def _split_and_convert(text: str, repeated: list[str] | None) -> Iterator[tuple[int, bytes]]:
+def _split_documents_to_json(text: str, repeated: list[str] | None) -> Iterator[tuple[int, bytes]]:
     for start, end in _split_at_separators(text):
         values, problem = _scan_json_values(text, start, end)
         for first, last in values:

@@ -16,9 +16,9 @@ from kube.api.types.core_v1 import Event, EventSource, ObjectReference
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import checkpoint
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.base.clock import Clock
-from kube.base.cost import items_per_slice
+from kube.base.cost import items_per_time_slice
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
@@ -27,11 +27,11 @@ from kube.client.events import (
     EVENT_TYPES,
     EventCorrelator,
     EventNameGenerator,
+    build_event_template,
+    build_object_reference,
     build_repeat_patch,
-    event_template,
-    is_repeated,
+    is_repeated_event,
     make_event,
-    reference_to,
 )
 from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
@@ -143,7 +143,7 @@ class EventBroadcaster:
         host: str = "",
         client: TypedClient | None = None,
         actions: Mapping[str, str] | None = None,
-    ) -> "Recorder":
+    ) -> "SourceEventRecorder":
         """Returns a recorder for a component. Per-node components set ``host``. If ``client`` is given, it is
         used to write that host's events.
 
@@ -152,7 +152,7 @@ class EventBroadcaster:
         """
         if client is not None:
             self._clients[host] = client
-        return Recorder(self, EventSource(component=component, host=host), actions)
+        return SourceEventRecorder(self, EventSource(component=component, host=host), actions)
 
     def record(self, record: _EventRecord) -> None:
         """Queues an event. Never blocks or raises."""
@@ -207,7 +207,7 @@ class EventBroadcaster:
             while True:
                 if self._ready_writes or self._queue:
                     self._paused_writers += 1
-                    await checkpoint(queue="pods")  # pod work takes priority over its events
+                    await yield_if_time_slice_spent(queue="pods")  # pod work takes priority over its events
                     self._paused_writers -= 1
                 self._is_writer_starting = False
                 if not self._ready_writes:
@@ -217,11 +217,11 @@ class EventBroadcaster:
                     self._writes_since_last_event += 1
                     if self._ready_writes:
                         self._start_writer_if_needed()
-                    if self._held_by_host and self._host_key(write) in self._held_by_host:
+                    if self._held_by_host and self._client_key_for_event_host(write) in self._held_by_host:
                         self._hold_until_reconnect(write, tries=0)
                         continue
                     try:
-                        await self._write(write)
+                        await self._write_latest_event(write)
                     except ConnectionFailedError:
                         self._hold_until_reconnect(write, tries=1)
                 elif not self._queue:
@@ -234,7 +234,7 @@ class EventBroadcaster:
     def _correlate_queued_events(self) -> None:
         """Turns queued records into pending writes. An event is merged into a pending write with the same name."""
         now = self.clock.monotonic()
-        for _ in range(min(len(self._queue), items_per_slice(16))):
+        for _ in range(min(len(self._queue), items_per_time_slice(16))):
             event = self._correlator.correlate(self._build_event(self._queue.popleft()), now)
             if event is None:
                 self.dropped += 1
@@ -242,23 +242,23 @@ class EventBroadcaster:
             name = event.metadata.name
             waiting = self._writes.get(name)
             if waiting is None:
-                waiting = self._writes[name] = _PendingWrite(event, not is_repeated(event))
+                waiting = self._writes[name] = _PendingWrite(event, not is_repeated_event(event))
                 self._ready_writes.append(waiting)
             else:
                 waiting.event = event
 
     def _build_event(self, record: _EventRecord) -> Event:
         name = self._names.next(record.about.name, record.now)
-        template = event_template(record.source, record.type, record.reason, record.action)
+        template = build_event_template(record.source, record.type, record.reason, record.action)
         return make_event(template, record.about, record.message, name=name, now=record.now)
 
-    def _host_key(self, write: _PendingWrite) -> str:
+    def _client_key_for_event_host(self, write: _PendingWrite) -> str:
         host = write.event.source.host
         return host if host in self._clients else ""
 
     def _hold_until_reconnect(self, write: _PendingWrite, tries: int) -> None:
         """Holds back an event until its host reconnects. Events of other hosts are still written."""
-        host = self._host_key(write)
+        host = self._client_key_for_event_host(write)
         if host not in self._held_by_host:
             self._held_by_host[host] = deque()
             self._tasks.start(self._retry_until_reconnected(host), name="reconnect")
@@ -276,7 +276,7 @@ class EventBroadcaster:
             await self.clock.sleep(seconds)
             seconds = RETRY_SECONDS
             try:
-                await self._write(waiting[0])
+                await self._write_latest_event(waiting[0])
             except ConnectionFailedError as error:
                 for write in waiting:
                     write.tries += 1
@@ -290,13 +290,13 @@ class EventBroadcaster:
         self._ready_writes.extendleft(reversed(waiting))
         self._start_writer_if_needed()
 
-    async def _write(self, write: _PendingWrite) -> None:
+    async def _write_latest_event(self, write: _PendingWrite) -> None:
         """Writes an event, repeating the write if the event changed in the meantime. Raises ConnectionFailedError."""
         written = None
         while written is not write.event:
             written = write.event
             try:
-                await self._send(write)
+                await self._send_event_write(write)
             except ConnectionFailedError as error:
                 write.is_new = write.is_new and error.refused  # unless refused, the create may have succeeded
                 raise
@@ -309,7 +309,7 @@ class EventBroadcaster:
                 write.is_new = False
         del self._writes[written.metadata.name]
 
-    def _send(self, write: _PendingWrite) -> Awaitable[Event]:
+    def _send_event_write(self, write: _PendingWrite) -> Awaitable[Event]:
         event = write.event
         client = self._clients.get(event.source.host, self._client)
         return client.create(event) if write.is_new else self._patch_or_recreate(client, event)
@@ -339,7 +339,7 @@ class EventBroadcaster:
         log("event not written", name=event.metadata.name, reason=event.reason, error=str(error))
 
 
-class Recorder:
+class SourceEventRecorder:
     """The ``EventRecorder`` for a single event source."""
 
     __slots__ = ("_actions", "_broadcaster", "source")
@@ -355,7 +355,7 @@ class Recorder:
         """Implements ``EventRecorder.event``. Raises ValueError for an unknown event type."""
         if type_ not in EVENT_TYPES:
             raise ValueError(f"unsupported event type: {type_!r}")
-        about = obj if isinstance(obj, ObjectReference) else reference_to(obj)
+        about = obj if isinstance(obj, ObjectReference) else build_object_reference(obj)
         now = self._broadcaster.clock.now()
         action = "" if self._actions is None else self._actions.get(reason, reason)
         self._broadcaster.record(_EventRecord(self.source, type_, reason, action, about, message, now))

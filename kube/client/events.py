@@ -51,7 +51,7 @@ class EventRecorder(Protocol):
         """
 
 
-def reference_to(obj: Any, field_path: str = "") -> ObjectReference:
+def build_object_reference(obj: Any, field_path: str = "") -> ObjectReference:
     """Returns an ObjectReference for use in an event. ``field_path`` selects a part of the object, such as
     ``spec.containers{web}``.
     """
@@ -92,7 +92,7 @@ class EventNameGenerator:
 
 
 @memoize(CACHE_ENTRIES)
-def event_template(source: EventSource, type_: str, reason: str, action: str) -> Event:
+def build_event_template(source: EventSource, type_: str, reason: str, action: str) -> Event:
     """Returns an Event with the fields shared by all events with this source, type and reason."""
     if action:
         return Event(
@@ -120,7 +120,7 @@ def make_event(template: Event, reference: ObjectReference, message: str, *, nam
         return replace(
             template, metadata=metadata, involved_object=reference, message=message, event_time=moment
         )
-    seconds = time.from_seconds(now)
+    seconds = time.time_from_unix_seconds(now)
     return replace(
         template,
         metadata=metadata,
@@ -131,7 +131,7 @@ def make_event(template: Event, reference: ObjectReference, message: str, *, nam
     )
 
 
-def is_repeated(event: Event) -> bool:
+def is_repeated_event(event: Event) -> bool:
     """Returns whether an identical event was already written under the same name."""
     return event.count > 1 or event.series is not None
 
@@ -151,24 +151,24 @@ class EventCorrelator:
     """
 
     def __init__(self, *, capacity: int = CACHE_ENTRIES) -> None:
-        self._histories: LruCache[tuple[str, ...], tuple[_TimedEvent, ...] | _EventHistory] = LruCache(
-            capacity, capacity * 512, lambda about, _: len("".join(about))
+        self._histories: LruCache[tuple[str, ...], tuple[_EventWithTimestamp, ...] | _EventHistory] = (
+            LruCache(capacity, capacity * 512, lambda about, _: len("".join(about)))
         )
         """The event history for each pair of source and object."""
 
     def correlate(self, event: Event, now: float) -> Event | None:
         """Returns the event to write, or None if the source has exceeded its rate limit for the object.
 
-        See ``is_repeated`` and ``build_repeat_patch``.
+        See ``is_repeated_event`` and ``build_repeat_patch``.
         """
         if len(event.message) > _MAX_CACHED_MESSAGE_LENGTH:
-            return self._correlate_by_digest(event, now)
+            return self._correlate_by_message_digest(event, now)
         of = event.involved_object
         reporter = event.reporting_component, event.reporting_instance
         about = (*reporter, of.kind, of.namespace, of.name, of.uid, of.api_version)
         history = self._histories.get(about, ())
         if isinstance(history, tuple):
-            this = _TimedEvent(event, now)
+            this = _EventWithTimestamp(event, now)
             if len(history) < AGGREGATE_FROM - 1 and _content_of(this) not in map(_content_of, history):
                 self._histories[about] = (*history, this)
                 return event  # too few distinct events to aggregate or drop
@@ -178,13 +178,13 @@ class EventCorrelator:
         self._histories[about] = history
         return history.add(event, now)
 
-    def _correlate_by_digest(self, event: Event, now: float) -> Event | None:
+    def _correlate_by_message_digest(self, event: Event, now: float) -> Event | None:
         digest = sha256(event.message.encode(errors="replace")).hexdigest()
         found = self.correlate(replace(event, message=digest), now)
         return found and replace(found, message=found.message.replace(digest, event.message))
 
 
-class _TimedEvent(Struct, frozen=True, gc=False):
+class _EventWithTimestamp(Struct, frozen=True, gc=False):
     """An event and its time. The first few events about an object are stored in this form, because most
     objects never need a full ``_EventHistory``.
     """
@@ -198,14 +198,14 @@ _content_of: Final = attrgetter(
 )
 
 
-class _SimilarEvents(Struct, frozen=True, gc=False):
+class _EventAggregationRecord(Struct, frozen=True, gc=False):
     """Events that differ only in their messages."""
 
     messages: tuple[str, ...]
     last: float
 
 
-class _EventCount(Struct, frozen=True, gc=False):
+class _EventSeriesCount(Struct, frozen=True, gc=False):
     name: str
     since: Any
     count: int
@@ -217,15 +217,15 @@ class _EventHistory(Struct, eq=False, gc=False):
     at: float
     """The time of the last event."""
     tokens: float = SPAM_BURST
-    groups: LruCache[Any, _SimilarEvents] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
-    seen: LruCache[Any, _EventCount] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
+    groups: LruCache[Any, _EventAggregationRecord] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
+    seen: LruCache[Any, _EventSeriesCount] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
 
     def add(self, event: Event, now: float) -> Event | None:
-        event, key = self._aggregate(event, now)
+        event, key = self._aggregate_similar_events(event, now)
         event = self._count_repeats(event, key)
         return event if self._try_take_token(now) else None
 
-    def _aggregate(self, event: Event, now: float) -> tuple[Event, Any]:
+    def _aggregate_similar_events(self, event: Event, now: float) -> tuple[Event, Any]:
         """Returns the event and a key that identical events share. If many similar events had different
         messages, a combined event is returned instead.
         """
@@ -237,7 +237,7 @@ class _EventHistory(Struct, eq=False, gc=False):
         if message not in messages:
             messages = (*messages, message)
         is_combined = len(messages) >= AGGREGATE_FROM
-        self.groups[key] = _SimilarEvents(messages[1:] if is_combined else messages, now)
+        self.groups[key] = _EventAggregationRecord(messages[1:] if is_combined else messages, now)
         if is_combined:
             return replace(event, message=f"{COMBINED}{message}"), key
         return event, (*key, message, event.involved_object.field_path)
@@ -254,7 +254,7 @@ class _EventHistory(Struct, eq=False, gc=False):
             else:
                 event = replace(event, metadata=metadata, first_timestamp=seen.since, count=count)
         since = event.event_time if event.action else event.first_timestamp
-        self.seen[key] = _EventCount(event.metadata.name, since, count)
+        self.seen[key] = _EventSeriesCount(event.metadata.name, since, count)
         return event
 
     def _try_take_token(self, now: float) -> bool:

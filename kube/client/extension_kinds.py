@@ -1,6 +1,6 @@
 """Discovers the resources of extension API servers, which appear in neither CRDs nor the built-in resource table."""
 
-from kube.api.helpers.api_services import has_only_simulated_backend, is_available
+from kube.api.helpers.api_services import has_only_simulated_backend, is_api_service_available
 from kube.api.resources import Resource
 from kube.api.resources.extension import RESOURCE_LIST
 from kube.api.types.apiregistration_v1 import APIService
@@ -21,7 +21,7 @@ async def discover_extension_resources(client: TypedClient) -> tuple[list[Resour
 
         group, version = service.spec.group, service.spec.version
         try:
-            if is_available(service):
+            if is_api_service_available(service):
                 found += resources_from_discovery(
                     group, version, await client.get(RESOURCE_LIST, version, namespace=group)
                 )

@@ -38,7 +38,7 @@ class Patch(Struct, frozen=True):
     """Warnings about duplicate keys in the YAML that was converted to ``data``; None if nothing was converted."""
 
 
-class Options(Struct, frozen=True, kw_only=True):
+class RequestOptions(Struct, frozen=True, kw_only=True):
     """The query parameters of all verbs, combining upstream's GetOptions, ListOptions, CreateOptions and so
     on. Each verb uses a subset.
 
@@ -63,7 +63,7 @@ class Options(Struct, frozen=True, kw_only=True):
     """The body, or the equivalent query parameters, of delete and deletecollection."""
 
 
-NO_OPTIONS = Options()
+NO_OPTIONS = RequestOptions()
 
 
 class Request(Struct, frozen=True, kw_only=True, gc=False):
@@ -75,7 +75,7 @@ class Request(Struct, frozen=True, kw_only=True, gc=False):
     name: str = ""
     subresource: str = ""
     body: Any = None
-    options: Options = NO_OPTIONS
+    options: RequestOptions = NO_OPTIONS
     service_account: str = ""
     """The ServiceAccount in ``kube-system`` that a controller acts as. Over HTTP, only the transport of
     ``kube controller-manager`` honours it.

@@ -44,7 +44,7 @@ def _validate_and_copy(obj: T, field_validation: str) -> T:
     return decoded.object
 
 
-class IsolatedTransport:
+class CopyingTransport:
     """A transport that copies requests, responses and events, and yields to the event loop as a connection would.
 
     Without yielding, a program that polls or reopens a watch in a loop would starve the cluster.
@@ -82,14 +82,14 @@ class IsolatedTransport:
         await asyncio.sleep(0)
         if self._is_closed:
             raise ClientClosedError
-        return await self._inner.watch(request, _IsolatedSink(sink))
+        return await self._inner.watch(request, _DeepCopyingWatchSink(sink))
 
     async def aclose(self) -> None:
         self._is_closed = True
         await self._inner.aclose()
 
 
-class _IsolatedSink:
+class _DeepCopyingWatchSink:
     __slots__ = ("_inner",)
 
     def __init__(self, inner: WatchSink) -> None:

@@ -16,7 +16,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.version import GroupVersionKind
 from kube.apimachinery.yaml.remedies import find_ascii_lookalike
-from kube.client.documents import DocumentError, parse_documents
+from kube.client.documents import DocumentError, parse_manifest_documents
 from kube.client.mistakes import find_error_path
 
 _MAX_LIST_DEPTH: Final = 10
@@ -35,7 +35,9 @@ class WrongFieldError(ValueError):
         self.steps = steps
 
 
-def parse(text: str | bytes, resources: ResourceTable, *, source: str = "the manifest") -> tuple[Any, ...]:
+def parse_manifest_objects(
+    text: str | bytes, resources: ResourceTable, *, source: str = "the manifest"
+) -> tuple[Any, ...]:
     """Returns the objects in all documents, including list items, in order. ``source`` names the input in
     error messages.
 
@@ -44,9 +46,9 @@ def parse(text: str | bytes, resources: ResourceTable, *, source: str = "the man
     """
     found: list[Any] = []
     try:
-        for document in parse_documents(text):
+        for document in parse_manifest_documents(text):
             try:
-                found += decode(document.json, resources)
+                found += decode_json_manifest(document.json, resources)
             except RecursionError:
                 raise DocumentError(jsontext.MAX_DEPTH_EXCEEDED) from None
             except ValueError as error:
@@ -57,7 +59,7 @@ def parse(text: str | bytes, resources: ResourceTable, *, source: str = "the man
     return tuple(found)
 
 
-def decode(data: bytes, resources: ResourceTable) -> tuple[Any, ...]:
+def decode_json_manifest(data: bytes, resources: ResourceTable) -> tuple[Any, ...]:
     """Decodes a JSON object, or the items of a list. Raises ValueError, with a suggested fix if one is known."""
     try:
         return tuple(_decode_objects(data, resources))
@@ -121,7 +123,9 @@ def _decode_list_items(
     ``ConfigMapList``.
     """
     element = resources.by_kind(kind.group, kind.version, kind.kind.removesuffix("List"))
-    if element is None and not (kind.kind == "List" and resources.in_group_version(kind.group, kind.version)):
+    if element is None and not (
+        kind.kind == "List" and resources.resources_in_group_version(kind.group, kind.version)
+    ):
         meant = next(iter(resources.resolve(kind.kind)), None)
         there = f": there is {meant.kind} in {meant.api_version}" if meant is not None else ""
         raise ValueError(

@@ -19,7 +19,7 @@ import msgspec
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery import serializer
-from kube.apimachinery.arguments import Conversions, no_conversion
+from kube.apimachinery.arguments import Conversions, identity_converter
 from kube.apimachinery.errors import ApiError, InvalidError, bad_request
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.client import models
@@ -38,9 +38,9 @@ ARGUMENT_CONVERSIONS: Final[Conversions] = {
     "resource_version": str,
     "timeout_seconds": lambda given: ceil(float(given)),
     # These arguments are validated later, with better error messages.
-    "field_selector": no_conversion,
-    "label_selector": no_conversion,
-    "patch": no_conversion,
+    "field_selector": identity_converter,
+    "label_selector": identity_converter,
+    "patch": identity_converter,
 }
 """Maps ``Client`` argument names to conversion functions. For these arguments, a value of the wrong type is
 converted or passed on instead of being rejected.
@@ -91,7 +91,7 @@ def warn_of_str_in_secret_data(obj: Any) -> None:
     data: Any = obj.data if isinstance(obj, Secret) else None
     if isinstance(data, Mapping) and (keys := [key for key in data if isinstance(data[key], str)]):
         why = f"data[{keys[0]!r}] of a Secret is a str, so it is decoded as base64"
-        _warn(f"{why}: pass text in string_data, or bytes in data")
+        _warn_at_user_call_site(f"{why}: pass text in string_data, or bytes in data")
 
 
 def warn_of_unknown_keys(obj: Any) -> None:
@@ -99,14 +99,14 @@ def warn_of_unknown_keys(obj: Any) -> None:
     being dropped.
     """
     for why in filter(_UNKNOWN.match, _find_type_errors(obj, type(obj), "")):
-        _warn(f"{type(obj).__name__} is written without the {why}")
+        _warn_at_user_call_site(f"{type(obj).__name__} is written without the {why}")
 
 
-def warn_of_dropped_fields(answers: Iterable[str], written: Any) -> None:
+def warn_about_unknown_fields(answers: Iterable[str], written: Any) -> None:
     """Re-issues the server's unknown-field warnings with a suggested field name. ``written`` is the stored object."""
     for why in answers:
         if unknown := _UNKNOWN.search(why):
-            _warn(
+            _warn_at_user_call_site(
                 f"{written.kind} is written without the {unknown[0]}{_suggest_field_name(type(written), unknown[1])}"
             )
 
@@ -114,7 +114,7 @@ def warn_of_dropped_fields(answers: Iterable[str], written: Any) -> None:
 def _suggest_field_name(form: Any, path: str) -> str:
     """Returns a "did you mean" hint for the first unknown field in the path, or "" if no field has a similar name."""
     for index, _, name in _STEP.findall(path):
-        form = _union_members(form)[0]
+        form = _list_union_member_types(form)[0]
         if index and get_origin(form) is tuple:
             form = get_args(form)[0]
         elif _is_struct(form):
@@ -144,7 +144,7 @@ def find_error_path(complaint: str, data: bytes, kind: type) -> tuple[str | int,
     return tuple(int(index) if index else key or name for index, key, name in _STEP.findall(path))
 
 
-def _warn(text: str) -> None:
+def _warn_at_user_call_site(text: str) -> None:
     """Issues a warning that is attributed to the first caller outside the ``kube`` package."""
     level, frame = 1, inspect.currentframe()
     while frame is not None and frame.f_globals.get("__name__", "").startswith("kube."):
@@ -155,7 +155,7 @@ def _warn(text: str) -> None:
 def _find_type_errors(value: Any, form: Any, path: str) -> Iterator[str]:
     if value is None:
         return
-    forms = _union_members(form)
+    forms = _list_union_member_types(form)
     origin = get_origin(forms[0]) or forms[0]
     if origin is tuple and isinstance(value, list | tuple):
         for index, item in enumerate(value):
@@ -207,12 +207,17 @@ def _has_expected_type(value: Any, forms: list[Any]) -> bool:
     )
 
 
-def _union_members(form: Any) -> list[Any]:
+def _list_union_member_types(form: Any) -> list[Any]:
     """Returns the members of a union type, without None and ``Annotated`` wrappers."""
     if get_origin(form) is Annotated:
-        return _union_members(get_args(form)[0])
+        return _list_union_member_types(get_args(form)[0])
     if get_origin(form) in (Union, UnionType):
-        return [member for each in get_args(form) if each is not NoneType for member in _union_members(each)]
+        return [
+            member
+            for each in get_args(form)
+            if each is not NoneType
+            for member in _list_union_member_types(each)
+        ]
     return [form]
 
 
@@ -222,7 +227,5 @@ def _is_struct(form: Any) -> bool:
 
 def _describe_type(form: Any) -> str:
     if container := {tuple: "a list", Mapping: "a dict"}.get(get_origin(form)):
-        return (
-            f"{container} of {_describe_type(_union_members(get_args(form)[get_origin(form) is Mapping])[0])}"
-        )
+        return f"{container} of {_describe_type(_list_union_member_types(get_args(form)[get_origin(form) is Mapping])[0])}"
     return "str" if issubclass(form, str) else str(form.__name__)

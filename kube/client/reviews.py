@@ -51,7 +51,7 @@ class DelegatingAuth:
             self._users[key] = user, now + AUTHENTICATED_TTL
         return user
 
-    async def authorize(self, user: UserInfo, what: ResourceAttributes | NonResourceAttributes) -> bool:
+    async def is_authorized(self, user: UserInfo, what: ResourceAttributes | NonResourceAttributes) -> bool:
         """Returns whether the user is authorized for the given attributes. Raises ApiError."""
         spec = SubjectAccessReviewSpec(
             user=user.username,

@@ -17,5 +17,7 @@ class TracedTransport:
         self.aclose = inner.aclose
 
     async def call(self, request: Request) -> Any:
-        with self._tracer.trace("client", f"{METHODS[request.verb]} {request.resource.plural}"):
+        with self._tracer.trace_external_request(
+            "client", f"{METHODS[request.verb]} {request.resource.plural}"
+        ):
             return await self._inner.call(request)

@@ -6,12 +6,21 @@
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Any, Final, Literal
 
-from kube.api.resources import Resource, ResourceTable, builtin_table
+from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.api.types.core_v1 import Binding, Pod
 from kube.apimachinery import fields, serializer
 from kube.apimachinery.meta.v1 import DeleteOptions, Preconditions, Status
-from kube.base.callbacks import require_sync
-from kube.client.interface import NO_OPTIONS, ObjectList, Options, Patch, PatchType, Request, Transport, Verb
+from kube.base.callbacks import require_non_async_function
+from kube.client.interface import (
+    NO_OPTIONS,
+    ObjectList,
+    Patch,
+    PatchType,
+    Request,
+    RequestOptions,
+    Transport,
+    Verb,
+)
 from kube.client.kinds import Kind, T, resolve_resource, resource_for_kind
 
 _BUILT_IN: Final = "kube.api.types."
@@ -40,7 +49,7 @@ Warnings = list[str] | None
 _SELECTORS: Final = (("label_selector", "app=web,tier!=cache"), ("field_selector", "metadata.name=web"))
 
 
-def build_options(**given: Any) -> Options:
+def build_request_options(**given: Any) -> RequestOptions:
     """Builds Options from the non-empty arguments. Returns the shared ``NO_OPTIONS`` if all are empty."""
     given = {
         name: value
@@ -52,7 +61,7 @@ def build_options(**given: Any) -> Options:
     for name, example in _SELECTORS:
         if not isinstance(given.get(name, ""), str):
             given[name] = _format_selector(name, given[name], example)
-    return Options(**given)
+    return RequestOptions(**given)
 
 
 def _format_selector(name: str, given: object, example: str) -> str:
@@ -67,10 +76,12 @@ def _format_selector(name: str, given: object, example: str) -> str:
     return ",".join(f"{key}={value}" for key, value in given.items())
 
 
-def _build_write_options(dry_run: bool, field_manager: str = "", field_validation: str = "") -> Options:
+def _build_write_options(
+    dry_run: bool, field_manager: str = "", field_validation: str = ""
+) -> RequestOptions:
     if not (dry_run or field_manager or field_validation):  # the common case
         return NO_OPTIONS
-    return build_options(
+    return build_request_options(
         dry_run=dry_run,
         field_manager=field_manager,
         field_validation=_normalize_field_validation(field_validation),
@@ -106,10 +117,10 @@ class TypedClient:
         """``resources`` is the resource table or a function that returns the current one, and defaults to the
         built-in kinds. See ``Request`` for ``service_account``.
         """
-        require_sync("resources", resources)
+        require_non_async_function("resources", resources)
         self.transport = transport
         self.service_account = service_account
-        table = builtin_table() if resources is None else resources
+        table = build_builtin_resource_table() if resources is None else resources
         self._table: Callable[[], ResourceTable] = (
             (lambda: table) if isinstance(table, ResourceTable) else table
         )
@@ -134,7 +145,7 @@ class TypedClient:
         """Returns the latest state of an object. ``resource_version="0"`` lets the server respond from its
         cache instead.
         """
-        options = build_options(resource_version=resource_version) if resource_version else NO_OPTIONS
+        options = build_request_options(resource_version=resource_version) if resource_version else NO_OPTIONS
         return await self._send_named_request("get", kind, name, namespace, options)
 
     async def list(
@@ -152,7 +163,7 @@ class TypedClient:
         """Lists objects. With ``limit``, returns one page. Pass the result's ``continue_`` to get the next
         page, until that token is empty.
         """
-        options = build_options(
+        options = build_request_options(
             label_selector=label_selector,
             field_selector=field_selector,
             limit=limit,
@@ -268,7 +279,7 @@ class TypedClient:
         The type ``apply`` performs a server-side apply, which needs a ``field_manager``. With ``force``, it
         takes over conflicting fields from other managers instead of failing.
         """
-        options = build_options(
+        options = build_request_options(
             dry_run=dry_run,
             field_manager=field_manager,
             field_validation=_normalize_field_validation(field_validation),
@@ -295,7 +306,7 @@ class TypedClient:
         """
         how = _build_delete_options(grace_period_seconds, propagation_policy, preconditions)
         return await self._send_named_request(
-            "delete", kind, name, namespace, build_options(dry_run=dry_run, delete=how)
+            "delete", kind, name, namespace, build_request_options(dry_run=dry_run, delete=how)
         )
 
     async def delete_collection(
@@ -312,7 +323,7 @@ class TypedClient:
         """Deletes the matching objects in one namespace, by default the client's. Without selectors, all
         objects match.
         """
-        options = build_options(
+        options = build_request_options(
             dry_run=dry_run,
             delete=_build_delete_options(grace_period_seconds, propagation_policy, None),
             label_selector=label_selector,
@@ -363,7 +374,7 @@ class TypedClient:
         verb: Verb,
         obj: Any,
         namespace: str | None,
-        options: Options,
+        options: RequestOptions,
         subresource: str = "",
         *,
         warnings: Warnings = None,
@@ -395,7 +406,7 @@ class TypedClient:
         kind: Kind[T],
         name: str,
         namespace: str | None,
-        options: Options,
+        options: RequestOptions,
         *,
         subresource: str = "",
         body: Any = None,
@@ -418,7 +429,7 @@ class TypedClient:
         return self.transport.call(request)
 
     def _send_collection_request(
-        self, verb: Verb, kind: Kind[T], namespace: str | None, options: Options
+        self, verb: Verb, kind: Kind[T], namespace: str | None, options: RequestOptions
     ) -> Coroutine[Any, Any, ObjectList[T]]:
         resource = self.resource(kind)
         request = Request(

@@ -17,8 +17,8 @@ from kube.apimachinery.errors import ApiError, is_resource_version_too_old
 from kube.base.backoff import Backoff, BackoffState
 from kube.base.logging import get_logger
 from kube.client.errors import ClientClosedError, WatchFellBehindError
-from kube.client.interface import Options, Request
-from kube.client.typed import TypedClient, build_options
+from kube.client.interface import Request, RequestOptions
+from kube.client.typed import TypedClient, build_request_options
 from kube.client.watch import Watch
 
 REWATCH_BACKOFF: Final = Backoff(0.1, 2.0)
@@ -74,7 +74,9 @@ async def watch_object_states(
                 version = listed.resource_version
                 objects = {each.metadata.name: each for each in listed}
                 yield objects.values()
-            options = build_options(resource_version=version, timeout_seconds=WATCH_SECONDS, **selectors)
+            options = build_request_options(
+                resource_version=version, timeout_seconds=WATCH_SECONDS, **selectors
+            )
             request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
             async with Watch[Any](client.transport, request) as events:
                 retries.failure = None
@@ -131,7 +133,7 @@ class ObjectWaiter:
         return True
 
 
-async def wait_until_observed(
+async def watch_until_predicate_holds(
     client: TypedClient,
     kind: type[Any],
     names: Iterable[tuple[str, str]],
@@ -144,7 +146,7 @@ async def wait_until_observed(
     request = Request(verb="watch", resource=client.resource(kind))
     if len(waiting) == 1:  # select by name, since a node may watch only its own objects
         ((namespace, name),) = waiting
-        options = Options(field_selector=fields.equality_selector("metadata.name", name))
+        options = RequestOptions(field_selector=fields.equality_selector("metadata.name", name))
         request = replace(request, namespace=namespace, options=options)
     retries, was_accepted = WatchRetrier(), False
     while waiting:
@@ -207,7 +209,7 @@ def _get_phase(obj: Any) -> str:
     return getattr(getattr(obj, "status", None), "phase", None) or ""
 
 
-def condition_names(obj: Any) -> Iterator[str]:
+def phase_and_condition_types(obj: Any) -> Iterator[str]:
     """Returns the object's phase and condition types, which are the names that ``has_condition`` accepts."""
     return filter(None, (_get_phase(obj), *(kind for kind, _, _ in _iter_conditions(obj))))
 

@@ -8,8 +8,8 @@ from typing import Any, Final, Generic, Self, TypeVar
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import WatchEvent
-from kube.base.byte_limit import ByteLimit
-from kube.base.cache import size_of
+from kube.base.byte_limit import QueueByteLimitTracker
+from kube.base.cache import estimate_size_bytes
 from kube.client.errors import WatchFellBehindError
 from kube.client.interface import Request, Transport, WatchHandle
 from kube.client.keys import HasMetadata
@@ -52,7 +52,7 @@ class Watch(Generic[T]):
         self._request = request
         self._limit = buffer
         self._events: deque[WatchEvent[T]] = deque()
-        self._bytes = ByteLimit(size_of)
+        self._bytes = QueueByteLimitTracker(estimate_size_bytes)
         self._handle: WatchHandle | None = None
         self._reader: asyncio.Future[None] | None = None
         self._ended = False
@@ -131,7 +131,7 @@ class Watch(Generic[T]):
         if self._ended:
             return False
         waiting = len(self._events)
-        if waiting >= self._limit or self._bytes.is_exceeded(waiting, events):
+        if waiting >= self._limit or self._bytes.add_and_check_exceeded(waiting, events):
             self._ended = self._fell_behind = True
             return False
         self._events.extend(events)

@@ -14,7 +14,7 @@ from typing import Final, Generic, Protocol, TypeVar
 
 from msgspec import Struct
 
-from kube.base.metrics import Counter, Family, Gauge, Histogram, Metrics
+from kube.base.metrics import Counter, Gauge, Histogram, MetricFamily, Metrics
 
 K = TypeVar("K", bound=Hashable)
 
@@ -247,34 +247,36 @@ class _QueueMetrics:
     """The metrics of one named queue, with client-go's names, help strings and buckets."""
 
     def __init__(self, metrics: Metrics, name: str, queue: WorkQueue[K]) -> None:
-        def counter(what: str, text: str) -> Counter:
-            return metrics.counter(f"workqueue_{what}_total", text, _LABELS).child(name)
+        def create_queue_counter(what: str, text: str) -> Counter:
+            return metrics.counter(f"workqueue_{what}_total", text, _LABELS).get_or_create_series(name)
 
-        def histogram(what: str, text: str) -> Histogram:
+        def create_histogram(what: str, text: str) -> Histogram:
             return metrics.histogram(
                 f"workqueue_{what}_duration_seconds", text, _LABELS, _DURATION_BUCKETS
-            ).child(name)
+            ).get_or_create_series(name)
 
-        def gauge(what: str, text: str, read: Callable[[], float]) -> Family[Gauge]:
+        def register_gauge(what: str, text: str, read: Callable[[], float]) -> MetricFamily[Gauge]:
             family = metrics.gauge(f"workqueue_{what}", text, _LABELS)
-            family.set_function(read, name)
+            family.add_callback_child(read, name)
             return family
 
-        self.adds = counter("adds", "Total number of adds handled by workqueue")
-        self.retries = counter("retries", "Total number of retries handled by workqueue")
-        self.queue_duration = histogram(
+        self.adds = create_queue_counter("adds", "Total number of adds handled by workqueue")
+        self.retries = create_queue_counter("retries", "Total number of retries handled by workqueue")
+        self.queue_duration = create_histogram(
             "queue", "How long in seconds an item stays in workqueue before being requested."
         )
-        self.work_duration = histogram("work", "How long in seconds processing an item from workqueue takes.")
+        self.work_duration = create_histogram(
+            "work", "How long in seconds processing an item from workqueue takes."
+        )
         self._name = name
         self._families = (
-            gauge("depth", "Current depth of workqueue", lambda: queue.depth),
-            gauge(
+            register_gauge("depth", "Current depth of workqueue", lambda: queue.depth),
+            register_gauge(
                 "unfinished_work_seconds",
                 "How many seconds of work has been done that is in progress and hasn't been observed by work_duration.",
                 lambda: queue.unfinished_work_seconds()[0],
             ),
-            gauge(
+            register_gauge(
                 "longest_running_processor_seconds",
                 "How many seconds has the longest running processor for workqueue been running.",
                 lambda: queue.unfinished_work_seconds()[1],

@@ -14,7 +14,14 @@ from msgspec.structs import replace
 from kube.api.helpers.bootstrap_tokens import NAME_PREFIX, NAMESPACE, TYPE, expires_at
 from kube.api.types.core_v1 import ConfigMap, Secret
 from kube.apimachinery.meta.v1 import Preconditions
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key, own_key_if
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    delete,
+    make_filtered_own_key_mapper,
+    own_key,
+)
 
 PUBLIC: Final = "kube-public"
 CLUSTER_INFO: Final = "cluster-info"
@@ -44,7 +51,7 @@ def update_signatures(data: Mapping[str, str], tokens: Mapping[str, str]) -> dic
     }
 
 
-def _expires_at(secret: Secret) -> float:
+def _token_expiry_time(secret: Secret) -> float:
     return expires_at(secret.data.get("expiration", b"").decode(errors="replace"))
 
 
@@ -52,7 +59,7 @@ def _is_bootstrap_token(secret: Secret) -> bool:
     return secret.type == TYPE and secret.metadata.namespace == NAMESPACE
 
 
-_token_key: Final = own_key_if(_is_bootstrap_token)
+_token_key: Final = make_filtered_own_key_mapper(_is_bootstrap_token)
 
 
 class TokenCleaner:
@@ -73,14 +80,14 @@ class TokenCleaner:
         secret = self._secrets.get_by_key(key)
         if secret is None:
             return Result()
-        left = _expires_at(secret) - self._now()
+        left = _token_expiry_time(secret) - self._now()
         if left > 0:
             return Result(left) if left < float("inf") else Result()
         await delete(self._client, secret, preconditions=Preconditions(uid=secret.metadata.uid))
         return Result()
 
 
-def _cluster_info_key(old: ConfigMap | None, new: ConfigMap | None) -> Iterable[str]:
+def _keys_for_cluster_info(old: ConfigMap | None, new: ConfigMap | None) -> Iterable[str]:
     return (key for key in own_key(old, new) if key == f"{PUBLIC}/{CLUSTER_INFO}")
 
 
@@ -101,7 +108,7 @@ class BootstrapSigner:
         self._config_maps = environment.listers.lister(ConfigMap)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(ConfigMap, _cluster_info_key), Watch(Secret, _cluster_info_key_for_token))
+        return (Watch(ConfigMap, _keys_for_cluster_info), Watch(Secret, _cluster_info_key_for_token))
 
     async def reconcile(self, key: str) -> Result:
         info = self._config_maps.get_by_key(key)
@@ -123,7 +130,7 @@ class BootstrapSigner:
                 and secret.metadata.name == f"{NAME_PREFIX}{token_id}"
                 and secret.data.get("token-secret")
                 and secret.data.get("usage-bootstrap-signing") == b"true"
-                and _expires_at(secret) > self._now()
+                and _token_expiry_time(secret) > self._now()
             ):
                 found[token_id] = secret.data["token-secret"].decode(errors="replace")
         return found

@@ -29,7 +29,7 @@ class CacheGauge(Struct, frozen=True):
     labels: tuple[str, ...] = ()
 
 
-def _count_objects(objects: Iterable[Any]) -> Reading:
+def _object_count_metric_reading(objects: Iterable[Any]) -> Reading:
     return (((), sum(1 for _ in objects)),)
 
 
@@ -39,7 +39,7 @@ def _collect_desired_replicas(autoscalers: Iterable[Any]) -> Reading:
     ]
 
 
-def _collect_per_zone(measure: Callable[[list[bool]], float], nodes: Iterable[Any]) -> Reading:
+def _collect_metric_per_zone(measure: Callable[[list[bool]], float], nodes: Iterable[Any]) -> Reading:
     """Returns one sample per zone. ``measure`` is called with the readiness of each node in the zone."""
     ready: dict[str, list[bool]] = {}
     for node in nodes:
@@ -48,7 +48,9 @@ def _collect_per_zone(measure: Callable[[list[bool]], float], nodes: Iterable[An
     return [((zone,), measure(each)) for zone, each in ready.items()]
 
 
-def _sum_over_services(manager: str, count: Callable[[list[Any]], int], slices: Iterable[Any]) -> Reading:
+def _sum_slice_counts_per_service(
+    manager: str, count: Callable[[list[Any]], int], slices: Iterable[Any]
+) -> Reading:
     """Sums ``count`` over all Services. ``count`` is called with the EndpointSlices of one Service."""
 
     def service_key(each: Any) -> tuple[str, str]:
@@ -64,7 +66,7 @@ def _count_endpoints(slices: Iterable[Any]) -> int:
     return sum(len(each.endpoints) for each in slices)
 
 
-def _min_slice_count(most: int, slices: Iterable[Any]) -> int:
+def _min_endpoint_slice_count(most: int, slices: Iterable[Any]) -> int:
     """Returns the minimum number of slices for a Service with at most ``most`` endpoints per slice. A Service
     without endpoints needs one slice.
     """
@@ -79,7 +81,7 @@ def _count_traffic_distributions(services: Iterable[Any]) -> Reading:
     return [((name,), count) for name, count in Counter(filter(None, names)).items()]
 
 
-def _count_attachments(state: str, attachments: Iterable[Any]) -> Reading:
+def _count_volume_attachments(state: str, attachments: Iterable[Any]) -> Reading:
     """Counts VolumeAttachments per volume plugin. ``state`` selects upstream's "desired" or "actual" state of
     the world.
     """
@@ -94,7 +96,7 @@ def _count_attachments(state: str, attachments: Iterable[Any]) -> Reading:
 def _count_volumes_by_state(attachments: Iterable[Any]) -> Reading:
     states = "actual_state_of_world", "desired_state_of_world"
     found = tuple(attachments)
-    return [sample for state in states for sample in _count_attachments(state, found)]
+    return [sample for state in states for sample in _count_volume_attachments(state, found)]
 
 
 def _count_volumes_in_use(attachments: Iterable[Any]) -> Reading:
@@ -112,18 +114,18 @@ _NODES: Final = ("", "v1", "nodes")
 _ATTACHMENTS: Final = ("storage.k8s.io", "v1", "volumeattachments")
 
 
-def _build_slice_gauges(prefix: str, manager: str, most: int) -> tuple[CacheGauge, ...]:
+def _build_endpoint_slice_gauges(prefix: str, manager: str, most: int) -> tuple[CacheGauge, ...]:
     table = (
         ("num_endpoint_slices", "Number of EndpointSlices.", len),
         (
             "desired_endpoint_slices",
             "Minimum number of EndpointSlices needed.",
-            partial(_min_slice_count, most),
+            partial(_min_endpoint_slice_count, most),
         ),
         ("endpoints_desired", "Number of desired endpoints.", _count_endpoints),
     )
     return tuple(
-        CacheGauge(f"{prefix}_{name}", text, _SLICES, partial(_sum_over_services, manager, count))
+        CacheGauge(f"{prefix}_{name}", text, _SLICES, partial(_sum_slice_counts_per_service, manager, count))
         for name, text, count in table
     )
 
@@ -146,7 +148,7 @@ GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = {
         ),
     ),
     "endpointslice": (
-        *_build_slice_gauges("endpoint_slice_controller", SLICES_OF_SERVICES, MAX_ENDPOINTS),
+        *_build_endpoint_slice_gauges("endpoint_slice_controller", SLICES_OF_SERVICES, MAX_ENDPOINTS),
         CacheGauge(
             "endpoint_slice_controller_services_count_by_traffic_distribution",
             "Services by traffic distribution.",
@@ -155,7 +157,7 @@ GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = {
             ("traffic_distribution",),
         ),
     ),
-    "endpointslicemirroring": _build_slice_gauges(
+    "endpointslicemirroring": _build_endpoint_slice_gauges(
         "endpoint_slice_mirroring_controller", MIRRORING, MAX_ADDRESSES
     ),
     "horizontalpodautoscaling": (
@@ -163,7 +165,7 @@ GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = {
             "horizontal_pod_autoscaler_controller_num_horizontal_pod_autoscalers",
             "Number of HorizontalPodAutoscalers.",
             _AUTOSCALERS,
-            _count_objects,
+            _object_count_metric_reading,
         ),
         CacheGauge(
             "horizontal_pod_autoscaler_controller_desired_replicas",
@@ -174,7 +176,9 @@ GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = {
         ),
     ),
     "nodelifecycle": tuple(
-        CacheGauge(f"node_collector_{name}", text, _NODES, partial(_collect_per_zone, measure), ("zone",))
+        CacheGauge(
+            f"node_collector_{name}", text, _NODES, partial(_collect_metric_per_zone, measure), ("zone",)
+        )
         for name, text, measure in (
             ("zone_size", "Nodes of each zone.", len),
             ("zone_health", "Percentage of ready nodes.", lambda ready: 100 * sum(ready) / len(ready)),

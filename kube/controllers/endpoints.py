@@ -22,7 +22,11 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.events import WARNING
-from kube.controllers.endpointslice.endpoint import address_types, endpoint_ports, get_pod_addresses
+from kube.controllers.endpointslice.endpoint import (
+    build_endpoint_ports,
+    get_pod_addresses,
+    get_service_ip_families,
+)
 from kube.controllers.endpointslice.membership import (
     TriggerTimeTracker,
     build_pod_watch,
@@ -39,7 +43,7 @@ from kube.controllers.framework.interface import (
     Result,
     Watch,
     delete,
-    describe_stale_keys,
+    describe_keys_missing_from_cache,
     own_key,
 )
 from kube.controllers.framework.pacing import ReconcileThrottle
@@ -56,7 +60,7 @@ Address = tuple[str, str]
 
 
 def build_endpoint_address(pod: Pod, service: Service) -> EndpointAddress | None:
-    addresses = get_pod_addresses(pod, address_types(service)[0])
+    addresses = get_pod_addresses(pod, get_service_ip_families(service)[0])
     if not addresses:
         return None
     metadata = pod.metadata
@@ -104,7 +108,7 @@ def _build_endpoint_ports(service: Service, pod: Pod) -> Iterable[EndpointPort |
             protocol=port.protocol or "",
             app_protocol=port.app_protocol,
         )
-        for port in endpoint_ports(service, pod)
+        for port in build_endpoint_ports(service, pod)
     ]
 
 
@@ -172,7 +176,7 @@ def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
     return shares
 
 
-def endpoints_labels(service: Service) -> dict[str, str]:
+def build_endpoints_labels(service: Service) -> dict[str, str]:
     labels = {**service.metadata.labels, MANAGED_BY: CONTROLLER}
     labels.pop(HEADLESS, None)
     if is_headless(service) or not service.spec.cluster_ip:
@@ -185,7 +189,7 @@ def build_desired_endpoints(
 ) -> Endpoints | None:
     """Returns the Endpoints to write, or None if the existing Endpoints ``held`` are up to date."""
     subsets, over = truncate_subsets(build_subsets(service, pods))
-    labels = endpoints_labels(service)
+    labels = build_endpoints_labels(service)
     if held is None:
         metadata = ObjectMeta(name=service.metadata.name, namespace=service.metadata.namespace)
         held = Endpoints(metadata=metadata)
@@ -240,7 +244,7 @@ class EndpointController:
         return (key,) if new.metadata.labels.get(MANAGED_BY) == CONTROLLER else ()
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys(self._pacing, self._services)
+        return describe_keys_missing_from_cache(self._pacing, self._services)
 
     async def reconcile(self, key: str) -> Result:
         service = self._services.get_by_key(key)
@@ -256,13 +260,13 @@ class EndpointController:
         if (early := self._pacing.defer_if_throttled(key, version)) is not None:
             return early
         pods = find_pods_for_service(self._pods, service)
-        trigger_time = self._trigger_times.compute(key, service, pods)
-        self._pacing.set_delay(key, version, compute_sync_delay(len(pods)))
+        trigger_time = self._trigger_times.compute_trigger_time(key, service, pods)
+        self._pacing.set_reconcile_delay(key, version, compute_sync_delay(len(pods)))
         held = self._endpoints.get_by_key(key)
         wanted = build_desired_endpoints(service, pods, held, trigger_time)
         if wanted is not None and not (held is None and service.metadata.deletion_timestamp is not None):
             await self._write_endpoints(key, held, wanted)
-        self._trigger_times.mark_written(key)
+        self._trigger_times.mark_trigger_time_written(key)
         return Result()
 
     async def _write_endpoints(self, key: str, held: Endpoints | None, wanted: Endpoints) -> None:

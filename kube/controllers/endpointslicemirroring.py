@@ -12,11 +12,16 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import EndpointAddress, Endpoints, EndpointSubset, Service
 from kube.api.types.discovery_v1 import Endpoint, EndpointConditions, EndpointPort, EndpointSlice
 from kube.api.validation.checks import parse_ip
-from kube.apimachinery.errors import ignoring
+from kube.apimachinery.errors import ignoring_errors
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.events import WARNING
-from kube.controllers.endpointslice.reconciler import MANAGED_BY, SERVICE_NAME, TRIGGER_TIME, service_keys
+from kube.controllers.endpointslice.reconciler import (
+    MANAGED_BY,
+    SERVICE_NAME,
+    TRIGGER_TIME,
+    service_keys_of_managed_slices,
+)
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
 from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.framework.pod_control import is_namespace_terminating, pod_name_prefix
@@ -30,7 +35,7 @@ MAX_ADDRESSES: Final = 1000
 """The maximum number of addresses that are mirrored per subset, and per slice."""
 MIRRORED: Final = "mirrored"
 """An index of EndpointSlices by the key of the Endpoints that they mirror."""
-_endpoints_keys: Final = partial(service_keys, CONTROLLER)
+_endpoints_keys: Final = partial(service_keys_of_managed_slices, CONTROLLER)
 
 Key = tuple[str, tuple[EndpointPort, ...]]
 """The address type and ports, which all endpoints in a slice share."""
@@ -79,7 +84,9 @@ def _address_to_endpoint(address: EndpointAddress, ip: str, ready: bool) -> Endp
     )
 
 
-def new_slice(endpoints: Endpoints, key: Key, members: Iterable[Endpoint], name: str = "") -> EndpointSlice:
+def build_mirrored_slice(
+    endpoints: Endpoints, key: Key, members: Iterable[Endpoint], name: str = ""
+) -> EndpointSlice:
     """Builds a slice that replaces the slice called ``name``. If ``name`` is empty, the server generates one."""
     metadata = endpoints.metadata
     annotations = {
@@ -189,10 +196,10 @@ class EndpointSliceMirroringController:
         for key, members in wanted.endpoints.items():
             found = next((each for each in surplus if (each.address_type, each.ports) == key), None)
             if found is None:
-                missing.append((key, new_slice(endpoints, key, members.values())))
+                missing.append((key, build_mirrored_slice(endpoints, key, members.values())))
                 continue
             surplus.remove(found)
-            new = new_slice(endpoints, key, members.values(), found.metadata.name)
+            new = build_mirrored_slice(endpoints, key, members.values(), found.metadata.name)
             if not _has_same_content(found, new):
                 await self._update_slice(new)
         for key, new in missing:
@@ -202,7 +209,7 @@ class EndpointSliceMirroringController:
                 metadata = replace(new.metadata, name=old.metadata.name, generate_name="")
                 await self._update_slice(replace(new, metadata=metadata))
             elif endpoints.metadata.deletion_timestamp is None:
-                with ignoring(is_namespace_terminating):
+                with ignoring_errors(is_namespace_terminating):
                     await self._client.create(new)
                     self._meter.inc("changes", "create")
         for each in surplus:

@@ -21,10 +21,16 @@ from kube.api.helpers.legacy_tokens import (
 )
 from kube.api.helpers.references import pod_secret_names
 from kube.api.types.core_v1 import ConfigMap, Pod, Secret, ServiceAccount
-from kube.apimachinery.errors import ignoring, is_conflict, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.time import to_seconds
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key_if
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    delete,
+    make_filtered_own_key_mapper,
+)
 from kube.controllers.serviceaccount_token import ACCOUNT_UID
 
 DAY: Final = 86400.0
@@ -77,7 +83,7 @@ class LegacyServiceAccountTokenCleaner:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Secret, own_key_if(lambda secret: secret.type == TYPE)),
+            Watch(Secret, make_filtered_own_key_mapper(lambda secret: secret.type == TYPE)),
             Watch(ServiceAccount),
             Watch(Pod),
         )
@@ -92,16 +98,16 @@ class LegacyServiceAccountTokenCleaner:
             secret, account, self._pods.list(namespace=meta.namespace), now - CLEAN_UP_PERIOD
         )
         if step != "keep" and now >= await self._get_tracking_start() + CLEAN_UP_PERIOD:
-            await self._mark_or_delete(step, secret, format_date(now))
+            await self._invalidate_or_delete_token(step, secret, format_date(now))
         return Result(DAY)
 
-    async def _mark_or_delete(self, step: Step, secret: Secret, today: str) -> None:
+    async def _invalidate_or_delete_token(self, step: Step, secret: Secret, today: str) -> None:
         meta = secret.metadata
         if step == "mark":
             patch = {"metadata": {"uid": meta.uid, "labels": {INVALID_SINCE: today}}}
             await self._client.patch(Secret, meta.name, patch, type="merge", namespace=meta.namespace)
             return
-        with ignoring(is_conflict):
+        with ignoring_errors(is_conflict):
             same = Preconditions(resource_version=meta.resource_version)
             await delete(self._client, secret, preconditions=same)
 
@@ -109,7 +115,7 @@ class LegacyServiceAccountTokenCleaner:
         """Returns the time at which the API server began to track the use of legacy tokens, or infinity if
         that is unknown.
         """
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             found = await self._client.get(ConfigMap, TRACKING, namespace=TRACKING_NAMESPACE)
             if (start := parse_date(found.data.get(SINCE, ""))) is not None:
                 return start + DAY

@@ -14,12 +14,18 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Namespace, NamespaceCondition, Pod
-from kube.apimachinery.errors import ApiError, ignoring, is_method_not_supported, is_not_found
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_method_not_supported, is_not_found
 from kube.apimachinery.meta.accessor import find_condition, set_condition
-from kube.apimachinery.time import from_seconds, to_seconds
+from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.client import extension_kinds
 from kube.client.keys import HasMetadata
-from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    describe_keys_missing_from_cache,
+    own_key,
+)
 
 FINALIZER: Final = "kubernetes"
 PODS: Final = ("", "pods")
@@ -102,7 +108,7 @@ def update_deletion_conditions(
 ) -> tuple[NamespaceCondition, ...]:
     """Returns all five deletion conditions. Returns ``old`` itself if nothing has changed."""
     failing = find_failing_conditions(remains)
-    moment = from_seconds(now)
+    moment = time_from_unix_seconds(now)
     for kind, okay in OK_CONDITIONS.items():
         reason, message = failing.get(kind, okay)
         status = "True" if kind in failing else "False"
@@ -178,7 +184,7 @@ class NamespaceController:
         return ()
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys(self._attempts, self._namespaces)
+        return describe_keys_missing_from_cache(self._attempts, self._namespaces)
 
     async def reconcile(self, key: str) -> Result:
         namespace = self._namespaces.get("", key)
@@ -190,7 +196,7 @@ class NamespaceController:
         early = not_before - now
         if early > 0:
             return Result(early)
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             namespace = await self._client.get(Namespace, key)
             return await self._empty_and_finalize(namespace, attempt)
         return Result()
@@ -214,7 +220,7 @@ class NamespaceController:
         extensions, unknown = await extension_kinds.discover_extension_resources(self._client)
         rows = [
             row
-            for row in (*self._client.resources.storage_resources(), *extensions)
+            for row in (*self._client.resources.list_storage_version_resources(), *extensions)
             if row.namespaced and {"delete", "list"} <= set(row.verbs)
         ]
         pods = [row for row in rows if (row.group, row.plural) == PODS]
@@ -237,7 +243,7 @@ class NamespaceController:
 
     async def _delete_objects_of_resource(self, namespace: Namespace, row: Resource) -> RemainingContent:
         name = namespace.metadata.name
-        with ignoring(is_not_found):  # the resource may have stopped being served
+        with ignoring_errors(is_not_found):  # the resource may have stopped being served
             if items := await self._list_objects(row, name):
                 await self._delete_items(row, name, items)
                 left = await self._list_objects(row, name)
@@ -256,7 +262,7 @@ class NamespaceController:
             await self._client.delete_collection(row, namespace=namespace, propagation_policy="Background")
             return
         for item in items:
-            with ignoring(is_not_found, is_method_not_supported):
+            with ignoring_errors(is_not_found, is_method_not_supported):
                 await self._client.delete(row, item.metadata.name, namespace=namespace)
 
     async def _write_conditions(self, namespace: Namespace, remains: RemainingContent) -> Namespace:
@@ -273,5 +279,5 @@ class NamespaceController:
         """
         kept = tuple(name for name in namespace.spec.finalizers if name != FINALIZER)
         finalized = replace(namespace, spec=replace(namespace.spec, finalizers=kept))
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             await self._client.update(finalized, subresource="finalize")

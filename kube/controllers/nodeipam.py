@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from kube.api.types.core_v1 import Node
 from kube.api.validation.checks import parse_cidr
-from kube.apimachinery.errors import ignoring, is_conflict, is_invalid, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_conflict, is_invalid, is_not_found
 from kube.base.metrics import Metrics
 from kube.client.events import NORMAL
 from kube.controllers.framework.interface import Environment, Result, Watch
@@ -107,7 +107,7 @@ _READINGS: Final[Mapping[str, tuple[str, Callable[[CidrSet], float]]]] = {
 }
 
 
-def _register_metrics(metrics: Metrics, sets: Sequence[CidrSet]) -> None:
+def _register_cidr_set_metrics(metrics: Metrics, sets: Sequence[CidrSet]) -> None:
     for name, (text, read) in _READINGS.items():
         metrics.register_callback(
             f"node_ipam_controller_{name}",
@@ -141,7 +141,7 @@ class NodeIpamController:
         self._pending_cidrs: dict[str, tuple[str, ...]] = {}
         """The allocated CIDRs that the cache does not show yet, by node UID."""
         self._meter = ControllerMetrics(environment.metrics, "node_ipam_controller")
-        _register_metrics(environment.metrics, self._sets)
+        _register_cidr_set_metrics(environment.metrics, self._sets)
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (Watch(Node, self._track_node_cidrs),)
@@ -193,7 +193,7 @@ class NodeIpamController:
             return Result(RETRY_SECONDS)
         self._pending_cidrs[uid] = taken  # kept until the cache shows the CIDRs or the node is deleted
         patch = {"metadata": {"uid": uid}, "spec": {"podCIDR": taken[0], "podCIDRs": taken}}
-        with ignoring(is_not_found, _is_node_recreated_error):
+        with ignoring_errors(is_not_found, _is_node_recreated_error):
             await self._client.patch(Node, key, patch)
         return Result()
 

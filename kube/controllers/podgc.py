@@ -16,12 +16,12 @@ from kube.api.helpers.taints import OUT_OF_SERVICE
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import is_not_found
 from kube.apimachinery.meta.v1 import Preconditions
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.base.logging import get_logger
 from kube.client.typed import TypedClient
 from kube.controllers.framework.interface import Environment, Result, Watch, delete
 from kube.controllers.framework.metrics import ControllerMetrics
-from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX, patch_status
+from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX, patch_pod_status
 
 GC: Final = "gc"
 EVICTED: Final = "Evicted"
@@ -92,12 +92,12 @@ class PodGarbageCollector:
         self._meter = ControllerMetrics(environment.metrics, "pod_gc_collector")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Node, self._keys_for_node), Watch(Pod, self._keys_for_pod, INDEX))
+        return (Watch(Node, self._keys_for_node), Watch(Pod, self._queue_keys_for_pod_change, INDEX))
 
     def _keys_for_node(self, _old: Node | None, new: Node | None) -> Iterable[str]:
         return (GC,) if new is None else ()
 
-    def _keys_for_pod(self, _old: Pod | None, _new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, _old: Pod | None, _new: Pod | None) -> Iterable[str]:
         """Starts garbage collection when the first pod is seen. From then on, each run schedules the next run."""
         if self._started:
             return ()
@@ -161,10 +161,10 @@ class PodGarbageCollector:
     async def _fail_and_delete(self, pod: Pod, condition: Mapping[str, Any]) -> None:
         """Marks the pod as Failed, because no kubelet will do so, and then force-deletes it."""
         if not is_pod_terminal(pod):
-            now, generation = from_seconds(self._environment.now()), pod.metadata.generation
+            now, generation = time_from_unix_seconds(self._environment.now()), pod.metadata.generation
             if condition:
                 condition = {**condition, "lastTransitionTime": now, "observedGeneration": generation}
-            if not await patch_status(self._client, pod, condition, phase="Failed"):
+            if not await patch_pod_status(self._client, pod, condition, phase="Failed"):
                 return
         only = Preconditions(uid=pod.metadata.uid)
         await delete(self._client, pod, grace_period_seconds=0, preconditions=only)

@@ -15,7 +15,7 @@ from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery.meta.accessor import controller_of
 from kube.client.keys import meta_namespace_key, object_key
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
-from kube.controllers.resourceclaim import BY_OWNER, ResourceClaimController, owner_uid
+from kube.controllers.resourceclaim import BY_OWNER, ResourceClaimController, index_by_owner_uid
 
 _MEMBERS: Final = "podgroup/claiming"
 _HELD: Final = "resourceclaim/podgroup"
@@ -47,24 +47,28 @@ class PodGroupClaims(ResourceClaimController):
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(PodGroup, own_key),
-            Watch(Pod, self._keys_for_pod, {_MEMBERS: _index_pod_by_group}),
+            Watch(Pod, self._queue_keys_for_pod_change, {_MEMBERS: _index_pod_by_group}),
             Watch(
-                ResourceClaim, self._keys_for_claim, {BY_OWNER: owner_uid, _HELD: _index_by_reserving_group}
+                ResourceClaim,
+                self._queue_keys_for_claim_change,
+                {BY_OWNER: index_by_owner_uid, _HELD: _index_by_reserving_group},
             ),
-            Watch(ResourceClaimTemplate, self._keys_for_template),
+            Watch(ResourceClaimTemplate, self._group_keys_for_claim_template),
         )
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         return _index_pod_by_group(new) if old is None and new is not None else ()
 
-    def _keys_for_claim(self, old: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
+    def _queue_keys_for_claim_change(
+        self, old: ResourceClaim | None, new: ResourceClaim | None
+    ) -> Iterable[str]:
         """Enqueues the PodGroup when one of its generated ResourceClaims is deleted, so that it is recreated."""
         owner = None if old is None or new is not None else controller_of(old.metadata)
         if old is None or owner is None or owner.kind != "PodGroup":
             return ()
         return (object_key(old.metadata.namespace, owner.name),)
 
-    def _keys_for_template(
+    def _group_keys_for_claim_template(
         self, old: ResourceClaimTemplate | None, new: ResourceClaimTemplate | None
     ) -> Iterable[str]:
         if old is not None or new is None:
@@ -83,10 +87,10 @@ class PodGroupClaims(ResourceClaimController):
             for claim in tuple(self._claims.by_index(_HELD, key)):
                 await self._sync_claim(claim)
         elif group.spec.resource_claims and group.metadata.deletion_timestamp is None:
-            await self._sync_group(group)
+            await self._sync_pod_group_claims(group)
         return Result()
 
-    async def _sync_group(self, group: PodGroup) -> None:
+    async def _sync_pod_group_claims(self, group: PodGroup) -> None:
         names = {each.name: each.resource_claim_name or "" for each in group.status.resource_claim_statuses}
         before = dict(names)
         for each in group.spec.resource_claims:

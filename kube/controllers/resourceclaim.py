@@ -14,19 +14,19 @@ from kube.api.helpers.device_claims import (
     FINALIZER,
     MAX_CONSUMERS,
     NoClaimError,
-    claim_name,
     consumer_reference,
     group_shares_claim,
     is_pod_group_consumer,
     is_reserved_for,
-    require_claim_owner,
+    require_claim_owned_by_user,
+    resolve_resource_claim_name,
 )
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.helpers.resource_names import EXTENDED_RESOURCE_CLAIM_ANNOTATION
 from kube.api.types.core_v1 import Pod, PodResourceClaim
 from kube.api.types.resource_v1 import ResourceClaim, ResourceClaimConsumerReference, ResourceClaimTemplate
 from kube.api.types.scheduling_v1beta1 import PodGroup, PodGroupResourceClaim
-from kube.apimachinery.errors import ApiError, ignoring, is_not_found
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_not_found
 from kube.apimachinery.meta.accessor import controller_of, owner_reference, with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
@@ -53,7 +53,7 @@ def _index_pod_by_template(pod: Pod) -> Iterable[str]:
     return {f"{pod.metadata.namespace}/{name}" for name in names if name}
 
 
-def owner_uid(claim: ResourceClaim) -> tuple[str, ...]:
+def index_by_owner_uid(claim: ResourceClaim) -> tuple[str, ...]:
     """Indexes a ResourceClaim by the UID of the Pod or PodGroup that it was generated for."""
     owner = controller_of(claim.metadata)
     return (owner.uid,) if owner is not None and owner.kind in ("Pod", "PodGroup") else ()
@@ -74,7 +74,7 @@ def _metric_labels(claim: ResourceClaim) -> tuple[str, str, str]:
     return str(claim.status.allocation is not None).lower(), _admin_access_label(claim), source
 
 
-def _is_pod_done(pod: Pod) -> bool:
+def _is_pod_terminal_or_never_runs(pod: Pod) -> bool:
     """Returns whether the pod has terminated or will never run."""
     return is_pod_terminal(pod) or (pod.metadata.deletion_timestamp is not None and not pod.spec.node_name)
 
@@ -104,26 +104,28 @@ class ResourceClaimController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Pod, self._keys_for_pod, {**INDEX, BY_TEMPLATE: _index_pod_by_template}),
-            Watch(ResourceClaim, self._keys_for_claim, {BY_OWNER: owner_uid}),
-            Watch(ResourceClaimTemplate, self._keys_for_template),
+            Watch(Pod, self._queue_keys_for_pod_change, {**INDEX, BY_TEMPLATE: _index_pod_by_template}),
+            Watch(ResourceClaim, self._queue_keys_for_claim_change, {BY_OWNER: index_by_owner_uid}),
+            Watch(ResourceClaimTemplate, self._group_keys_for_claim_template),
         )
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         pod = old if new is None else new
         assert pod is not None
         if not pod.spec.resource_claims and pod.status.extended_resource_claim_status is None:
             return ()
-        if new is None or _is_pod_done(new):
+        if new is None or _is_pod_terminal_or_never_runs(new):
             return resource_claim_keys(pod)
         return (f"{_POD}{meta_namespace_key(new)}",)
 
-    def _keys_for_claim(self, old: ResourceClaim | None, new: ResourceClaim | None) -> Iterable[str]:
+    def _queue_keys_for_claim_change(
+        self, old: ResourceClaim | None, new: ResourceClaim | None
+    ) -> Iterable[str]:
         (key,) = own_key(old, new)
         pods = [f"{_POD}{meta_namespace_key(pod)}" for pod in self._pods.by_index(BY_DEVICE_CLAIM, key)]
         return pods if new is None else [key, *pods]
 
-    def _keys_for_template(
+    def _group_keys_for_claim_template(
         self, old: ResourceClaimTemplate | None, new: ResourceClaimTemplate | None
     ) -> Iterable[str]:
         if old is not None or new is None:
@@ -203,10 +205,10 @@ class ResourceClaimController:
             return None
         namespace = pod.metadata.namespace
         with suppress(NoClaimError):
-            name = claim_name(pod, each)
+            name = resolve_resource_claim_name(pod, each)
             claim = None if name is None else self._claims.get(namespace, name)
             if claim is not None:
-                require_claim_owner(pod, claim)
+                require_claim_owned_by_user(pod, claim)
             if name is None or claim is not None:
                 return None
         for claim in self._claims.by_index(BY_OWNER, pod.metadata.uid):
@@ -262,7 +264,7 @@ class ResourceClaimController:
         from the cache is looked up on the server. A consumer of an unknown kind counts as active.
         """
         namespace = claim.metadata.namespace
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             if is_pod_group_consumer(user):
                 return (
                     await self._client.get(PodGroup, user.name, namespace=namespace)
@@ -271,7 +273,7 @@ class ResourceClaimController:
                 return True
             pod = self._pods.get(namespace, user.name)
             pod = pod or await self._client.get(Pod, user.name, namespace=namespace)
-            return pod.metadata.uid == user.uid and not _is_pod_done(pod)
+            return pod.metadata.uid == user.uid and not _is_pod_terminal_or_never_runs(pod)
         return False
 
     async def _delete_generated_claim(self, claim: ResourceClaim) -> None:
@@ -280,7 +282,11 @@ class ResourceClaimController:
         """
         owner = controller_of(claim.metadata)
         pod = self._pods.get(claim.metadata.namespace, owner.name) if owner and owner.kind == "Pod" else None
-        if owner is not None and pod is not None and (pod.metadata.uid != owner.uid or _is_pod_done(pod)):
+        if (
+            owner is not None
+            and pod is not None
+            and (pod.metadata.uid != owner.uid or _is_pod_terminal_or_never_runs(pod))
+        ):
             await delete(self._client, claim)
 
 

@@ -17,17 +17,17 @@ from kube.api.helpers.resources import Amounts, add_amounts, to_amounts
 from kube.api.quota.devices import (
     UNKNOWN,
     ExtendedResourceInfo,
-    extended_claim_pod_name,
     extended_resources_by_class,
+    get_extended_claim_owner_pod_name,
     is_extended_claim_for_pod,
 )
 from kube.api.quota.scopes import matches_scopes
 from kube.api.quota.usage import (
+    amounts_to_quantities,
+    compute_object_quota_usage,
     declared_quantities,
-    format_amounts,
     is_resource_claim,
     matching_quota_names,
-    object_usage,
     pod_usage,
     quota_release_time,
 )
@@ -36,7 +36,13 @@ from kube.api.types.core_v1 import Pod, ResourceQuota, ResourceQuotaStatus
 from kube.apimachinery.quantity import Quantity
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata, meta_namespace_key
-from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    describe_keys_missing_from_cache,
+    own_key,
+)
 
 RECOUNT_DELAY: Final = 5.0
 """The seconds that a quota must be idle before its usage is recounted."""
@@ -51,14 +57,14 @@ def can_be_limited_by_quota(row: Resource) -> bool:
     return row.namespaced and set(row.verbs) >= NEEDED and (row.group, row.plural) not in IGNORED
 
 
-def tracked_usage(
+def compute_usage_tracked_by_quota(
     quota: ResourceQuota, row: Resource, obj: Any, now: float, extended: ExtendedResourceInfo = UNKNOWN
 ) -> Amounts:
     """Returns the part of an object's usage that the quota tracks."""
     names = matching_quota_names(row, quota.spec.hard, extended)
     if not names or not matches_scopes(quota, obj):
         return {}
-    used = object_usage(row, obj, now, extended)
+    used = compute_object_quota_usage(row, obj, now, extended)
     return {name: used[name] for name in names if name in used}
 
 
@@ -84,7 +90,7 @@ class ResourceQuotaController:
         """The quotas that have not changed since their last recount, and so need no further recount."""
 
     def watches(self) -> Sequence[Watch[Any]]:
-        rows = self._client.resources.storage_resources()
+        rows = self._client.resources.list_storage_version_resources()
         others = [watch for row in rows if (watch := self.watch_of(row)) is not None]
         classes = [
             Watch(row.gvr, self._on_device_class_change)
@@ -164,11 +170,13 @@ class ResourceQuotaController:
         now = self._environment.now()
         extended = self._get_extended_resources(row)
         # This ResourceClaim's usage depends on its pod, so recount.
-        if extended.resources and extended_claim_pod_name(old):
+        if extended.resources and get_extended_claim_owner_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
-        freed = tracked_usage(quota, row, old, now, extended)
-        after = {} if new is None or not freed else tracked_usage(quota, row, new, now, extended)
+        freed = compute_usage_tracked_by_quota(quota, row, old, now, extended)
+        after = (
+            {} if new is None or not freed else compute_usage_tracked_by_quota(quota, row, new, now, extended)
+        )
         less = {
             name: value - after.get(name, 0) for name, value in freed.items() if value > after.get(name, 0)
         }
@@ -177,7 +185,7 @@ class ResourceQuotaController:
         return bool(less)
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys({**self._seen, **self._freed}, self._quotas)
+        return describe_keys_missing_from_cache({**self._seen, **self._freed}, self._quotas)
 
     async def reconcile(self, key: str) -> Result:
         freed = self._freed.pop(key, {})
@@ -204,7 +212,7 @@ class ResourceQuotaController:
             used = {name: max(0, value - freed.get(name, 0)) for name, value in to_amounts(held).items()}
             like = held
         if not is_known or used != to_amounts(held):
-            status = ResourceQuotaStatus(hard=quota.spec.hard, used=format_amounts(used, like))
+            status = ResourceQuotaStatus(hard=quota.spec.hard, used=amounts_to_quantities(used, like))
             try:
                 quota = await self._client.update_status(replace(quota, status=status))
             except Exception:
@@ -229,21 +237,23 @@ class ResourceQuotaController:
                 for obj in objects:
                     self._schedule_recount_when_overdue(quota, obj)
                     known = (
-                        self._include_pod_usage(obj, objects, extended) if extended.resources else extended
+                        self._add_owner_pod_extended_usage(obj, objects, extended)
+                        if extended.resources
+                        else extended
                     )
-                    more = tracked_usage(quota, row, obj, now, known)
+                    more = compute_usage_tracked_by_quota(quota, row, obj, now, known)
                     add_amounts(used, more)
                     if not more.keys() <= like.keys():
                         like = {**declared_quantities(obj), **like}
         return used, like
 
-    def _include_pod_usage(
+    def _add_owner_pod_extended_usage(
         self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
     ) -> ExtendedResourceInfo:
         """If the ResourceClaim was generated for a pod, returns ``extended`` with the usage that the pod
         already counts for. Otherwise returns ``extended`` unchanged.
         """
-        name = extended_claim_pod_name(claim)
+        name = get_extended_claim_owner_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None
         if pod is None or not is_extended_claim_for_pod(claim, pod, claims):
             return extended

@@ -6,7 +6,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import ConfigMap, Namespace
-from kube.apimachinery.errors import ApiError, ignoring
+from kube.apimachinery.errors import ApiError, ignoring_errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.framework.metrics import ControllerMetrics
@@ -87,5 +87,5 @@ class RootCACertificatePublisher:
     async def _create_config_map(self, namespace: str) -> None:
         metadata = ObjectMeta(name=CONFIG_MAP, namespace=namespace, annotations={ANNOTATION: DESCRIPTION})
         # AlreadyExists is not ignored, because the existing ConfigMap may have the wrong data.
-        with ignoring(is_namespace_unavailable):
+        with ignoring_errors(is_namespace_unavailable):
             await self._client.create(ConfigMap(metadata=metadata, data={DATA_KEY: self._root_ca}))

@@ -28,7 +28,7 @@ class ServiceController:
         self._services = environment.listers.lister(Service)
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Service, _keys_for_service),)
+        return (Watch(Service, _queue_keys_for_service_change),)
 
     async def reconcile(self, key: str) -> Result:
         service = self._services.get_by_key(key)
@@ -37,5 +37,5 @@ class ServiceController:
         return Result()
 
 
-def _keys_for_service(old: Service | None, new: Service | None) -> Iterable[str]:
+def _queue_keys_for_service_change(old: Service | None, new: Service | None) -> Iterable[str]:
     return own_key(old, new) if new is not None and lacks_load_balancer(new) else ()

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any, Final
 
 from kube.api.types.core_v1 import Namespace, ServiceAccount
-from kube.apimachinery.errors import ignoring, is_already_exists, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_already_exists, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.framework.pod_control import is_namespace_terminating
@@ -43,6 +43,6 @@ class ServiceAccountController:
             return Result()
         if self._accounts.get(key, DEFAULT_NAME) is not None:
             return Result()
-        with ignoring(is_already_exists, is_namespace_unavailable):
+        with ignoring_errors(is_already_exists, is_namespace_unavailable):
             await self._client.create(ServiceAccount(metadata=ObjectMeta(name=DEFAULT_NAME, namespace=key)))
         return Result()

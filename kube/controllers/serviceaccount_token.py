@@ -10,10 +10,16 @@ from msgspec.structs import replace
 
 from kube.api.helpers.legacy_tokens import ACCOUNT_NAME, TYPE
 from kube.api.types.core_v1 import Secret, ServiceAccount
-from kube.apimachinery.errors import ignoring, is_conflict, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.client.keys import meta_namespace_key
-from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key_if
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    delete,
+    make_filtered_own_key_mapper,
+)
 
 ACCOUNT_UID: Final = "kubernetes.io/service-account.uid"
 
@@ -35,7 +41,7 @@ def _index_by_service_account(secret: Secret) -> tuple[str, ...]:
     return (f"{secret.metadata.namespace}/{name}",) if name else ()
 
 
-_own_key: Final = own_key_if(_index_by_service_account)
+_own_key: Final = make_filtered_own_key_mapper(_index_by_service_account)
 
 
 class ServiceAccountTokenController:
@@ -58,11 +64,13 @@ class ServiceAccountTokenController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Secret, self._keys_for_secret, indexes={_BY_ACCOUNT: _index_by_service_account}),
+            Watch(
+                Secret, self._queue_keys_for_secret_change, indexes={_BY_ACCOUNT: _index_by_service_account}
+            ),
             Watch(ServiceAccount, self._keys_for_deleted_account),
         )
 
-    def _keys_for_secret(self, old: Secret | None, new: Secret | None) -> Iterable[str]:
+    def _queue_keys_for_secret_change(self, old: Secret | None, new: Secret | None) -> Iterable[str]:
         if new is None and old is not None and _index_by_service_account(old):
             annotations = old.metadata.annotations
             account = annotations[ACCOUNT_NAME], annotations.get(ACCOUNT_UID, "")
@@ -100,7 +108,7 @@ class ServiceAccountTokenController:
         found = self._accounts.get(secret.metadata.namespace, name)
         if found is None or uid not in ("", found.metadata.uid):
             found = None
-            with ignoring(is_not_found):
+            with ignoring_errors(is_not_found):
                 found = await self._client.get(ServiceAccount, name, namespace=secret.metadata.namespace)
         return found if found is not None and uid in ("", found.metadata.uid) else None
 
@@ -118,7 +126,7 @@ class ServiceAccountTokenController:
             return
         annotations = {**meta.annotations, ACCOUNT_UID: account.metadata.uid}
         filled = replace(secret, metadata=replace(meta, annotations=annotations), data=data)
-        with ignoring(is_conflict, is_not_found):
+        with ignoring_errors(is_conflict, is_not_found):
             await self._client.update(filled)
 
     async def _remove_secret_reference(self, key: str) -> None:

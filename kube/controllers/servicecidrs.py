@@ -14,7 +14,7 @@ from kube.api.types.networking_v1 import ServiceCIDR, ServiceCIDRStatus
 from kube.api.validation.checks import parse_cidr, parse_ip
 from kube.apimachinery.meta.accessor import set_condition, with_metadata
 from kube.apimachinery.meta.v1 import Condition
-from kube.apimachinery.time import elapsed, from_seconds, to_seconds
+from kube.apimachinery.time import elapsed_seconds, time_from_unix_seconds, to_seconds
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 
 GRACE_SECONDS: Final = 10.0
@@ -70,7 +70,7 @@ class ServiceCIDRController:
             await self._update_condition(found, _READY)
         elif is_cidr_in_use(found, self._ranges, self._services):
             await self._update_condition(found, _NEEDED)
-        elif (left := GRACE_SECONDS - elapsed(to_seconds(deleted), self._now())) > 0:
+        elif (left := GRACE_SECONDS - elapsed_seconds(to_seconds(deleted), self._now())) > 0:
             return Result(left)
         elif RANGE_FINALIZER in finalizers:
             others = tuple(each for each in finalizers if each != RANGE_FINALIZER)
@@ -79,7 +79,7 @@ class ServiceCIDRController:
 
     async def _update_condition(self, found: ServiceCIDR, wanted: Condition) -> None:
         held = found.status.conditions
-        conditions = set_condition(held, wanted, from_seconds(self._now()))
+        conditions = set_condition(held, wanted, time_from_unix_seconds(self._now()))
         if conditions is not held:
             changed = replace(found, status=ServiceCIDRStatus(conditions=conditions))
             await self._client.update_status(changed, field_manager="service-cidr-controller")

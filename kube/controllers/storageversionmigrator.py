@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from kube.api.resources import Resource
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.storagemigration_v1 import StorageVersionMigration
-from kube.apimachinery.errors import ApiError, ignoring, is_conflict, is_not_found
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.accessor import find_condition, has_condition, set_condition
 from kube.apimachinery.meta.v1 import Condition
-from kube.apimachinery.time import elapsed, from_seconds, to_seconds
+from kube.apimachinery.time import elapsed_seconds, time_from_unix_seconds, to_seconds
 from kube.client.keys import HasMetadata
 from kube.client.workqueue import NotYetError
 from kube.controllers.framework.interface import Environment, Result, Watch
@@ -38,11 +38,11 @@ def _is_permanent_error(error: Exception) -> bool:
     return isinstance(error, ApiError) and error.code < 500 and error.code != 429
 
 
-def _is_finished(migration: StorageVersionMigration) -> bool:
+def _is_migration_finished(migration: StorageVersionMigration) -> bool:
     return any(has_condition(migration.status.conditions, kind) for kind in (SUCCEEDED, FAILED))
 
 
-def _is_running(migration: StorageVersionMigration) -> bool:
+def _is_migration_running(migration: StorageVersionMigration) -> bool:
     return has_condition(migration.status.conditions, RUNNING)
 
 
@@ -76,23 +76,23 @@ class StorageVersionMigratorController:
         found = [
             each
             for each in self._migrations
-            if each.spec.resource == migration.spec.resource and not _is_finished(each)
+            if each.spec.resource == migration.spec.resource and not _is_migration_finished(each)
         ]
-        return sorted(found, key=lambda each: (not _is_running(each), age_sort_key(each)))
+        return sorted(found, key=lambda each: (not _is_migration_running(each), age_sort_key(each)))
 
     async def reconcile(self, key: str) -> Result:
         migration = self._migrations.get("", key)
         if migration is None:
             return Result()
-        if _is_finished(migration):
-            if _is_running(migration):
+        if _is_migration_finished(migration):
+            if _is_migration_running(migration):
                 await self._finish_migration(migration)
         elif self._pending_migrations(migration)[0].metadata.name == key:
             await self._run_migration(migration)
         return Result()
 
     async def _run_migration(self, migration: StorageVersionMigration) -> None:
-        if not _is_running(migration):
+        if not _is_migration_running(migration):
             await self._update_crd_status(migration, "True", "MigrationRunning", "Migration {} is running")
             await self._write_condition(migration, RUNNING, "MigrationRunning", _IS_RUNNING)
             return  # the status update requeues the key
@@ -148,7 +148,10 @@ class StorageVersionMigratorController:
         rows = (row for row in self._client.resources if row.group == wanted.group)
         row = next((row for row in rows if row.plural == wanted.resource), None)
         if row is None:
-            if created is not None and elapsed(to_seconds(created), self._environment.now()) < TIMEOUT:
+            if (
+                created is not None
+                and elapsed_seconds(to_seconds(created), self._environment.now()) < TIMEOUT
+            ):
                 raise NotYetError("resource does not exist in our rest mapper, requeuing to attempt again")
             raise MigrationError("resource does not exist in discovery")
         if not set(VERBS) <= set(row.verbs):
@@ -175,7 +178,7 @@ class StorageVersionMigratorController:
         """Sends an empty patch, which makes the server store the object again if its encoding has changed."""
         metadata = obj.metadata
         body = {"metadata": {"resourceVersion": metadata.resource_version}}
-        with ignoring(is_conflict, is_not_found):  # already rewritten or deleted
+        with ignoring_errors(is_conflict, is_not_found):  # already rewritten or deleted
             await self._client.patch(
                 row,
                 metadata.name,
@@ -206,7 +209,7 @@ class StorageVersionMigratorController:
         self, migration: StorageVersionMigration, type_: str, reason: str, message: str, value: str = "True"
     ) -> StorageVersionMigration:
         condition = Condition(type=type_, status=value, reason=reason, message=message)
-        now = from_seconds(self._environment.now())
+        now = time_from_unix_seconds(self._environment.now())
         conditions = set_condition(migration.status.conditions, condition, now)
         return replace(migration, status=replace(migration.status, conditions=conditions))
 
@@ -229,7 +232,7 @@ class StorageVersionMigratorController:
             "status": status,
             "reason": reason,
             "message": message.format(migration.metadata.name),
-            "lastTransitionTime": from_seconds(self._environment.now()),
+            "lastTransitionTime": time_from_unix_seconds(self._environment.now()),
             "observedGeneration": metadata.generation,
         }
         written: dict[str, Any] = {"conditions": [condition]}

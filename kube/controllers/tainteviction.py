@@ -10,7 +10,7 @@ from kube.api.helpers.taints import NO_EXECUTE, tolerates
 from kube.api.types.core_v1 import Node, ObjectReference, Pod, Taint, Toleration
 from kube.client.events import NORMAL
 from kube.client.keys import meta_namespace_key
-from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_keys_missing_from_cache
 from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX, evict_pod
 
@@ -51,14 +51,17 @@ class TaintEvictionController:
         self._meter = ControllerMetrics(environment.metrics, "taint_eviction_controller")
 
     def watches(self) -> Sequence[Watch[Any]]:
-        return (Watch(Node, self._keys_for_node), Watch(Pod, self._keys_for_pod, INDEX))
+        return (
+            Watch(Node, self._queue_keys_for_node_change),
+            Watch(Pod, self._queue_keys_for_pod_change, INDEX),
+        )
 
-    def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _queue_keys_for_node_change(self, old: Node | None, new: Node | None) -> Iterable[str]:
         if new is None or no_execute_taints(old) == no_execute_taints(new):
             return ()
         return [meta_namespace_key(pod) for pod in self._pods.by_index(BY_NODE, new.metadata.name)]
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         if new is None:
             assert old is not None
             key = meta_namespace_key(old)
@@ -74,7 +77,7 @@ class TaintEvictionController:
         return (meta_namespace_key(new),)
 
     def differences(self) -> Iterable[str]:
-        yield from describe_stale_keys(self._scheduled, self._pods)
+        yield from describe_keys_missing_from_cache(self._scheduled, self._pods)
         for key in self._scheduled:
             pod = self._pods.get_by_key(key)
             if pod is not None and not no_execute_taints(self._nodes.get("", pod.spec.node_name)):

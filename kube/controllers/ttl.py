@@ -17,7 +17,7 @@ does not change the TTL.
 """
 
 
-def select_ttl_step(step: int, nodes: int) -> int:
+def select_ttl_boundary_index(step: int, nodes: int) -> int:
     """Returns the index of the ``_STEPS`` entry for this node count. The ranges overlap, so the search starts
     at the current index ``step``.
     """
@@ -43,7 +43,7 @@ class TTLController:
         return (Watch(Node, self._keys_for_node),)
 
     def _keys_for_node(self, _: Node | None, new: Node | None) -> Iterable[str]:
-        before, self._step = self._step, select_ttl_step(self._step, len(self._nodes))
+        before, self._step = self._step, select_ttl_boundary_index(self._step, len(self._nodes))
         changed = self._nodes if self._step != before else () if new is None else (new,)
         names = [node.metadata.name for node in changed if not self._has_correct_ttl(node)]
         if self._step == 0:

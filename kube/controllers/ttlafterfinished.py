@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import Any
 
 from kube.api.types.batch_v1 import Job
-from kube.apimachinery.errors import ignoring, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_not_found
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.time import to_seconds
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
@@ -12,7 +12,7 @@ from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.job.conditions import COMPLETE, FAILED, find_true_condition
 
 
-def expires_at(job: Job) -> float | None:
+def get_job_expiry_time(job: Job) -> float | None:
     """Returns when the Job should be deleted, in seconds since the epoch, or None if no TTL is running."""
     ttl = job.spec.ttl_seconds_after_finished
     if ttl is None or job.metadata.deletion_timestamp is not None:
@@ -24,7 +24,7 @@ def expires_at(job: Job) -> float | None:
 
 
 def _keys_for_expiring_job(old: Job | None, new: Job | None) -> Iterable[str]:
-    return own_key(old, new) if new is not None and expires_at(new) is not None else ()
+    return own_key(old, new) if new is not None and get_job_expiry_time(new) is not None else ()
 
 
 class TTLAfterFinishedController:
@@ -47,7 +47,7 @@ class TTLAfterFinishedController:
         left = self._seconds_until_expiry(job)
         if job is None or left is None or left > 0:
             return Result(left)
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             # Read the Job again, because its TTL may have been extended since it was cached.
             job = await self._client.get(Job, job.metadata.name, namespace=job.metadata.namespace)
             left = self._seconds_until_expiry(job)
@@ -59,5 +59,5 @@ class TTLAfterFinishedController:
         return Result()
 
     def _seconds_until_expiry(self, job: Job | None) -> float | None:
-        end = None if job is None else expires_at(job)
+        end = None if job is None else get_job_expiry_time(job)
         return None if end is None else end - self._now()

@@ -9,7 +9,7 @@ from typing import Final
 _BLOCK: Final = 512
 
 
-def disk_usage(folder: Path) -> tuple[int, int]:
+def measure_disk_usage(folder: Path) -> tuple[int, int]:
     """Returns the bytes and inodes that a directory tree uses. Hard-linked files count once."""
     sizes = {}
     for place, folders, files in os.walk(folder):

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from kube.cri.programs.references import is_program_reference
+from kube.cri.programs.references import is_host_program_image
 from kube.cri.programs.rules import image_name_variants
 from kube.cri.wildcard import matches_wildcard
 
@@ -33,7 +33,7 @@ def find_host_image(rules: Iterable[HostImageRule], image: str) -> HostImageRule
     """Returns the first rule that matches the image's short or full name. For example, ``python:*`` matches
     ``docker.io/library/python``.
     """
-    if is_program_reference(image):
+    if is_host_program_image(image):
         return None
     names = {
         name.removeprefix(prefix)

@@ -257,7 +257,7 @@ class PodStatus(msgspec.Struct, frozen=True, gc=False):
     sandbox: PodSandboxStatus | None = None
     containers: tuple[ContainerStatus, ...] = ()
 
-    def find(self, name: str) -> ContainerStatus | None:
+    def find_container_status(self, name: str) -> ContainerStatus | None:
         for status in self.containers:
             if status.name == name:
                 return status
@@ -321,7 +321,7 @@ class RuntimeService(Protocol):
     def version(self) -> str: ...
 
     @property
-    def recursive_read_only(self) -> bool:
+    def supports_recursive_read_only(self) -> bool:
         """Whether mounts can have ``recursive_read_only``."""
 
     @property

@@ -20,7 +20,7 @@ POLL_INTERVAL: Final = 0.05
 _CHUNK_SIZE: Final = 1 << 20
 
 
-class LogFile:
+class ContainerLogFile:
     """Implements ClosableLog. Line numbers continue across log rotation.
 
     ``is_running`` returns whether the container may still write. ``sleep`` is the clock's sleep method.
@@ -58,7 +58,7 @@ class LogFile:
         self._file.seek(start)
         return self._file.read(size)
 
-    def line_numbers(self) -> range:
+    def available_line_range(self) -> range:
         if self._file is None:
             self._open()
         while piece := self._read_at(self._bytes_read, _CHUNK_SIZE):
@@ -79,7 +79,7 @@ class LogFile:
     async def wait_for_line(self, number: int) -> bool:
         while True:
             was_running = self._is_running()
-            if number < self.line_numbers().stop:
+            if number < self.available_line_range().stop:
                 return True
             if self._is_rotated():
                 self._first += len(self._ends) - 1

@@ -4,7 +4,7 @@ A "machine" is a node's set of mount, network, PID, IPC and UTS namespaces. Its 
 (``machine_init``) keeps them alive. When that process exits, the kernel kills all other processes and removes
 the mounts and network devices.
 
-To inspect a node, run ``nsenter --target PID --all`` with the PID from ``Machine.pid``.
+To inspect a node, run ``nsenter --target PID --all`` with the PID from ``NodeLinuxNamespaces.pid``.
 """
 
 import asyncio
@@ -24,7 +24,7 @@ from typing import Any, Final
 from kube.base.child_process import Process, start_process
 from kube.cri import machine_init
 from kube.cri.host import cgroups
-from kube.cri.host.programs import search_path
+from kube.cri.host.programs import get_executable_search_path
 from kube.cri.host.user_namespace import UNSHARE_USER_OPTIONS
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket, open_reply_pipe
@@ -85,7 +85,7 @@ class MachineError(RuntimeServiceError):
     """A program inside the node's namespaces failed. The message is its last line of output."""
 
 
-class Machine:
+class NodeLinuxNamespaces:
     """The Linux namespaces of one node. ``folder`` is the node's private directory. If a machine that uses
     this directory is still running, it is reused.
 
@@ -97,7 +97,7 @@ class Machine:
     """
 
     def __init__(
-        self, name: str, folder: Path, *, lasting: bool = False, within: "Machine | None" = None
+        self, name: str, folder: Path, *, lasting: bool = False, within: "NodeLinuxNamespaces | None" = None
     ) -> None:
         self.name = name
         self.folder = folder
@@ -137,12 +137,12 @@ class Machine:
         create the namespaces.
         """
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-        if await self._connect():
+        if await self._try_connect_to_init_process():
             if (self.root / _COMPLETE).exists():
                 return False
             await self.close()  # the previous process was killed during setup
         await self._start_init()
-        if not await self._connect():
+        if not await self._try_connect_to_init_process():
             raise MachineError("the node's init process has exited")
         try:
             await self.run(
@@ -156,7 +156,7 @@ class Machine:
             raise
         return True
 
-    async def _connect(self) -> bool:
+    async def _try_connect_to_init_process(self) -> bool:
         """Connects to the init process. If that process is shutting down, waits for it to exit and returns False."""
         try:
             connection = connect_unix_socket(self._socket_path)
@@ -210,7 +210,7 @@ class Machine:
         """The machine's root directory, as seen from this process."""
         return Path(f"/proc/{self.pid}/root")
 
-    def resolve_path(self, inside: Path | str) -> Path:
+    def to_host_path(self, inside: Path | str) -> Path:
         """Translates an absolute path inside the machine to a path that this process can open. Files under
         the machine's ``/run`` disappear when it stops. Raises OSError if the machine has stopped, because the
         translated path contains a PID that may have been reused.
@@ -237,7 +237,7 @@ class Machine:
         if not self.is_running:
             raise MachineError(MACHINE_STOPPED_MESSAGE)
         if "env" not in options:
-            options["env"] = {**os.environ, "PATH": search_path()}
+            options["env"] = {**os.environ, "PATH": get_executable_search_path()}
         if cwd != "/":  # nsenter has --wdns only since util-linux 2.38
             command = ("sh", "-c", 'cd "$0" && exec "$@"', str(cwd), *command)
         # List the namespaces instead of passing --all to nsenter, because unprivileged users can't enter a
@@ -298,7 +298,7 @@ class Machine:
             return await asyncio.shield(opening)
         except asyncio.CancelledError:
             # The thread can't be cancelled, so close its socket later.
-            opening.add_done_callback(_close_opened_socket)
+            opening.add_done_callback(_close_socket_from_future)
             raise
 
     def _request_socket(self, request: str) -> socket.socket:
@@ -313,7 +313,7 @@ class Machine:
         given.setblocking(False)
         return given
 
-    def disconnect(self) -> None:
+    def disconnect_from_init_process(self) -> None:
         """Closes the connection to the init process. A ``lasting`` machine keeps running until a later
         process reconnects and stops it.
         """
@@ -334,7 +334,7 @@ class Machine:
             await asyncio.to_thread(machine_init.remove_cgroups, self.cgroup)
 
 
-def _close_opened_socket(opened: "asyncio.Future[socket.socket]") -> None:
+def _close_socket_from_future(opened: "asyncio.Future[socket.socket]") -> None:
     if not opened.cancelled() and opened.exception() is None:
         opened.result().close()
 

@@ -52,7 +52,7 @@ def main() -> None:
         os.dup2(null, stream)
     connections: set[socket.socket] = set()
     try:
-        _serve(listener, connections, is_lasting=bool(lasting))
+        _serve_control_connections(listener, connections, is_lasting=bool(lasting))
     finally:
         # Keep the sockets open during cleanup, so that clients see EOF only after everything is removed.
         _stop_nested_machines()
@@ -61,7 +61,9 @@ def main() -> None:
         Path(place.name).unlink(missing_ok=True)
 
 
-def _serve(listener: socket.socket, connections: set[socket.socket], *, is_lasting: bool) -> None:
+def _serve_control_connections(
+    listener: socket.socket, connections: set[socket.socket], *, is_lasting: bool
+) -> None:
     while True:
         wait = None if connections or is_lasting else _FIRST_CONNECT_TIMEOUT
         ready, _, _ = select.select([listener, *connections], [], [], wait)

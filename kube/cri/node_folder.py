@@ -6,14 +6,14 @@ from pathlib import Path
 from tempfile import gettempdir, mkdtemp
 from typing import Final
 
-from kube.base.processes import has_exited, process_identity
+from kube.base.processes import has_process_exited, process_identity
 from kube.cri.machine import INIT_SOCKET_NAME, remove_machine_cgroups
 
 _PREFIX: Final = "kube-nodes-"
 _OWNER: Final = "process"
 
 
-class NodeDirectories:
+class NodeDirectoryRoot:
     """The parent directory of the nodes' files. If ``kept`` is given, that directory is used and survives a
     cluster restart. Otherwise, a temporary directory is used and deleted when the cluster stops.
     """
@@ -48,7 +48,7 @@ def _remove_abandoned_dirs() -> None:
     """Removes the node directories that crashed processes left behind, along with the cgroups of their nodes."""
     for folder in Path(gettempdir()).glob(f"{_PREFIX}*"):
         with suppress(OSError):
-            if has_exited((folder / _OWNER).read_text()):
+            if has_process_exited((folder / _OWNER).read_text()):
                 for listener in (
                     *folder.glob(f"*/{INIT_SOCKET_NAME}"),
                     *folder.glob(f"*/*/{INIT_SOCKET_NAME}"),

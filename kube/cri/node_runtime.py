@@ -23,9 +23,9 @@ from kube.cri.streaming import StreamingService
 
 if TYPE_CHECKING:
     from kube.cri.host_image_rules import HostImageRule
-    from kube.cri.machine import Machine
+    from kube.cri.machine import NodeLinuxNamespaces
     from kube.cri.network.node_network import NodeNetwork
-    from kube.cri.programs.runner import HostPrograms
+    from kube.cri.programs.runner import HostProgramRunner
     from kube.cri.registries import RegistrySettings
 
 TRIAL_LIMITS: Final = LinuxContainerConfig(
@@ -36,7 +36,7 @@ TRIAL_LIMITS: Final = LinuxContainerConfig(
 """The resource limits of the test container. They reveal whether the host's cgroups can enforce limits."""
 
 
-class NodeOptions(msgspec.Struct, frozen=True, kw_only=True):
+class NodeRuntimeOptions(msgspec.Struct, frozen=True, kw_only=True):
     """Options for a node's runtime. ``root`` is a host directory private to the node. After a crash, the next
     process recovers the node's state from it.
     """
@@ -54,7 +54,7 @@ class NodeOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The node's number, which determines its IP and so must be unique within the cluster."""
     network: "NodeNetwork"
     """The network that connects this process's nodes. It must already be started."""
-    programs: "HostPrograms | None" = None
+    programs: "HostProgramRunner | None" = None
     """The host programs that pods may run, if the user has configured any."""
     host_images: "tuple[HostImageRule, ...]" = ()
     """Rules that select the images that are not pulled, but use the host's files. Only the ``oci`` and
@@ -70,7 +70,7 @@ class NodeRuntime(Protocol):
     runtime: RuntimeService
     images: ImageService
     streams: StreamingService
-    machine: "Machine"
+    machine: "NodeLinuxNamespaces"
     """The node's Linux namespaces, where volumes are mounted and Service rules are installed."""
     cgroup_root: str
     """The parent of the kubelet's pod cgroups, relative to each controller's root. Empty if this process
@@ -81,7 +81,7 @@ class NodeRuntime(Protocol):
     its own.
     """
 
-    def resolv_conf(self) -> str:
+    def build_resolv_conf(self) -> str:
         """Returns the ``/etc/resolv.conf`` content for pods that use their node's name servers."""
 
     async def start(self) -> None:

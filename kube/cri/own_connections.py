@@ -26,7 +26,7 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
     library = ctypes.CDLL(None)
     ends = (library.getsockname, _pack_address(client)), (library.getpeername, _pack_address(server))
 
-    def is_client(descriptor: int) -> bool:
+    def is_client_end_of_connection(descriptor: int) -> bool:
         for call, wanted in ends:
             found, size = ctypes.create_string_buffer(_ADDRESS_BYTES), ctypes.c_uint32(_ADDRESS_BYTES)
             failed = call(descriptor, found, ctypes.byref(size))
@@ -34,7 +34,7 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
                 return False
         return True
 
-    return any(is_client(int(name)) for name in reversed(os.listdir("/dev/fd")))  # noqa: PTH208  # only the names are needed
+    return any(is_client_end_of_connection(int(name)) for name in reversed(os.listdir("/dev/fd")))  # noqa: PTH208  # only the names are needed
 
 
 def _pack_address(address: tuple[str, int]) -> bytes:

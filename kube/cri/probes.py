@@ -25,7 +25,7 @@ Dial = Callable[[str, int], Awaitable[Streams]]
 """A function that connects to a port of a pod. It raises OSError or RuntimeServiceError."""
 
 
-async def probe_port(probe: Probe, pod_ip: str, dial: Dial) -> tuple[bool, str]:
+async def run_network_probe(probe: Probe, pod_ip: str, dial: Dial) -> tuple[bool, str]:
     """Runs a network probe. Returns whether it succeeded, and its output."""
     seconds = probe.timeout_seconds or 1
     try:
@@ -58,7 +58,7 @@ async def http_get(action: HTTPGetAction, pod_ip: str, dial: Dial, purpose: str)
     url = f"{scheme}://{join_host_port(host, _parse_port(action.port))}{path}"
     for _ in range(MAX_REDIRECTS):
         try:
-            status, location = await _get_once(url, action.http_headers, dial, purpose)
+            status, location = await _send_single_http_get(url, action.http_headers, dial, purpose)
         except (OSError, EOFError) as error:
             raise OSError(f'Get "{url}": {error}') from None
         if not 300 <= status < 400 or not location:
@@ -70,7 +70,9 @@ async def http_get(action: HTTPGetAction, pod_ip: str, dial: Dial, purpose: str)
     raise ValueError(f"stopped after {MAX_REDIRECTS} redirects")
 
 
-async def _get_once(url: str, headers: tuple[HTTPHeader, ...], dial: Dial, purpose: str) -> tuple[int, str]:
+async def _send_single_http_get(
+    url: str, headers: tuple[HTTPHeader, ...], dial: Dial, purpose: str
+) -> tuple[int, str]:
     """Sends one GET request and returns the status and the Location header."""
     parts = urlsplit(url)
     is_secure = parts.scheme == "https"

@@ -52,7 +52,7 @@ class RegistrySettings(msgspec.Struct, frozen=True):
     def scheme(self, host: str) -> str:
         """Returns "http" or "https" for a registry host, which may include a port."""
         name = host.rpartition(":")[0] if host.rpartition(":")[2].isdigit() else host
-        if host in self.plain_http or name in self.plain_http or is_loopback(name.strip("[]")):
+        if host in self.plain_http or name in self.plain_http or is_loopback_registry(name.strip("[]")):
             return "http"
         return "https"
 
@@ -72,7 +72,7 @@ class RegistrySettings(msgspec.Struct, frozen=True):
         """Returns the content of a containerd ``hosts.toml`` that lists the same URLs as ``base_urls``."""
 
         def format_host_options(root: str) -> str:
-            is_local = is_loopback(urlsplit(root).hostname or "")
+            is_local = is_loopback_registry(urlsplit(root).hostname or "")
             return "override_path = true\n" + ("skip_verify = true\n" if is_local else "")
 
         *mirrors, own = self.base_urls(registry)
@@ -82,7 +82,7 @@ class RegistrySettings(msgspec.Struct, frozen=True):
         return f"server = {json.dumps(own)}\n{format_host_options(own)}{''.join(tables) or '[host]'}"
 
 
-def is_loopback(name: str) -> bool:
+def is_loopback_registry(name: str) -> bool:
     try:
         return name == "localhost" or ipaddress.ip_address(name).is_loopback
     except ValueError:

@@ -23,7 +23,7 @@ Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Dial = Callable[[str, int], Awaitable[Streams]]
 
 
-class _Target(NamedTuple):
+class _RelayTarget(NamedTuple):
     pod: str
     ip: str
     port: int
@@ -41,8 +41,8 @@ class PodPortRelay:
         self._dial = dial
         self._idle_seconds = idle_seconds
         self._tasks = TaskOwner("relay", on_error=lambda *_: None)  # on error, the connection just closes
-        self._servers: dict[_Target, asyncio.Server] = {}
-        self._timeouts: dict[_Target, asyncio.TimerHandle] = {}
+        self._servers: dict[_RelayTarget, asyncio.Server] = {}
+        self._timeouts: dict[_RelayTarget, asyncio.TimerHandle] = {}
 
     async def get_local_address(self, pod_ip: str, port: int, pod: str = "") -> tuple[str, int]:
         """Returns a local address that forwards to a pod's port. Raises RuntimeServiceError if the port is
@@ -60,7 +60,7 @@ class PodPortRelay:
         except OSError as error:
             raise RuntimeServiceError(f"dial tcp {pod_ip}:{port}: {error.strerror or error}") from None
         await _close_writer(writer)
-        target = _Target(pod or pod_ip, pod_ip, port)
+        target = _RelayTarget(pod or pod_ip, pod_ip, port)
         if target not in self._servers:
             server = await asyncio.start_server(partial(self._accept, target), _LOOPBACK, 0)
             if self._servers.setdefault(target, server) is not server:
@@ -84,20 +84,22 @@ class PodPortRelay:
             self._stop_listening(target)
         await self._tasks.aclose()
 
-    def _stop_listening(self, target: _Target) -> None:
+    def _stop_listening(self, target: _RelayTarget) -> None:
         self._servers.pop(target).close()
         self._timeouts.pop(target).cancel()
 
-    def _accept(self, target: _Target, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    def _accept(
+        self, target: _RelayTarget, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
         client, server = writer.get_extra_info("peername"), writer.get_extra_info("sockname")
 
-        async def dial() -> Streams:
+        async def dial_pod_if_own_client() -> Streams:
             # Check in a thread, because the process may have thousands of descriptors.
             if client is None or not await asyncio.to_thread(is_own_connection, client, server):
                 raise PermissionError("the client is another process")
             return await self._dial(target.ip, target.port)
 
-        start_proxy_task(self._tasks, (reader, writer), dial)
+        start_proxy_task(self._tasks, (reader, writer), dial_pod_if_own_client)
 
 
 class TCPProxy:
@@ -108,7 +110,7 @@ class TCPProxy:
         self._tasks = TaskOwner(name, on_error=lambda *_: None)  # on error, the connection just closes
         self._servers: list[asyncio.Server] = []
 
-    async def serve(self, listening: socket) -> None:
+    async def start_accepting(self, listening: socket) -> None:
         self._servers.append(await asyncio.start_server(self._accept, sock=listening))
 
     async def aclose(self) -> None:

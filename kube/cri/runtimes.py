@@ -8,12 +8,12 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final, NamedTuple
 
-from kube.base.extras import install_command
+from kube.base.extras import build_pip_install_command
 from kube.cri.host import cgroups, programs
 from kube.cri.host.diagnosis import diagnose_failure, require_cap_sys_admin
 from kube.cri.host.finding import HostFinding, UnsupportedHostError, is_root, suggest_running_as_root
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
-from kube.cri.node_runtime import NodeOptions, NodeRuntime
+from kube.cri.node_runtime import NodeRuntime, NodeRuntimeOptions
 
 SIMULATED: Final = "simulated"
 AUTO: Final = "auto"
@@ -47,7 +47,7 @@ class RuntimeCheckResult(NamedTuple):
     finding: HostFinding
 
 
-def create_node_runtime(name: str, options: NodeOptions) -> NodeRuntime:
+def create_node_runtime(name: str, options: NodeRuntimeOptions) -> NodeRuntime:
     return import_module(_MODULES[name]).make(options)  # type: ignore[no-any-return]  # imported dynamically
 
 
@@ -92,7 +92,7 @@ async def check_runtime(name: str, folder: Path | None = None) -> RuntimeCheckRe
     )
     if programs.find_missing_programs("nft"):
         found += "; without nft, pods have no outbound connections, no host ports and no NetworkPolicies"
-        return RuntimeCheckResult(True, programs.suggest_install(found, "nft"))
+        return RuntimeCheckResult(True, programs.suggest_package_install(found, "nft"))
     return RuntimeCheckResult(True, HostFinding(found))
 
 
@@ -113,7 +113,7 @@ async def _run_test_container(name: str, parent: Path | None) -> str:
         if error.name != "grpc":
             raise
         raise UnsupportedHostError(
-            HostFinding("Python lacks grpcio", "Install it", install_command("grpcio"))
+            HostFinding("Python lacks grpcio", "Install it", build_pip_install_command("grpcio"))
         ) from None
     if parent is not None:
         await asyncio.to_thread(parent.mkdir, parents=True, exist_ok=True)

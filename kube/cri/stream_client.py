@@ -95,12 +95,12 @@ async def _run_receive_loop(channels: SpdyChannels) -> None:
         await channels.run()
 
 
-async def run_command(channels: SpdyChannels, terminal: Terminal) -> int:
+async def run_remote_command(channels: SpdyChannels, terminal: Terminal) -> int:
     """Connects the terminal to a command or container until it exits, and returns the exit code.
 
     Raises ConnectionError, or RuntimeServiceError with the server's message if the command could not run.
     """
-    error = await channels.open({"streamtype": "error"})
+    error = await channels.open_channel({"streamtype": "error"})
     lost: list[BaseException] = []
 
     def on_task_error(_: object, why: BaseException) -> None:
@@ -108,15 +108,15 @@ async def run_command(channels: SpdyChannels, terminal: Terminal) -> int:
         error.feed_eof()
 
     async with TaskOwner("command", on_error=on_task_error) as tasks:
-        typed = await channels.open({"streamtype": "stdin"}) if terminal.has_stdin else None
+        typed = await channels.open_channel({"streamtype": "stdin"}) if terminal.has_stdin else None
         outputs = []
         for name in ("stdout",) if terminal.is_tty else ("stdout", "stderr"):
-            printed = await channels.open({"streamtype": name})
+            printed = await channels.open_channel({"streamtype": name})
             outputs.append(
                 tasks.start(_copy_to_terminal(printed, terminal, error=name == "stderr"), name=name)
             )
         if terminal.is_tty:
-            sizes = await channels.open({"streamtype": "resize"})
+            sizes = await channels.open_channel({"streamtype": "resize"})
             tasks.start(_copy_to_channel(lambda: _next_resize_message(terminal), sizes), name="resize")
         if typed is not None:  # start stdin last, or large input would block the other channels
             tasks.start(_copy_to_channel(terminal.read, typed), name="stdin")
@@ -179,8 +179,8 @@ async def forward_port(
     Raises ConnectionError, or RuntimeServiceError with the server's message if nothing listens on the port.
     """
     headers = {"port": str(port), "requestid": "0"}
-    error = await channels.open({"streamtype": "error", **headers})
-    data = await channels.open({"streamtype": "data", **headers})
+    error = await channels.open_channel({"streamtype": "error", **headers})
+    data = await channels.open_channel({"streamtype": "data", **headers})
     await error.close()
     async with TaskOwner("port-forward") as tasks:
         tasks.start(_copy_to_channel(lambda: reader.read(32 * 1024), data), name="send")

@@ -23,7 +23,7 @@ class LogLine(NamedTuple):
 class ContainerLog(Protocol):
     """The log of one run of a container. Lines are numbered from 0 in chronological order."""
 
-    def line_numbers(self) -> range:
+    def available_line_range(self) -> range:
         """Returns the range of line numbers that can be read now. The oldest lines may have been dropped."""
 
     def read_line(self, number: int) -> LogLine: ...

@@ -15,8 +15,8 @@ from kube.apimachinery.errors import ApiError, generic_server_response
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.yaml.writer import write
-from kube.base.cost import spend
-from kube.base.offload import offload
+from kube.base.cost import charge_loop_work_budget
+from kube.base.offload import run_in_thread_if_slow
 from kube.client.typed import TypedClient
 
 SECRETS: Final = "/secrets"
@@ -64,7 +64,7 @@ def listable_resources(table: ResourceTable) -> list[Resource]:
     """Returns the stored resources that support list, each in its preferred version."""
     found: dict[str, Resource] = {}
     for group, version in table.group_versions():
-        for resource in table.in_group_version(group, version):
+        for resource in table.resources_in_group_version(group, version):
             if resource.stored and "list" in resource.verbs:
                 found.setdefault(resource.storage_prefix, resource)
     return list(found.values())
@@ -123,7 +123,7 @@ async def describe_object(
     dependents = tuple(islice(family.walk_dependents(meta.uid, {meta.uid}), MAX_DEPENDENTS + 1))
     if len(dependents) > MAX_DEPENDENTS:
         notes.append(f"These are the first {MAX_DEPENDENTS} dependents.")
-    yaml, status = await offload(_render_yaml_and_status, obj)
+    yaml, status = await run_in_thread_if_slow(_render_yaml_and_status, obj)
     return ObjectDescription(
         yaml=yaml,
         status=status,
@@ -137,7 +137,7 @@ def _render_yaml_and_status(obj: Any) -> tuple[str, Any]:
     """Returns an object's YAML and its status. The YAML omits managed fields and Secret values."""
     is_secret = isinstance(obj, Secret)
     encoded = encode(mask_annotations(obj) if is_secret else obj)
-    spend(5 * len(encoded))
+    charge_loop_work_budget(5 * len(encoded))
     tree = msgspec.json.decode(encoded)
     tree["metadata"].pop("managedFields", None)
     if is_secret and obj.data:

@@ -35,7 +35,7 @@ from kube.base.chance import SeededRandom
 from kube.dashboard import objects
 from kube.why.answer import PodAnswer, why
 from kube.why.evidence import Finding
-from kube.why.summary import Summary, summarize
+from kube.why.summary import SchedulingDecisionSummary, summarize_scheduling_decision
 
 HOST: Final = "127.0.0.1"
 _TYPES: Final = {
@@ -67,7 +67,7 @@ class WhyResponse(msgspec.Struct, frozen=True):
 
     pod: PodAnswer | None
     deleted: tuple[Finding, ...]
-    decision: Summary | None
+    decision: SchedulingDecisionSummary | None
 
 
 class Dashboard:
@@ -85,9 +85,9 @@ class Dashboard:
         self._files["/"] = self._files["/index.html"]
         self._routes = {
             "/why": self._handle_why,
-            "/kinds": self._handle_kinds,
-            "/object": self._handle_object,
-            objects.SECRETS: self._handle_secrets,
+            "/kinds": self._handle_list_kinds,
+            "/object": self._handle_describe_object,
+            objects.SECRETS: self._handle_list_secrets,
         }
         self._server = Server(self.handle, host=HOST, tls=None)
 
@@ -138,14 +138,14 @@ class Dashboard:
             raise service_unavailable("the API server is not running")
         return await self._cluster.loopback.instance.handler(request)
 
-    async def _handle_kinds(self, query: Query) -> object:
+    async def _handle_list_kinds(self, query: Query) -> object:
         return await objects.list_kinds(self._cluster.reader, first_query_value(query, "namespace"))
 
-    async def _handle_object(self, query: Query) -> object:
+    async def _handle_describe_object(self, query: Query) -> object:
         named = [first_query_value(query, key) for key in ("group", "kind", "namespace", "name")]
         return await objects.describe_object(self._cluster.reader, *named)
 
-    async def _handle_secrets(self, _: Query) -> object:
+    async def _handle_list_secrets(self, _: Query) -> object:
         maker = TableBuilder(printer_for("", "Secret"), "Metadata", "v1")
         now = self._cluster.system.clock.now()
         secrets = await self._cluster.reader.list(Secret)
@@ -164,6 +164,6 @@ class Dashboard:
         )
         pod, summary = answer.pod, None
         if pod is not None and pod.decision is not None:
-            summary = summarize(pod.decision)
+            summary = summarize_scheduling_decision(pod.decision)
             pod = msgspec.structs.replace(pod, decision=None)
         return WhyResponse(pod, answer.deleted, summary)

@@ -27,7 +27,7 @@ _CACHED: Final = frozenset({dns.rcode.NOERROR, dns.rcode.NXDOMAIN})
 class Cache:
     def __init__(self) -> None:
         self._answers: LruCache[Question, tuple[Message, float, int]] = LruCache(
-            CAPACITY, MAX_BYTES, _entry_size
+            CAPACITY, MAX_BYTES, _cache_entry_bytes
         )
         """Maps each question to (response, expiry time, size)."""
 
@@ -55,5 +55,5 @@ class Cache:
             )
 
 
-def _entry_size(_: Question, entry: tuple[Message, float, int]) -> int:
+def _cache_entry_bytes(_: Question, entry: tuple[Message, float, int]) -> int:
     return entry[2]

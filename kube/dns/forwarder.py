@@ -24,7 +24,7 @@ SERVER_SECONDS: Final = 2.0
 MAX_CONCURRENT: Final = 1000
 
 
-class Forwarder:
+class UpstreamDnsForwarder:
     def __init__(self, servers: Sequence[Address], clock: Clock) -> None:
         """The servers are tried in order until one responds."""
         self._servers = servers

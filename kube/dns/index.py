@@ -18,7 +18,7 @@ Key = tuple[str, str]
 """The namespace and the name of a Service."""
 
 
-class Port(NamedTuple):
+class NamedPort(NamedTuple):
     """A Service or endpoint port. Its name and protocol are in lower case."""
 
     name: str
@@ -26,22 +26,22 @@ class Port(NamedTuple):
     number: int
 
 
-_NO_PORT: Final = Port("", "", 0)
+_NO_PORT: Final = NamedPort("", "", 0)
 
 
-class Endpoints(NamedTuple):
+class ReadySliceEndpoints(NamedTuple):
     """The ready endpoints of one EndpointSlice."""
 
     hosts: Mapping[str, Sequence[str]]
     """Maps each host name to its IPs."""
-    ports: Sequence[Port]
+    ports: Sequence[NamedPort]
 
 
 class ClusterDNSIndex:
     def __init__(self) -> None:
         self.services: dict[Key, Service] = {}
         self.namespaces: set[str] = set()
-        self._slices: dict[Key, dict[str, Endpoints]] = {}
+        self._slices: dict[Key, dict[str, ReadySliceEndpoints]] = {}
         """The endpoints of each Service, keyed by EndpointSlice name."""
         self._cluster_ips: dict[str, Key] = {}
         self._endpoint_names: dict[str, dict[tuple[Key, str], str]] = {}
@@ -49,7 +49,7 @@ class ClusterDNSIndex:
         self._pods: dict[Key, int] = {}
         """Counts the pods for each (namespace, IP). Host-network pods share an IP."""
 
-    def endpoints(self, service: Key) -> Iterator[Endpoints]:
+    def endpoints(self, service: Key) -> Iterator[ReadySliceEndpoints]:
         yield from self._slices.get(service, {}).values()
 
     def reverse_lookup(self, ip: str) -> list[str]:
@@ -67,7 +67,7 @@ class ClusterDNSIndex:
 
     # Informer handlers. ``old`` is None for a created object, and ``new`` is None for a deleted object.
 
-    def service_changed(self, old: Service | None, new: Service | None) -> None:
+    def on_service_changed(self, old: Service | None, new: Service | None) -> None:
         if old is not None:
             key = old.metadata.namespace, old.metadata.name
             del self.services[key]
@@ -80,7 +80,7 @@ class ClusterDNSIndex:
             self._cluster_ips |= dict.fromkeys(normalize_ips(new.spec.cluster_ips), key)
 
     def endpoint_slice_changed(self, old: EndpointSlice | None, new: EndpointSlice | None) -> None:
-        if old is not None and (service := _service_key(old)) in self._slices:
+        if old is not None and (service := _owning_service_key(old)) in self._slices:
             slices = self._slices[service]
             hosts = slices.pop(old.metadata.name).hosts
             for ip in {ip for ips in hosts.values() for ip in ips}:  # several endpoints may share an IP
@@ -91,36 +91,36 @@ class ClusterDNSIndex:
             if not slices:
                 del self._slices[service]
         if new is not None:
-            service, found = _service_key(new), _ready_endpoints(new)
+            service, found = _owning_service_key(new), _extract_ready_endpoints(new)
             self._slices.setdefault(service, {})[new.metadata.name] = found
             for host, host_ips in found.hosts.items():
                 for ip in host_ips:
                     self._endpoint_names.setdefault(ip, {})[service, new.metadata.name] = host
 
-    def namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:
+    def on_namespace_changed(self, old: Namespace | None, new: Namespace | None) -> None:
         if old is not None:
             self.namespaces.discard(old.metadata.name)
         if new is not None:
             self.namespaces.add(new.metadata.name)
 
     def pod_changed(self, old: Pod | None, new: Pod | None) -> None:
-        for key in _pod_keys(old):
+        for key in _pod_namespace_ip_keys(old):
             self._pods[key] -= 1
             if not self._pods[key]:
                 del self._pods[key]
-        for key in _pod_keys(new):
+        for key in _pod_namespace_ip_keys(new):
             self._pods[key] = self._pods.get(key, 0) + 1
 
 
-def _service_key(endpoints: EndpointSlice) -> Key:
+def _owning_service_key(endpoints: EndpointSlice) -> Key:
     return endpoints.metadata.namespace, endpoints.metadata.labels.get(SERVICE_NAME, "")
 
 
-def _pod_keys(pod: Pod | None) -> list[Key]:
+def _pod_namespace_ip_keys(pod: Pod | None) -> list[Key]:
     return [] if pod is None else [(pod.metadata.namespace, each.ip) for each in pod.status.pod_ips]
 
 
-def _ready_endpoints(found: EndpointSlice) -> Endpoints:
+def _extract_ready_endpoints(found: EndpointSlice) -> ReadySliceEndpoints:
     """Returns a slice's ready endpoints. Unknown readiness counts as ready. FQDN slices yield no addresses."""
     hosts: dict[str, list[str]] = {}
     for endpoint in () if found.address_type == "FQDN" else found.endpoints:
@@ -128,12 +128,14 @@ def _ready_endpoints(found: EndpointSlice) -> Endpoints:
             for ip in dict.fromkeys(normalize_ips(endpoint.addresses)):
                 hosts.setdefault(endpoint.hostname or hostname_from_ip(ip), []).append(ip)
     ports = [normalize_port(each.name, each.protocol, each.port) for each in found.ports]
-    return Endpoints(hosts, ports or (_NO_PORT,))
+    return ReadySliceEndpoints(hosts, ports or (_NO_PORT,))
 
 
-def normalize_port(name: str | None, protocol: str | None, number: int | None) -> Port:
+def normalize_port(name: str | None, protocol: str | None, number: int | None) -> NamedPort:
     """Builds a Port. A missing or out-of-range port number becomes 0."""
-    return Port(name or "", (protocol or "").lower(), number if number and 0 < number <= _MAX_PORT else 0)
+    return NamedPort(
+        name or "", (protocol or "").lower(), number if number and 0 < number <= _MAX_PORT else 0
+    )
 
 
 def hostname_from_ip(ip: str) -> str:

@@ -17,15 +17,19 @@ from dns.message import Message
 from dns.name import Name
 
 from kube.dns import messages
-from kube.dns.forwarder import Forwarder
+from kube.dns.forwarder import UpstreamDnsForwarder
 from kube.dns.zone import Zone
 
 _WHOLE_ZONES: Final = frozenset({dns.rdatatype.AXFR, dns.rdatatype.IXFR})
 
 
-class Responder:
+class DnsQueryResponder:
     def __init__(
-        self, zone: Zone, forwarder: Forwarder, chance: random.Random, is_complete: Callable[[], bool]
+        self,
+        zone: Zone,
+        forwarder: UpstreamDnsForwarder,
+        chance: random.Random,
+        is_complete: Callable[[], bool],
     ) -> None:
         """``is_complete`` returns whether the zone has loaded all Services. Until then, unknown names get
         SERVFAIL instead of NXDOMAIN.

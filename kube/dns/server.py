@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from typing import Any, Final, Protocol
 
-from kube.base.acceptor import Acceptor
+from kube.base.acceptor import ConnectionAcceptor
 from kube.base.logging import get_logger
 from kube.base.streams import write_and_drain
 from kube.base.tasks import TaskOwner
@@ -26,7 +26,7 @@ class QueryHandler(Protocol):
         """Returns the response to a message, or b"" if no response should be sent."""
 
 
-def make_listener(host: str, port: int) -> Listen:
+def make_socket_binder(host: str, port: int) -> Listen:
     """Returns a Listen function for a local address. With port 0, a free port is chosen."""
 
     async def listen(kind: socket.SocketKind) -> Sequence[socket.socket]:
@@ -49,7 +49,7 @@ def make_listener(host: str, port: int) -> Listen:
 class DnsServer:
     def __init__(self, respond: QueryHandler) -> None:
         self._respond = respond
-        self._acceptor = Acceptor(self._create_tcp_protocol)
+        self._acceptor = ConnectionAcceptor(self._create_tcp_protocol)
         self._packets: list[asyncio.DatagramTransport] = []
         self._tasks = TaskOwner(
             "DNS server", on_error=lambda _, error: _LOG.error("a query failed", exc_info=error)

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from kube.api.types.core_v1 import Service
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.apimachinery.errors import ignoring, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_not_found
 from kube.client.typed import TypedClient
 
 NAMESPACE: Final = "kube-system"
@@ -17,18 +17,18 @@ _MANAGER: Final = "cluster-dns"
 _PORTS: Final = (("dns", "UDP"), ("dns-tcp", "TCP"))
 
 
-def cluster_ip(service_cidr: str) -> str:
+def dns_service_ip(service_cidr: str) -> str:
     """Returns the tenth address of the Service CIDR, like kubeadm's GetDNSIP."""
     return str(ip_network(service_cidr)[10])
 
 
 async def publish_dns_service(client: TypedClient, service_ip: str, server: tuple[str, int]) -> None:
     """Points the ``kube-dns`` Service at ``server``, unless the Service already selects pods. Raises ApiError."""
-    with ignoring(is_not_found):
+    with ignoring_errors(is_not_found):
         if (await client.get(Service, NAME, namespace=NAMESPACE)).spec.selector:
             return
     for kind, body in (
-        (Service, _service_manifest(service_ip)),
+        (Service, _build_dns_service_manifest(service_ip)),
         (EndpointSlice, _endpoint_slice_manifest(*server)),
     ):
         await client.patch(
@@ -36,7 +36,7 @@ async def publish_dns_service(client: TypedClient, service_ip: str, server: tupl
         )
 
 
-def _service_manifest(service_ip: str) -> Mapping[str, Any]:
+def _build_dns_service_manifest(service_ip: str) -> Mapping[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "Service",

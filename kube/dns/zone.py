@@ -9,7 +9,7 @@ from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from kube.api.validation.checks import normalize_ips
-from kube.dns.index import ClusterDNSIndex, Key, Port, normalize_port
+from kube.dns.index import ClusterDNSIndex, Key, NamedPort, normalize_port
 
 VERSION: Final = "1.1.0"
 TTL: Final = 30
@@ -40,7 +40,7 @@ class Answer(NamedTuple):
     """An external CNAME target that must be resolved upstream to complete the answer."""
 
 
-class Target(NamedTuple):
+class ResolvedAddress(NamedTuple):
     """An IP and port that a name resolves to. The port is 0 if it does not apply."""
 
     name: str
@@ -67,7 +67,7 @@ class Zone:
         while (labels := self._labels_before_cluster_domain(name)) is not None:
             alias = self._find_external_name(labels)
             if not alias:
-                return self._build_answer(name, labels, kind, chain)
+                return self._build_dns_answer(name, labels, kind, chain)
             chain.append(Record(name, "CNAME", TTL, (alias,)))
             if kind == "CNAME" or len(chain) == _LONGEST_CHAIN:
                 return Answer(chain)
@@ -89,7 +89,7 @@ class Zone:
                     return service.spec.external_name.removesuffix(".").lower()
         return ""
 
-    def _build_answer(self, name: str, labels: list[str], kind: str, chain: list[Record]) -> Answer:
+    def _build_dns_answer(self, name: str, labels: list[str], kind: str, chain: list[Record]) -> Answer:
         targets = self._resolve_targets(labels)
         found: Sequence[Record] = ()
         additional: Sequence[Record] = ()
@@ -116,7 +116,7 @@ class Zone:
         server, mailbox = f"ns.dns.{self._domain}", f"hostmaster.{self._domain}"
         return Record(self._domain, "SOA", TTL, (server, mailbox, self.serial, 7200, 1800, 86400, TTL))
 
-    def _resolve_targets(self, labels: list[str]) -> Sequence[Target] | None:
+    def _resolve_targets(self, labels: list[str]) -> Sequence[ResolvedAddress] | None:
         """Returns the addresses for a name, or None if the name does not exist."""
         match labels:
             case [] | ["svc"] | ["pod"] | ["dns"] | ["dns-version"]:
@@ -138,16 +138,16 @@ class Zone:
                 return self._resolve_service((namespace, name), wanted=wanted)
         return None
 
-    def _resolve_pod(self, namespace: str, dashed: str) -> Sequence[Target] | None:
+    def _resolve_pod(self, namespace: str, dashed: str) -> Sequence[ResolvedAddress] | None:
         is_ipv4 = dashed.count("-") == 3 and "--" not in dashed
         ip = dashed.replace("-", "." if is_ipv4 else ":")
         if not _is_address(ip) or (self._verify_pods and not self._index.has_pod(namespace, ip)):
             return None
-        return (Target("", ip, 0),)
+        return (ResolvedAddress("", ip, 0),)
 
     def _resolve_service(
         self, key: Key, *, host: str = "", wanted: tuple[str, str] = ("", "")
-    ) -> Sequence[Target] | None:
+    ) -> Sequence[ResolvedAddress] | None:
         """Returns a Service's addresses, filtered by ``wanted`` (port name, protocol). Returns None if the
         name does not exist, as for a headless Service without ready endpoints.
         """
@@ -158,12 +158,12 @@ class Zone:
         if not host and spec.cluster_ip != "None":
             ports = [normalize_port(each.name, each.protocol, each.port) for each in spec.ports]
             return [
-                Target(name, ip, port.number)
+                ResolvedAddress(name, ip, port.number)
                 for port in _filter_ports(ports, wanted)
                 for ip in normalize_ips(spec.cluster_ips)
             ] or None
         return [
-            Target(f"{each}.{name}", ip, port.number)
+            ResolvedAddress(f"{each}.{name}", ip, port.number)
             for endpoints in self._index.endpoints(key)
             for port in _filter_ports(endpoints.ports, wanted)
             for each in ((host,) if host else endpoints.hosts)
@@ -171,12 +171,12 @@ class Zone:
         ] or None
 
 
-def _filter_ports(ports: Sequence[Port], wanted: tuple[str, str]) -> list[Port]:
+def _filter_ports(ports: Sequence[NamedPort], wanted: tuple[str, str]) -> list[NamedPort]:
     name, protocol = wanted
     return [each for each in ports if name in {"", each.name} and protocol in {"", each.protocol}]
 
 
-def _srv_records(name: str, targets: Sequence[Target]) -> tuple[list[Record], list[Record]]:
+def _srv_records(name: str, targets: Sequence[ResolvedAddress]) -> tuple[list[Record], list[Record]]:
     """Returns the SRV records and the address records of their targets. All SRV records have the same
     priority and share a total weight of 100.
     """

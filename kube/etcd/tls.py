@@ -31,10 +31,10 @@ class TLSFiles(msgspec.Struct, frozen=True):
         return self._load_certificates(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT))
 
     def _load_certificates(self, context: ssl.SSLContext) -> ssl.SSLContext:
-        pem.relax_verification(context)
+        pem.allow_go_compatible_cert_chains(context)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         try:
-            pem.load_chain(context, self.cert_file.read_bytes(), self.key_file.read_bytes())
+            pem.load_cert_chain_from_pem(context, self.cert_file.read_bytes(), self.key_file.read_bytes())
         except (pem.PEMError, OSError) as error:
             why = f"not a valid certificate and key: {error}"
             raise AddressError(f"{self.cert_file} and {self.key_file} are {why}") from None

@@ -12,7 +12,7 @@ RESTART_BACKOFF_RESET: Final = 600.0
 """A container's back-off resets after this many seconds without a restart."""
 
 
-class Backoff:
+class PerKeyBackoff:
     """Per-key back-off. A key resets after ``forgotten`` seconds without a failure, by default twice the maximum."""
 
     def __init__(

@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from kube.api.helpers.resource_names import is_integer
+from kube.api.helpers.resource_names import is_integer_resource
 from kube.api.types.core_v1 import NodeStatus, Taint
 from kube.apimachinery import names
 from kube.apimachinery.meta.struct import EMPTY_MAP
@@ -145,7 +145,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
                 else:
                     if nano < 0:
                         yield f"{field} of {resource} is negative: {amount}"
-                    if nano % NANO and is_integer(resource):
+                    if nano % NANO and is_integer_resource(resource):
                         yield f"{field} of {resource} is not a whole number: {amount}"
         for key, value in self.labels.items():
             yield from (
@@ -167,7 +167,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
                 yield f"pod_cidr: {error}"
 
 
-class SteadyNodeConfig(KubeletConfig, frozen=True, kw_only=True):
+class NeverFailingNodeConfig(KubeletConfig, frozen=True, kw_only=True):
     """The configuration of a simulated node that never fails. The node sends a heartbeat only when its status
     changes. A cluster that is created with such configurations in ``nodes`` does not monitor the heartbeats.
 
@@ -176,7 +176,7 @@ class SteadyNodeConfig(KubeletConfig, frozen=True, kw_only=True):
     """
 
 
-def node_number(name: str) -> int | None:
+def parse_generated_node_number(name: str) -> int | None:
     """Returns the number in a generated node name such as ``node-3``, or None for other names."""
     digits = name.removeprefix(NODE_PREFIX)
     return int(digits) if name.startswith(NODE_PREFIX) and digits.isdecimal() and digits.isascii() else None

@@ -51,7 +51,7 @@ def container_field_path(spec: PodSpec, container: str) -> str:
     return f"spec.{field}{{{container}}}"
 
 
-def node_reference(node: Node) -> ObjectReference:
+def build_node_reference(node: Node) -> ObjectReference:
     return ObjectReference(kind="Node", api_version="v1", name=node.metadata.name, uid=node.metadata.uid)
 
 

@@ -6,7 +6,7 @@ from typing import Any, Protocol
 
 from kube.api.types.core_v1 import Pod
 from kube.base.logging import Logger
-from kube.base.timers import Timer, Timers
+from kube.base.timers import Timer, TimerScheduler
 
 BackgroundRunner = Callable[[Coroutine[Any, Any, None], str], None]
 """Runs a coroutine as a named task of the pod's worker, and syncs the pod again when it is done."""
@@ -17,7 +17,7 @@ class Host(Protocol):
     def log(self) -> Logger: ...
 
     @property
-    def stopping(self) -> bool:
+    def is_stopping(self) -> bool:
         """Whether the kubelet is stopping and cannot start new tasks. Callbacks check this first."""
 
     def start(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
@@ -27,14 +27,14 @@ class Host(Protocol):
         """Calls a function after ``seconds``, unless the kubelet has stopped by then."""
 
     @property
-    def timers(self) -> Timers:
+    def timers(self) -> TimerScheduler:
         """The process-wide timers."""
 
 
-class WorkerHost(Host, Protocol):
+class PodWorkerHost(Host, Protocol):
     """The kubelet operations that pod workers can call."""
 
-    async def read_node(self) -> None:
+    async def refetch_node(self) -> None:
         """Fetches the Node again, because the cached version may be stale. Raises ApiError."""
 
     def pods(self) -> list[Pod]:

@@ -33,7 +33,7 @@ class ChangeTracker:
         self._servers: dict[_Key, dict[ServicePortName, VirtualServer]] = {}
         self._changed: dict[_Key, None] = {}
 
-    def service_changed(self, old: Service | None, new: Service | None) -> None:
+    def on_service_changed(self, old: Service | None, new: Service | None) -> None:
         service = old if new is None else new
         assert service is not None
         key = service.metadata.namespace, service.metadata.name
@@ -47,17 +47,17 @@ class ChangeTracker:
         """Records an EndpointSlice change. A slice can move to another Service, and a slice without the
         service-name label is ignored.
         """
-        if old is not None and (key := _service_key(old)) is not None:
+        if old is not None and (key := _service_key_of_endpoint_slice(old)) is not None:
             slices = self._slices.get(key, {})
             slices.pop(old.metadata.name, None)
             if not slices:
                 self._slices.pop(key, None)
             self._changed[key] = None
-        if new is not None and (key := _service_key(new)) is not None:
+        if new is not None and (key := _service_key_of_endpoint_slice(new)) is not None:
             self._slices.setdefault(key, {})[new.metadata.name] = new
             self._changed[key] = None
 
-    def zone_changed(self, zone: str) -> None:
+    def on_zone_changed(self, zone: str) -> None:
         if zone != self.zone:
             self.zone = zone
             self._changed.update(dict.fromkeys(self._services))
@@ -74,7 +74,7 @@ class ChangeTracker:
         self._changed.clear()
         return found
 
-    def servers(self) -> dict[ServicePortName, VirtualServer]:
+    def all_virtual_servers(self) -> dict[ServicePortName, VirtualServer]:
         """All virtual servers as of the last call of ``pop_changes``."""
         return {name: server for servers in self._servers.values() for name, server in servers.items()}
 
@@ -92,6 +92,6 @@ class ChangeTracker:
         }
 
 
-def _service_key(piece: EndpointSlice) -> _Key | None:
+def _service_key_of_endpoint_slice(piece: EndpointSlice) -> _Key | None:
     name = piece.metadata.labels.get(SERVICE_NAME)
     return (piece.metadata.namespace, name) if name else None

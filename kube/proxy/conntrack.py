@@ -29,7 +29,7 @@ _MATCH_PROTO_NUM: Final = 1 << 3
 _BUFFER: Final = 1 << 16
 
 
-class Flow(NamedTuple):
+class ConntrackFlow(NamedTuple):
     original: bytes
     """The tuple of the client's packets, which identifies the flow."""
     number: bytes
@@ -54,34 +54,34 @@ def delete_stale_udp_flows(
             stale.append(flow)
     for flow in stale:
         body = _encode_attribute(_TUPLE_ORIG | _NESTED, flow.original) + _encode_attribute(_ID, flow.number)
-        netlink.send(_encode_message(_DELETE, _REQUEST | _ACK, version, body))
-        for _ in _read_responses(netlink):
+        netlink.send(_encode_netlink_message(_DELETE, _REQUEST | _ACK, version, body))
+        for _ in _read_netlink_responses(netlink):
             pass
     return len(stale)
 
 
-def _list_udp_flows(netlink: socket.socket, version: int) -> Iterator[Flow]:
+def _list_udp_flows(netlink: socket.socket, version: int) -> Iterator[ConntrackFlow]:
     protocol = _encode_attribute(
         _TUPLE_PROTO | _NESTED, _encode_attribute(_PROTO_NUM, bytes([socket.IPPROTO_UDP]))
     )
     match = _encode_attribute(_FILTER | _NESTED, _encode_attribute(1, struct.pack("=I", _MATCH_PROTO_NUM)))
     body = _encode_attribute(_TUPLE_ORIG | _NESTED, protocol) + match
-    netlink.send(_encode_message(_GET, _REQUEST | _DUMP, version, body))
-    for entry in _read_responses(netlink):
+    netlink.send(_encode_netlink_message(_GET, _REQUEST | _DUMP, version, body))
+    for entry in _read_netlink_responses(netlink):
         found = dict(_parse_attributes(entry[4:]))
-        service = _parse_tuple_address(found[_TUPLE_ORIG], _IP_DST[version], _PROTO_DST_PORT)
-        endpoint = _parse_tuple_address(found[_TUPLE_REPLY], _IP_SRC[version], _PROTO_SRC_PORT)
-        yield Flow(found[_TUPLE_ORIG], found[_ID], service, endpoint)
+        service = _parse_conntrack_tuple_address(found[_TUPLE_ORIG], _IP_DST[version], _PROTO_DST_PORT)
+        endpoint = _parse_conntrack_tuple_address(found[_TUPLE_REPLY], _IP_SRC[version], _PROTO_SRC_PORT)
+        yield ConntrackFlow(found[_TUPLE_ORIG], found[_ID], service, endpoint)
 
 
-def _parse_tuple_address(tuple_: bytes, ip: int, port: int) -> Address:
+def _parse_conntrack_tuple_address(tuple_: bytes, ip: int, port: int) -> Address:
     parts = dict(_parse_attributes(tuple_))
     packed = dict(_parse_attributes(parts[_TUPLE_IP]))[ip]
     (number,) = struct.unpack("!H", dict(_parse_attributes(parts[_TUPLE_PROTO]))[port])
     return str(ip_address(packed)), number
 
 
-def _encode_message(kind: int, flags: int, version: int, body: bytes) -> bytes:
+def _encode_netlink_message(kind: int, flags: int, version: int, body: bytes) -> bytes:
     family = socket.AF_INET if version == 4 else socket.AF_INET6
     return struct.pack("=IHHII", 20 + len(body), kind, flags, 0, 0) + struct.pack("!BBH", family, 0, 0) + body
 
@@ -97,7 +97,7 @@ def _parse_attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
         data = data[(length + 3) & ~3 :]
 
 
-def _read_responses(netlink: socket.socket) -> Iterator[bytes]:
+def _read_netlink_responses(netlink: socket.socket) -> Iterator[bytes]:
     """Yields the body of each response message. An entry that was already deleted is not an error."""
     while True:
         data = netlink.recv(_BUFFER)

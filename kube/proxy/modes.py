@@ -7,7 +7,7 @@ from typing import Final, Literal, NamedTuple
 
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.proxy.network import Network
+from kube.proxy.network import NodeNetworkNamespace
 from kube.proxy.proxier import Proxier, ProxierError
 from kube.proxy.service_health import HealthCheckingProxier
 from kube.proxy.service_port import IPV4, IPV6
@@ -26,7 +26,7 @@ class ProxierFactory(NamedTuple):
 
 
 async def select_proxier_factory(
-    network: Network, clock: Clock, chance: random.Random, mode: Mode = "auto"
+    network: NodeNetworkNamespace, clock: Clock, chance: random.Random, mode: Mode = "auto"
 ) -> ProxierFactory:
     """Selects the proxy mode; ``auto`` uses nftables if the node supports it. Raises ProxierError if the
     requested mode is unavailable.
@@ -59,7 +59,7 @@ async def select_proxier_factory(
     )
 
 
-async def remove_proxy_rules(network: Network) -> None:
+async def remove_proxy_rules(network: NodeNetworkNamespace) -> None:
     """Remove the rules that a kube-proxy has left in the network. Raises ProxierError."""
     if sys.platform == "linux":
         from kube.proxy.nftables.proxier import NftablesProxier  # noqa: PLC0415  # only Linux can import it

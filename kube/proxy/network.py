@@ -13,14 +13,16 @@ class SocketFactory(Protocol):
         """Returns a new non-blocking socket."""
 
 
-class Network(SocketFactory, Protocol):
-    """A node's network namespace. ``kube.cri.machine.Machine`` implements it for nodes that share a host."""
+class NodeNetworkNamespace(SocketFactory, Protocol):
+    """A node's network namespace. ``kube.cri.machine.NodeLinuxNamespaces`` implements it for nodes that share
+    a host.
+    """
 
     async def spawn(self, *command: str, **options: Any) -> Process:
         """Starts a process in the network namespace. ``options`` are passed to ``subprocess.Popen``."""
 
 
-class ProcessNetwork:
+class ProcessNetworkNamespace:
     """The network namespace of this process."""
 
     async def spawn(self, *command: str, **options: Any) -> Process:

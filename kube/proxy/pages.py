@@ -4,12 +4,12 @@ import asyncio
 import socket
 from collections.abc import Callable
 
-from kube.base.wire.pages import Page, PageProtocol, Reply
-from kube.proxy.network import Network
+from kube.base.wire.pages import HttpPageResponse, Reply, SingleRequestHTTPProtocol
+from kube.proxy.network import NodeNetworkNamespace
 
 
 async def start_http_server(
-    network: Network, ip: str, port: int, page: Callable[[str], Page]
+    network: NodeNetworkNamespace, ip: str, port: int, page: Callable[[str], HttpPageResponse]
 ) -> asyncio.Server:
     """Starts an HTTP server that responds to each request with ``page(path)``. Raises OSError."""
 
@@ -23,7 +23,7 @@ async def start_http_server(
             listening.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
         listening.bind((ip, port))
         return await asyncio.get_running_loop().create_server(
-            lambda: PageProtocol(handle_request), sock=listening
+            lambda: SingleRequestHTTPProtocol(handle_request), sock=listening
         )
     except OSError:
         listening.close()

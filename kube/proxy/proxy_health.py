@@ -11,8 +11,8 @@ from kube.api.types.core_v1 import Node
 from kube.apimachinery.time import micro_from_seconds
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.base.wire.pages import JSON, TEXT, Page
-from kube.proxy.network import Network
+from kube.base.wire.pages import JSON, TEXT, HttpPageResponse
+from kube.proxy.network import NodeNetworkNamespace
 from kube.proxy.pages import start_http_server
 from kube.proxy.proxy_metrics import ProxyMetrics
 
@@ -22,7 +22,7 @@ STATUS: Final = "127.0.0.1:10249"
 HEALTH_TIMEOUT_SECONDS: Final = 60.0
 """How long a change may stay unsynced before kube-proxy counts as unhealthy."""
 _TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"
-_NOT_FOUND: Final = Page(HTTPStatus.NOT_FOUND, TEXT, b"404 page not found\n")
+_NOT_FOUND: Final = HttpPageResponse(HTTPStatus.NOT_FOUND, TEXT, b"404 page not found\n")
 _LOG: Final = get_logger(__name__)
 
 
@@ -34,7 +34,12 @@ class ProxyHealthServer:
     """
 
     def __init__(
-        self, mode: str, clock: Clock, network: Network, health: str = HEALTH, status: str = STATUS
+        self,
+        mode: str,
+        clock: Clock,
+        network: NodeNetworkNamespace,
+        health: str = HEALTH,
+        status: str = STATUS,
     ) -> None:
         self.node: Node | None = None
         self.metrics = ProxyMetrics(clock.now())
@@ -81,7 +86,7 @@ class ProxyHealthServer:
         self._waiting_since = None
         self.metrics.record_all_synced()
 
-    def handle_health_request(self, path: str) -> Page:
+    def handle_health_request(self, path: str) -> HttpPageResponse:
         if path not in {"/healthz", "/livez"}:
             return _NOT_FOUND
         now, since = self._clock.now(), self._waiting_since
@@ -101,15 +106,15 @@ class ProxyHealthServer:
         }
         status = HTTPStatus.OK if is_ok else HTTPStatus.SERVICE_UNAVAILABLE
         self.metrics.record_health_response(path, status.value)
-        return Page(status, JSON, json.dumps(answer, separators=(",", ":")).encode())
+        return HttpPageResponse(status, JSON, json.dumps(answer, separators=(",", ":")).encode())
 
-    def _handle_status_request(self, path: str) -> Page:
+    def _handle_status_request(self, path: str) -> HttpPageResponse:
         if path == "/metrics":
-            return Page(
+            return HttpPageResponse(
                 HTTPStatus.OK, "text/plain; version=0.0.4; charset=utf-8", self.metrics.render().encode()
             )
         texts = {"/proxyMode": self._mode, "/healthz": "ok"}
-        return Page(HTTPStatus.OK, TEXT, texts[path].encode()) if path in texts else _NOT_FOUND
+        return HttpPageResponse(HTTPStatus.OK, TEXT, texts[path].encode()) if path in texts else _NOT_FOUND
 
 
 def _is_eligible_for_load_balancer(node: Node | None) -> bool:

@@ -55,13 +55,13 @@ class ProxyMetrics:
         self._pending = {
             kind: metrics.gauge(
                 f"{_PREFIX}{name}_changes_pending", f"Pending proxy rules {name.title()} changes"
-            ).child()
+            ).get_or_create_series()
             for kind, name in _KINDS.items()
         }
         self._total = {
             kind: metrics.counter(
                 f"{_PREFIX}{name}_changes_total", f"Cumulative proxy rules {name.title()} changes"
-            ).child()
+            ).get_or_create_series()
             for kind, name in _KINDS.items()
         }
         self._health_responses = {
@@ -89,17 +89,17 @@ class ProxyMetrics:
 
     def record_sync_queued(self, now: float) -> None:
         for family in (IPV4, IPV6):
-            self._queued.child(family).set(now)
+            self._queued.get_or_create_series(family).set(now)
 
     def record_sync_failure(self, family: str) -> None:
-        self._failures.child(family).inc()
+        self._failures.get_or_create_series(family).inc()
 
     def record_sync(self, family: str, changes: Changes, seconds: float, now: float) -> None:
         """Record that these changes are synced for an IP family."""
-        self._duration.child(family).observe(seconds)
-        self._synced.child(family).set(now)
+        self._duration.get_or_create_series(family).observe(seconds)
+        self._synced.get_or_create_series(family).set(now)
         for key in [key for key, (version, _) in self._triggers.items() if version == family]:
-            self._programming.child(family).observe(now - self._triggers.pop(key)[1])
+            self._programming.get_or_create_series(family).observe(now - self._triggers.pop(key)[1])
         self._track_missing_local_endpoints(family, changes)
 
     def record_all_synced(self) -> None:
@@ -119,13 +119,13 @@ class ProxyMetrics:
                 names = self._ports_without_local[f"{policy} {family}"]
                 (names.add if lacks and is_local else names.discard)(name)
         for policy in ("internal", "external"):
-            self._no_local_endpoints.child(policy, family).set(
+            self._no_local_endpoints.get_or_create_series(policy, family).set(
                 len(self._ports_without_local[f"{policy} {family}"])
             )
 
     def record_health_response(self, path: str, code: int) -> None:
         """Counts a health check response by status code."""
-        self._health_responses[path].child(str(code)).inc()
+        self._health_responses[path].get_or_create_series(str(code)).inc()
 
     def render(self) -> str:
         return self._all.render().decode()

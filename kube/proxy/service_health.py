@@ -10,9 +10,9 @@ from http import HTTPStatus
 from typing import Final
 
 from kube.base.logging import get_logger
-from kube.base.wire.pages import JSON, Page
+from kube.base.wire.pages import JSON, HttpPageResponse
 from kube.proxy.change_tracker import Changes
-from kube.proxy.network import Network
+from kube.proxy.network import NodeNetworkNamespace
 from kube.proxy.pages import start_http_server
 from kube.proxy.proxier import Proxier, ProxierError
 from kube.proxy.service_port import IPV6, ServicePortName
@@ -37,7 +37,7 @@ class _ServiceHealthCheck:
         if self.server is not None:
             self.server.close()
 
-    def build_response(self, *, is_healthy: bool) -> Page:
+    def build_response(self, *, is_healthy: bool) -> HttpPageResponse:
         count = len({ip for ips in self.ready.values() for ip in ips})
         body = {
             "service": {"namespace": self.namespace, "name": self.name},
@@ -46,13 +46,13 @@ class _ServiceHealthCheck:
         }
         status = HTTPStatus.OK if count and is_healthy else HTTPStatus.SERVICE_UNAVAILABLE
         weight = ("X-Load-Balancing-Endpoint-Weight", str(count))
-        return Page(status, JSON, json.dumps(body, indent="\t").encode(), (weight,))
+        return HttpPageResponse(status, JSON, json.dumps(body, indent="\t").encode(), (weight,))
 
 
 class HealthCheckingProxier:
     """Wraps a proxier and also serves load balancer health checks."""
 
-    def __init__(self, proxier: Proxier, network: Network) -> None:
+    def __init__(self, proxier: Proxier, network: NodeNetworkNamespace) -> None:
         self._proxier = proxier
         self._network = network
         self._checks: dict[tuple[str, str], _ServiceHealthCheck] = {}
@@ -85,10 +85,12 @@ class HealthCheckingProxier:
             if server is not None and port:
                 if check is None:
                     check = self._checks[key] = _ServiceHealthCheck(*key, port)
-                    await self._listen(check, "::" if settings.family == IPV6 else "0.0.0.0")
+                    await self._start_health_check_server(
+                        check, "::" if settings.family == IPV6 else "0.0.0.0"
+                    )
                 check.ready[name] = server.local_ready
 
-    async def _listen(self, check: _ServiceHealthCheck, ip: str) -> None:
+    async def _start_health_check_server(self, check: _ServiceHealthCheck, ip: str) -> None:
         try:
             check.server = await start_http_server(
                 self._network, ip, check.port, lambda _: check.build_response(is_healthy=self._is_healthy)

@@ -79,7 +79,7 @@ def service_ports(service: Service, family: str) -> dict[ServicePortName, Servic
             (each.ip for each in ingress if each.ip_mode in (None, "VIP")), family
         ),
         source_ranges=_source_ranges(spec.load_balancer_source_ranges, family),
-        affinity_seconds=_affinity_seconds(service),
+        affinity_seconds=_session_affinity_seconds(service),
         external_local=is_externally_accessible(service) and spec.external_traffic_policy == "Local",
         internal_local=spec.internal_traffic_policy == "Local",
         health_check_node_port=spec.health_check_node_port if needs_health_check(service) else 0,
@@ -101,7 +101,7 @@ def _is_valid_port(port: ApiServicePort) -> bool:
     )
 
 
-def _affinity_seconds(service: Service) -> int:
+def _session_affinity_seconds(service: Service) -> int:
     config = service.spec.session_affinity_config
     if service.spec.session_affinity != "ClientIP" or config is None or config.client_ip is None:
         return 0

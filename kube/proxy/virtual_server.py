@@ -41,9 +41,9 @@ def build_virtual_server(
     local: tuple[Endpoint, ...] = ()
     if port.uses_cluster_endpoints:
         is_near = _topology_hint_filter(endpoints, node_name, zone)
-        cluster = _usable_endpoints([each for each in endpoints if not each.is_ready or is_near(each)])
+        cluster = _filter_usable_endpoints([each for each in endpoints if not each.is_ready or is_near(each)])
     if port.uses_local_endpoints:
-        local = _usable_endpoints([each for each in endpoints if each.is_local])
+        local = _filter_usable_endpoints([each for each in endpoints if each.is_local])
     return VirtualServer(
         port,
         tuple(each.address for each in cluster),
@@ -59,7 +59,7 @@ def build_virtual_server(
     )
 
 
-def _usable_endpoints(endpoints: Sequence[Endpoint]) -> tuple[Endpoint, ...]:
+def _filter_usable_endpoints(endpoints: Sequence[Endpoint]) -> tuple[Endpoint, ...]:
     ready = tuple(each for each in endpoints if each.is_ready)
     return ready or tuple(each for each in endpoints if each.is_serving and each.is_terminating)
 

@@ -14,16 +14,16 @@ from kube.scheduler.schedule_one import PlacementResult, RejectionResult, Schedu
 def schedule_with_nominated_pods(
     cycle: SchedulingCycle, nominations: Nominations, pod: Pod
 ) -> PlacementResult | RejectionResult:
-    nominations.apply_for_pod(pod)
+    nominations.apply_nominations_visible_to_pod(pod)
     nominated = nominations.nominated_node(pod.metadata.uid)
     columns = cycle.cache.columns
     if not _depends_on_other_pods(pod) or not columns.count:
         return cycle.run(pod, nominated)
     info = PodInfo(pod, cycle.cache.facts.get_facts(pod))
-    beside = cycle.evaluate(info)
-    if isinstance(beside, RejectionResult) or not beside.feasible.any():
+    beside = cycle.evaluate_nodes_for_pod(info)
+    if isinstance(beside, RejectionResult) or not beside.feasible_node_mask.any():
         return cycle.run(pod, nominated)
-    nominations.hide_all()
+    nominations.remove_all_from_cache()
     alone = cycle.evaluate_uncached(
         info, frozenset(columns.names[row] for row in beside.feasible_node_indexes().tolist())
     )
@@ -33,8 +33,8 @@ def schedule_with_nominated_pods(
     if chosen is not None:
         return chosen
     rejections = alone.diagnose().rejections
-    nominations.apply_for_pod(pod)
-    beside = cycle.evaluate(info)
+    nominations.apply_nominations_visible_to_pod(pod)
+    beside = cycle.evaluate_nodes_for_pod(info)
     if isinstance(beside, RejectionResult):
         return beside
     diagnosis = beside.diagnose()

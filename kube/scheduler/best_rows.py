@@ -31,7 +31,7 @@ class BestNodeTracker:
     def on_score_changed(self, row: int, before: int, score: int) -> None:
         """Updates the candidates after the score of the node at index ``row`` changed from ``before`` to ``score``."""
         rows = self._rows
-        # After ``restrict_to``, a node may have become allowed even if its score did not rise, so such
+        # After ``restrict_to_nodes``, a node may have become allowed even if its score did not rise, so such
         # changes can't be skipped.
         if rows is None or score < self._highest or (score <= before and not self._is_narrow):
             return
@@ -40,18 +40,20 @@ class BestNodeTracker:
         elif not (rows == row).any():
             self._rows = np.append(rows, row)
 
-    def restrict_to(self, rows: Ints) -> None:
-        """Restricts the candidates to the node indexes in ``rows`` until ``clear_restriction`` is called. The
-        caller has found that no higher-scoring node is currently allowed.
+    def restrict_to_nodes(self, rows: Ints) -> None:
+        """Restricts the candidates to the node indexes in ``rows`` until ``clear_node_restriction`` is
+        called. The caller has found that no higher-scoring node is currently allowed.
         """
         self._highest, self._rows, self._is_narrow = self._scores.item(rows.item(0)), rows, True
 
-    def clear_restriction(self) -> None:
-        """Undoes ``restrict_to``, because other nodes may now be allowed."""
+    def clear_node_restriction(self) -> None:
+        """Undoes ``restrict_to_nodes``, because other nodes may now be allowed."""
         if self._is_narrow:
             self._rows, self._is_narrow = None, False
 
-    def pick(self, chance: random.Random, is_allowed: Callable[[int], bool] | None) -> int | None:
+    def pick_random_best_node(
+        self, chance: random.Random, is_allowed: Callable[[int], bool] | None
+    ) -> int | None:
         """Returns the index of a random node that has the highest score and passes ``is_allowed``. If
         ``is_allowed`` is None, all nodes are allowed.
 

@@ -1,9 +1,9 @@
 """The filter and score results of all nodes for one kind of pod, updated incrementally as more such pods are
 scheduled.
 
-A new evaluation runs every plugin on all nodes. ``refresh`` reruns the plugins only on the nodes that
-changed, unless a plugin reports that a change affects other nodes too. A refreshed evaluation has the same
-results as a new one.
+A new evaluation runs every plugin on all nodes. ``try_apply_cache_changes`` reruns the plugins only on the
+nodes that changed, unless a plugin reports that a change affects other nodes too. A refreshed evaluation has
+the same results as a new one.
 """
 
 import random
@@ -17,10 +17,10 @@ from kube.scheduler.best_rows import REJECTED, BestNodeTracker
 from kube.scheduler.cache.columns import Bools, Change, Ints, NodeColumns, RowView, array_max, array_min
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.diagnosis import Diagnosis, diagnose
-from kube.scheduler.framework.interface import VectorPlugin, check_score
+from kube.scheduler.framework.diagnosis import Diagnosis, diagnose_node_rejections
+from kube.scheduler.framework.interface import VectorPlugin, require_scores_in_range
 from kube.scheduler.framework.runtime import Framework
-from kube.scheduler.framework.selection import Scorer
+from kube.scheduler.framework.selection import WeightedScorePlugin
 from kube.scheduler.framework.status import unresolvable
 from kube.scheduler.row_answers import NodeScoreCache
 
@@ -28,7 +28,7 @@ _MAX_INCREMENTAL_NODES: Final = 24
 """If more nodes than this have changed, re-evaluating all nodes at once is faster."""
 
 
-class Evaluation:
+class NodeFilterScoreResults:
     """The filter and score results for a set of equivalent pods, on all nodes or only on the nodes that
     PreFilter selected.
     """
@@ -59,9 +59,9 @@ class Evaluation:
         self._reasons: Diagnosis | None = None
         """The cached result of ``diagnose``, cleared on each change."""
         filters = self._filters = framework.get_active_filters(state.skip_filter)
-        view = self._view = RowView.all_rows(columns) if only is None else RowView(columns, only)
+        view = self._view = RowView.for_all_nodes(columns) if only is None else RowView(columns, only)
         fits: Bools = columns.valid[view.rows].copy()
-        self._apply_filters(fits, filters.static)
+        self._narrow_fit_mask_by_filters(fits, filters.static)
         self._static_fits = fits
         self._evaluate_all_nodes()
 
@@ -70,7 +70,7 @@ class Evaluation:
         return self._only is not None
 
     @property
-    def feasible(self) -> Bools:
+    def feasible_node_mask(self) -> Bools:
         """Whether the pod fits, for each node."""
         self._recompute_if_stale()
         return self._feasible
@@ -84,42 +84,46 @@ class Evaluation:
     def _recompute_if_stale(self) -> None:
         if self._is_stale:
             self._is_stale = False
-            self._compute_feasible_nodes()
+            self._apply_pod_dependent_filters()
             self._compute_total_scores()
 
-    def refresh(self) -> bool:
+    def try_apply_cache_changes(self) -> bool:
         """Applies recent cache changes to the results. Returns False if that is impossible and a new
         evaluation is needed.
         """
         columns = self._columns
-        changes = columns.changed_since(self._position) if columns.structure == self._structure else None
+        changes = (
+            columns.changes_since_log_position(self._position)
+            if columns.structure == self._structure
+            else None
+        )
         if changes is None:
             return False
         if not changes:
             return True
         self._position += len(changes)
         self._reasons = None
-        reaches_far = bool(self._filters.extensions) and self._notify_plugins(changes)
+        reaches_far = bool(self._filters.extensions) and self._notify_plugins_of_pod_changes(changes)
         rows = {change[0] for change in changes}
         if len(rows) > _MAX_INCREMENTAL_NODES:
             self._evaluate_all_nodes()
         elif self._best is not None:
             if reaches_far:
-                self._best.clear_restriction()
+                self._best.clear_node_restriction()
             for row in rows:
                 self._refresh_node_ranking(row, self._best)
             self._is_stale = True
         else:
             is_stale = reaches_far
             for row in rows:
-                is_stale |= self._refresh_node(row, reaches_far=reaches_far)
+                is_stale |= self._reevaluate_node(row, reaches_far=reaches_far)
             if reaches_far:
-                self._compute_feasible_nodes()
+                self._apply_pod_dependent_filters()
             if is_stale:
                 self._compute_total_scores()
         return True
 
-    def _notify_plugins(self, changes: Iterable[Change]) -> bool:
+    def _notify_plugins_of_pod_changes(self, changes: Iterable[Change]) -> bool:
         """Reports the changed pods to the plugins that count pods across nodes. Returns whether the results
         may change for nodes other than those pods' own.
         """
@@ -136,9 +140,9 @@ class Evaluation:
     def _evaluate_all_nodes(self) -> None:
         """Recomputes, for all nodes, the filter and score results that depend on the pods on a node."""
         self._row_fits = fits = self._static_fits.copy()
-        self._apply_filters(fits, self._filters.by_row)
+        self._narrow_fit_mask_by_filters(fits, self._filters.by_row)
         self._scored = self._is_stale = False
-        self._compute_feasible_nodes()
+        self._apply_pod_dependent_filters()
         self._compute_total_scores()
         self._best = None
         """Tracks the highest-scoring nodes. It is used only if no score depends on which other nodes are
@@ -150,17 +154,17 @@ class Evaluation:
                 self._columns, self.pod, self.state, self._filters.by_row, self._dynamic
             )
 
-    def _apply_filters(self, fits: Bools, plugins: Iterable[VectorPlugin]) -> None:
+    def _narrow_fit_mask_by_filters(self, fits: Bools, plugins: Iterable[VectorPlugin]) -> None:
         for plugin in plugins:
             rejected = plugin.filter_all(self.state, self.pod, self._view)
             if rejected is not None:
                 fits &= rejected == 0 if rejected.dtype != np.bool_ else ~rejected
 
-    def _compute_feasible_nodes(self) -> None:
+    def _apply_pod_dependent_filters(self) -> None:
         self._feasible = self._row_fits
         if self._filters.by_pods:
             self._feasible = self._row_fits.copy()
-            self._apply_filters(self._feasible, self._filters.by_pods)
+            self._narrow_fit_mask_by_filters(self._feasible, self._filters.by_pods)
 
     def _compute_total_scores(self) -> None:
         feasible = self._feasible
@@ -191,9 +195,9 @@ class Evaluation:
         skipped = self.state.skip_score
         self._constant = 0
         self._static: Ints | None = None
-        self._dynamic: list[Scorer] = []
-        self._normalized: list[tuple[Scorer, Ints]] = []
-        self._reaching_scorers: list[Scorer] = []
+        self._dynamic: list[WeightedScorePlugin] = []
+        self._normalized: list[tuple[WeightedScorePlugin, Ints]] = []
+        self._reaching_scorers: list[WeightedScorePlugin] = []
         base: Ints | None = None
         for scorer in self._framework.scorers:
             name = scorer.plugin.name
@@ -222,7 +226,7 @@ class Evaluation:
         self._scored = True
 
     def _add_normalized_scores(
-        self, total: Ints, chosen: Bools | slice, scorer: Scorer, scores: Ints | None
+        self, total: Ints, chosen: Bools | slice, scorer: WeightedScorePlugin, scores: Ints | None
     ) -> None:
         """Adds normalized, weighted scores to the totals of the feasible nodes in ``chosen``."""
         if scores is None:
@@ -230,16 +234,16 @@ class Evaluation:
             return
         normalized = scores if scorer.normalize is None else scorer.normalize(scores)
         if len(normalized):
-            check_score(scorer.plugin.name, array_min(normalized), array_max(normalized))
+            require_scores_in_range(scorer.plugin.name, array_min(normalized), array_max(normalized))
         total[chosen] += normalized * scorer.weight
 
     # Evaluating one node
 
-    def _refresh_node(self, row: int, *, reaches_far: bool) -> bool:
+    def _reevaluate_node(self, row: int, *, reaches_far: bool) -> bool:
         """Re-evaluates the node at index ``row``, and returns whether all total scores must be recomputed.
         ``reaches_far`` means that the plugins that count pods across nodes will be rerun on all nodes anyway.
         """
-        fits = self._static_fits.item(row) and not self._is_rejected(self._filters.by_row, row)
+        fits = self._static_fits.item(row) and not self._is_node_rejected(self._filters.by_row, row)
         before = 0
         if fits and self._scored:
             before = self._base.item(row)
@@ -248,7 +252,7 @@ class Evaluation:
             self._row_fits[row] = fits
             if reaches_far:
                 return True
-            fits = fits and not self._is_rejected(self._filters.by_pods, row)
+            fits = fits and not self._is_node_rejected(self._filters.by_pods, row)
         changed = fits is not self._feasible.item(row)
         if changed:
             self._feasible[row] = fits
@@ -270,14 +274,14 @@ class Evaluation:
             self._base[row] = score
         best.on_score_changed(row, before, score)
 
-    def _is_rejected(self, plugins: Iterable[VectorPlugin], row: int) -> bool:
+    def _is_node_rejected(self, plugins: Iterable[VectorPlugin], row: int) -> bool:
         for plugin in plugins:  # noqa: SIM110  # any() takes twice as long
             if plugin.filter_row(self.state, self.pod, self._columns, row):
                 return True
         return False
 
     def _passes_cross_node_filters(self, row: int) -> bool:
-        return not self._is_rejected(self._filters.by_pods, row)
+        return not self._is_node_rejected(self._filters.by_pods, row)
 
     def _refresh_score(self, row: int) -> None:
         pod, columns, state = self.pod, self._columns, self.state
@@ -291,7 +295,7 @@ class Evaluation:
 
     # Results
 
-    def fits(self, node: str) -> bool:
+    def pod_fits_node(self, node: str) -> bool:
         row = self._columns.row_of.get(node)
         return row is not None and row in self.feasible_node_indexes()
 
@@ -309,14 +313,16 @@ class Evaluation:
     def pick_best_node(self, chance: random.Random) -> int | None:
         """Returns the index of a random node among those with the highest score, or None if the pod fits nowhere."""
         if self._best is not None:
-            row = self._best.pick(chance, self._passes_cross_node_filters if self._filters.by_pods else None)
+            row = self._best.pick_random_best_node(
+                chance, self._passes_cross_node_filters if self._filters.by_pods else None
+            )
             if row is not None:
                 return row
         rows = self.best_node_indexes()
         if not len(rows):
             return None
         if self._best is not None:
-            self._best.restrict_to(rows)
+            self._best.restrict_to_nodes(rows)
         return rows.item(int(chance.random() * len(rows)))
 
     def diagnose(self) -> Diagnosis:
@@ -324,15 +330,15 @@ class Evaluation:
         equivalent pods may be pending.
         """
         if self._reasons is None:
-            self._reasons = self._diagnose()
+            self._reasons = self._diagnose_rejected_nodes()
         own = [*self._reasons.rejections]  # copied, because callers append to the list
         return replace(self._reasons, rejections=own)
 
-    def _diagnose(self) -> Diagnosis:
+    def _diagnose_rejected_nodes(self) -> Diagnosis:
         columns = self._columns
         rows = np.arange(columns.size) if self._only is None else self._only
         rows = rows[columns.valid[rows]]
-        found = diagnose(self._filters.all, self.state, self.pod, columns, rows)
+        found = diagnose_node_rejections(self._filters.all, self.state, self.pod, columns, rows)
         if self._narrowing:
             names = " ".join(sorted(self._narrowing))
             found.absent = unresolvable(f"node(s) didn't satisfy plugin(s) [{names}]")
@@ -340,7 +346,11 @@ class Evaluation:
         return found
 
     def feasible_node_indexes(self) -> Ints:
-        return np.flatnonzero(self.feasible) if self._only is None else self._only[self.feasible]
+        return (
+            np.flatnonzero(self.feasible_node_mask)
+            if self._only is None
+            else self._only[self.feasible_node_mask]
+        )
 
     def scores_by_plugin(self) -> dict[str, tuple[Ints, Ints]]:
         """Returns the raw and the normalized scores of each plugin, before weighting, for the feasible nodes."""

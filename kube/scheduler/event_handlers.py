@@ -23,8 +23,8 @@ from kube.scheduler.framework.events import (
     Resource,
     classify_node_update,
     classify_pod_update,
+    cluster_event_for_object_change,
     is_pod_updated,
-    object_event,
 )
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.nominations import Nominations
@@ -55,7 +55,7 @@ class EventHandlers:
         self._logged: dict[tuple[str, str], None] = {}
         """The (name, UID) of invalid objects that have already been logged."""
 
-    def node_changed(self, old: Node | None, new: Node | None, now: float) -> None:
+    def on_node_changed(self, old: Node | None, new: Node | None, now: float) -> None:
         """Handles a node event. A node with invalid values is ignored, and its previous state stays in the cache."""
         try:
             if new is None:
@@ -64,16 +64,16 @@ class EventHandlers:
             else:
                 self._cache.put_node(new)
         except Exception as error:  # noqa: BLE001  # invalid values can cause any error
-            self._log_ignored("node", old if new is None else new, error)
+            self._log_ignored_object("node", old if new is None else new, error)
             return
         if new is None:
-            self._queue.move_all(NODE_DELETE, old, None, now)
+            self._queue.requeue_pods_for_event(NODE_DELETE, old, None, now)
         elif old is None:
-            self._queue.move_all(NODE_ADD, None, new, now)
+            self._queue.requeue_pods_for_event(NODE_ADD, None, new, now)
         else:
             action = classify_node_update(old, new)
             if action:
-                self._queue.move_all(ClusterEvent(Resource.NODE, action), old, new, now)
+                self._queue.requeue_pods_for_event(ClusterEvent(Resource.NODE, action), old, new, now)
 
     def pod_changed(self, old: Pod | None, new: Pod | None, now: float) -> None:
         """Handles a pod event. A pod with invalid values is not scheduled, and its previous state stays in
@@ -91,15 +91,15 @@ class EventHandlers:
             elif new.spec.scheduler_name in self._cycles:
                 self._on_unassigned_pod(old, new, now)
         except Exception as error:  # noqa: BLE001  # invalid values can cause any error
-            self._log_ignored("pod", pod, error)
+            self._log_ignored_object("pod", pod, error)
 
     def object_changed(self, old: Any, new: Any, now: float) -> None:
         """Handles an event for one of the kinds in ``queue.hints.resources``."""
         for cycle in self._cycles.values():
-            cycle.framework.run_object_changed(old, new)
-        self._queue.move_all(object_event(old, new), old, new, now)
+            cycle.framework.notify_plugins_of_change(old, new)
+        self._queue.requeue_pods_for_event(cluster_event_for_object_change(old, new), old, new, now)
 
-    def _log_ignored(self, kind: str, obj: Node | Pod | None, error: Exception) -> None:
+    def _log_ignored_object(self, kind: str, obj: Node | Pod | None, error: Exception) -> None:
         """Logs an ignored object, once per object."""
         assert obj is not None
         metadata = obj.metadata
@@ -131,14 +131,14 @@ class EventHandlers:
         if self._cache.get(uid) is not None:
             self._reject_waiting_pod(uid)
             self._cache.remove_pod(uid)
-            self._queue.move_all(ASSIGNED_POD_DELETE, pod, None, now)
+            self._queue.requeue_pods_for_event(ASSIGNED_POD_DELETE, pod, None, now)
 
     def _on_assigned_pod(self, old: Pod | None, new: Pod, now: float) -> None:
         uid = new.metadata.uid
         self._queue.delete(uid)
-        self._nominations.drop(uid)
+        self._nominations.remove_nomination(uid)
         if self._cache.put_pod(new):
-            self._queue.move_all(ASSIGNED_POD_ADD, None, new, now)
+            self._queue.requeue_pods_for_event(ASSIGNED_POD_ADD, None, new, now)
         elif old is not None and len(self._queue):
             # Diffing the pod is slow, and is needed only if unschedulable pods are waiting for events.
             is_awaited = self._queue.has_unschedulable_pods
@@ -146,7 +146,7 @@ class EventHandlers:
                 classify_pod_update(Resource.ASSIGNED_POD, old, new) if is_awaited else (ASSIGNED_POD_UPDATE,)
             )
             for event in events:
-                self._queue.move_all(event, old, new, now)
+                self._queue.requeue_pods_for_event(event, old, new, now)
 
     def _on_unassigned_pod(self, old: Pod | None, new: Pod, now: float) -> None:
         """Queues an unassigned pod, unless it is already in the scheduler cache. In that case the pod is
@@ -159,13 +159,13 @@ class EventHandlers:
             if self._cache.is_assumed(uid):  # its binding can no longer succeed
                 self._reject_waiting_pod(uid)
                 self._cache.forget(uid)
-                self._queue.move_all(ASSIGNED_POD_DELETE, new, None, now)
+                self._queue.requeue_pods_for_event(ASSIGNED_POD_DELETE, new, None, now)
         elif self._cache.get(uid) is not None:
-            self._queue.update_in_flight(new, may_help=old is not None and is_pod_updated(old, new))
+            self._queue.update_in_flight_pod(new, may_help=old is not None and is_pod_updated(old, new))
         else:
             self.load_plugins_for_pod(new)
             known = self._queue.get(uid)
-            self._sync_nomination(None if known is None else known.pod, new, now)
+            self._sync_nominated_node(None if known is None else known.pod, new, now)
             if known is not None:
                 is_updated = is_pod_updated(known.pod, new)
                 events = classify_pod_update(Resource.UNSCHEDULED_POD, known.pod, new) if is_updated else ()
@@ -173,7 +173,7 @@ class EventHandlers:
                 return
             self._queue.add(new, now)
             if self._counts_waiting_pods:
-                self._queue.move_all(UNSCHEDULED_POD_ADD, None, new, now)
+                self._queue.requeue_pods_for_event(UNSCHEDULED_POD_ADD, None, new, now)
 
     def load_plugins_for_pod(self, pod: Pod) -> None:
         """Creates any lazily loaded plugins that this pod is the first to need."""
@@ -183,7 +183,7 @@ class EventHandlers:
             self._queue.hints.register(framework.name, collect_queueing_hints(framework))
             self._counts_waiting_pods = self._queue.hints.is_registered(UNSCHEDULED_POD_ADD)
 
-    def _sync_nomination(self, old: Pod | None, new: Pod, now: float) -> None:
+    def _sync_nominated_node(self, old: Pod | None, new: Pod, now: float) -> None:
         """Syncs the nomination with the pod's status, because other components can also set or clear
         nominatedNodeName.
         """
@@ -192,22 +192,22 @@ class EventHandlers:
             self._nominations.put(new, after)
         if before and before != after:
             if not after:
-                self._nominations.drop(new.metadata.uid)
-            self._requeue_blocked_pods(new, now)
+                self._nominations.remove_nomination(new.metadata.uid)
+            self._requeue_pods_blocked_by_pod(new, now)
 
     def _clear_nomination(self, pod: Pod, now: float) -> None:
         if pod.metadata.uid in self._nominations:
-            self._nominations.drop(pod.metadata.uid)
-            self._requeue_blocked_pods(pod, now)
+            self._nominations.remove_nomination(pod.metadata.uid)
+            self._requeue_pods_blocked_by_pod(pod, now)
 
-    def _requeue_blocked_pods(self, pod: Pod, now: float) -> None:
+    def _requeue_pods_blocked_by_pod(self, pod: Pod, now: float) -> None:
         """Requeues pods of equal or lower priority, because the resources reserved for this pod are free again."""
         uid, most = pod.metadata.uid, pod.spec.priority or 0
 
-        def was_blocked(other: Pod) -> bool:
+        def could_be_blocked_by_pod(other: Pod) -> bool:
             return (other.spec.priority or 0) <= most and other.metadata.uid != uid
 
-        self._queue.move_all(ASSIGNED_POD_DELETE, pod, None, now, only=was_blocked)
+        self._queue.requeue_pods_for_event(ASSIGNED_POD_DELETE, pod, None, now, only=could_be_blocked_by_pod)
 
     def _reject_waiting_pod(self, uid: str) -> None:
         """Rejects a deleted pod that is waiting for Permit plugins."""

@@ -6,7 +6,7 @@ import numpy as np
 from msgspec import Struct, field
 
 from kube.scheduler.cache.columns import NodeColumns
-from kube.scheduler.evaluation import Evaluation
+from kube.scheduler.evaluation import NodeFilterScoreResults
 from kube.scheduler.framework.diagnosis import Diagnosis
 from kube.scheduler.framework.status import SUCCESS, Status
 
@@ -51,7 +51,9 @@ class Explanation(Struct, frozen=True):
         return dict(sorted(found.items(), key=lambda item: -len(item[1])))
 
 
-def explain(evaluation: Evaluation, columns: NodeColumns, weights: Mapping[str, int]) -> Explanation:
+def explain_node_evaluation(
+    evaluation: NodeFilterScoreResults, columns: NodeColumns, weights: Mapping[str, int]
+) -> Explanation:
     """Builds the per-node explanation. The cost is linear in the number of nodes."""
     names = columns.names
     fitting = _explain_feasible_nodes(evaluation, names)
@@ -77,15 +79,15 @@ def summarize_choice(explanation: Explanation, chosen: str) -> str:
     return "; ".join((text, *reasons))
 
 
-def _explain_feasible_nodes(evaluation: Evaluation, names: list[str]) -> list[NodeExplanation]:
-    if not evaluation.feasible.any():
+def _explain_feasible_nodes(evaluation: NodeFilterScoreResults, names: list[str]) -> list[NodeExplanation]:
+    if not evaluation.feasible_node_mask.any():
         return []
     parts = {
         plugin: (raw.tolist(), scores.tolist())
         for plugin, (raw, scores) in evaluation.scores_by_plugin().items()
     }
     rows = evaluation.feasible_node_indexes().tolist()
-    totals = evaluation.total[evaluation.feasible].tolist()
+    totals = evaluation.total[evaluation.feasible_node_mask].tolist()
     nodes = [
         NodeExplanation(
             names[row],

@@ -13,10 +13,10 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Node, Pod
 from kube.scheduler.cache.pod_facts import PodInfo
-from kube.scheduler.evaluation import Evaluation
+from kube.scheduler.evaluation import NodeFilterScoreResults
 from kube.scheduler.explain import Explanation, NodeExplanation
-from kube.scheduler.extenders import NAME, Extenders
-from kube.scheduler.framework.diagnosis import Rejection
+from kube.scheduler.extenders import NAME, SchedulerExtenderClients
+from kube.scheduler.framework.diagnosis import NodeRejection
 from kube.scheduler.framework.status import Status, unschedulable
 from kube.scheduler.preemption.candidates import pick_best_candidate
 from kube.scheduler.schedule_one import PlacementResult, RejectionResult, SchedulingCycle
@@ -27,8 +27,10 @@ _MIN_PERCENTAGE: Final = 5
 _LEFT_OUT: Final = unschedulable("node(s) were filtered out by an extender")
 
 
-class ExtenderCycle:
-    def __init__(self, cycle: SchedulingCycle, extenders: Extenders, chance: random.Random) -> None:
+class ExtenderSchedulingCycle:
+    def __init__(
+        self, cycle: SchedulingCycle, extenders: SchedulerExtenderClients, chance: random.Random
+    ) -> None:
         self._cycle = cycle
         self._extenders = extenders
         self._rng = chance
@@ -42,13 +44,13 @@ class ExtenderCycle:
         prepare()
         cycle, extenders, columns = self._cycle, self._extenders, self._cycle.cache.columns
         info = PodInfo(pod, cycle.cache.facts.get_facts(pod))
-        evaluation = cycle.evaluate(info) if columns.count else None
-        if not isinstance(evaluation, Evaluation) or not evaluation.feasible.any():
+        evaluation = cycle.evaluate_nodes_for_pod(info) if columns.count else None
+        if not isinstance(evaluation, NodeFilterScoreResults) or not evaluation.feasible_node_mask.any():
             return await self._preempt(pod, cycle.run(pod))
         names = [columns.names[row] for row in evaluation.feasible_node_indexes().tolist()]
         is_nominated = nominated in names
         filtered = await extenders.filter(
-            pod, self._get_nodes([nominated] if is_nominated else self._sample_nodes(names))
+            pod, self._get_nodes([nominated] if is_nominated else self._sample_nodes_to_score(names))
         )
         scores: dict[str, int] = {}
         if len(filtered.names) > 1:
@@ -57,13 +59,15 @@ class ExtenderCycle:
         if not filtered.names and not is_nominated:
             return await self._preempt(pod, self._build_rejection(info, filtered.rejected))
         chosen = cycle.evaluate_uncached(info, frozenset(filtered.names))
-        if not isinstance(chosen, Evaluation) or not chosen.feasible.any():
+        if not isinstance(chosen, NodeFilterScoreResults) or not chosen.feasible_node_mask.any():
             # The extenders rejected the nominated node, or the nodes changed in the meantime.
             return await self.run(pod, "", prepare)
         totals = {
             columns.names[row]: total + scores.get(columns.names[row], 0)
             for row, total in zip(
-                chosen.feasible_node_indexes().tolist(), chosen.total[chosen.feasible].tolist(), strict=True
+                chosen.feasible_node_indexes().tolist(),
+                chosen.total[chosen.feasible_node_mask].tolist(),
+                strict=True,
             )
         }
         highest = max(totals.values())
@@ -79,7 +83,7 @@ class ExtenderCycle:
         rows = {name: columns.row_of[name] for name in names if name in columns.row_of}
         return {name: node for name, row in rows.items() if (node := columns.nodes[row]) is not None}
 
-    def _sample_nodes(self, names: list[str]) -> list[str]:
+    def _sample_nodes_to_score(self, names: list[str]) -> list[str]:
         """Returns as many nodes as percentageOfNodesToScore allows, starting at a random offset."""
         number = num_feasible_nodes_to_find(self._cycle.cache.columns.count, self._cycle.framework.percentage)
         start = self._rng.randrange(len(names))
@@ -87,13 +91,13 @@ class ExtenderCycle:
 
     def _build_rejection(self, info: PodInfo, rejected: Mapping[str, Status]) -> RejectionResult:
         """Builds the rejection for a pod when the extenders filtered out every node."""
-        evaluation = self._cycle.evaluate(info)
+        evaluation = self._cycle.evaluate_nodes_for_pod(info)
         if isinstance(evaluation, RejectionResult):
             return evaluation
         diagnosis, row_of = evaluation.diagnose(), self._cycle.cache.columns.row_of
         for name, status in rejected.items():
-            if name in row_of and evaluation.fits(name):
-                diagnosis.rejections.append(Rejection(status.said_by(NAME), np.array([row_of[name]])))
+            if name in row_of and evaluation.pod_fits_node(name):
+                diagnosis.rejections.append(NodeRejection(status.said_by(NAME), np.array([row_of[name]])))
         diagnosis.unschedulable_plugins |= {NAME}
         return self._cycle.post_filter(info, evaluation.state, diagnosis)
 
@@ -104,7 +108,7 @@ class ExtenderCycle:
         diagnosis = rejected.diagnosis if isinstance(rejected, RejectionResult) else None
         if diagnosis is None or not diagnosis.candidates:
             return rejected
-        left = await self._extenders.preempt(pod, diagnosis.candidates)
+        left = await self._extenders.filter_preemption_candidates(pod, diagnosis.candidates)
         chosen = pick_best_candidate(left) if left else None
         diagnosis.victims = chosen.victims if chosen is not None else ()
         return replace(rejected, nominated=chosen.node if chosen is not None else None)

@@ -16,7 +16,7 @@ from kube.apimachinery.time import Duration
 from kube.base.logging import get_logger
 from kube.scheduler.framework.failures import PluginError
 from kube.scheduler.framework.status import MAX_NODE_SCORE, Status, unresolvable, unschedulable
-from kube.scheduler.preemption.candidates import Candidate
+from kube.scheduler.preemption.candidates import PreemptionCandidate
 
 NAME: Final = "Extender"
 """The plugin name under which extender rejections are recorded. Any event may requeue such a pod."""
@@ -78,7 +78,7 @@ class ExtenderFilterResult(Struct):
     rejected: dict[str, Status]
 
 
-class Extenders:
+class SchedulerExtenderClients:
     """Calls the configured extenders in order, with ignorable extenders last."""
 
     def __init__(self, configured: Sequence[Extender], send: Send) -> None:
@@ -86,7 +86,7 @@ class Extenders:
         self._send = send
 
     def extenders_for_pod(self, pod: Pod) -> list[Extender]:
-        return [extender for extender in self._all if _is_interested(extender, pod)]
+        return [extender for extender in self._all if _is_extender_interested_in_pod(extender, pod)]
 
     async def filter(self, pod: Pod, nodes: Mapping[str, Node]) -> ExtenderFilterResult:
         """Filters the nodes through each interested extender. Raises ExtenderError."""
@@ -131,7 +131,9 @@ class Extenders:
                 )
         return scores
 
-    async def preempt(self, pod: Pod, candidates: Sequence[Candidate]) -> list[Candidate]:
+    async def filter_preemption_candidates(
+        self, pod: Pod, candidates: Sequence[PreemptionCandidate]
+    ) -> list[PreemptionCandidate]:
         """Returns the preemption candidates that the extenders accept, possibly with different victims.
         Raises ExtenderError.
         """
@@ -193,7 +195,7 @@ def _raise_unless_ignorable(extender: Extender, error: ExtenderError) -> None:
     _LOG.warning("skipping an ignorable extender that failed", extender=extender.url_prefix, error=str(error))
 
 
-def _is_interested(extender: Extender, pod: Pod) -> bool:
+def _is_extender_interested_in_pod(extender: Extender, pod: Pod) -> bool:
     """Returns whether the pod requests a resource that the extender manages. An extender without managed
     resources gets all pods.
     """
@@ -216,7 +218,7 @@ def _encode_extender_args(extender: Extender, pod: Pod, nodes: Iterable[Node]) -
     return encode(body)
 
 
-def _encode_preemption_args(extender: Extender, pod: Pod, candidates: Iterable[Candidate]) -> bytes:
+def _encode_preemption_args(extender: Extender, pod: Pod, candidates: Iterable[PreemptionCandidate]) -> bytes:
     """Encodes ExtenderPreemptionArgs, with either pod UIDs or whole pods."""
     only_uids = extender.node_cache_capable
     chosen = {
@@ -232,8 +234,8 @@ def _encode_preemption_args(extender: Extender, pod: Pod, candidates: Iterable[C
 
 
 def _parse_candidate(
-    extender: Extender, node: str, victims: dict[str, Any], known: Mapping[str, Candidate]
-) -> Candidate | None:
+    extender: Extender, node: str, victims: dict[str, Any], known: Mapping[str, PreemptionCandidate]
+) -> PreemptionCandidate | None:
     """Converts an extender's victims to a candidate. Returns None if an ignorable extender lists no victims.
     Raises ExtenderError.
     """
@@ -250,7 +252,9 @@ def _parse_candidate(
                 f"extender: {extender.url_prefix} claims to preempt pod (UID: {uid}) on node: {node}, "
                 "but the pod is not found on that node"
             )
-    return Candidate(node, tuple(pods[uid] for uid in uids), int(victims.get("numpdbviolations") or 0))
+    return PreemptionCandidate(
+        node, tuple(pods[uid] for uid in uids), int(victims.get("numpdbviolations") or 0)
+    )
 
 
 def _parse_filtered_nodes(extender: Extender, answer: Mapping[str, Any], names: Sequence[str]) -> list[str]:

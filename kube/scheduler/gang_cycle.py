@@ -29,7 +29,7 @@ class PodAttempt(Struct):
     """The outcome, or the exception that a plugin raised."""
 
 
-class GangAttempt(Struct):
+class GangSchedulingOutcome(Struct):
     """The outcome for a whole group. ``why`` explains why too few pods got a node, and is empty on success.
     ``victims`` must be preempted for the group to fit.
     """
@@ -39,7 +39,7 @@ class GangAttempt(Struct):
     victims: tuple[Pod, ...] = ()
 
 
-class GangCycle:
+class GangSchedulingCycle:
     def __init__(
         self,
         gangs: GangScheduling,
@@ -54,22 +54,22 @@ class GangCycle:
         self._nominations = nominations
         self._run_one = run_one
 
-    def run(self, first: QueuedPod) -> GangAttempt:
+    def run(self, first: QueuedPod) -> GangSchedulingOutcome:
         """Schedules the group of ``first``, which was just popped from the queue. The group's other pods are
         taken from the queue here.
         """
         status = self._gangs.pre_enqueue(first.pod)
         if not status.is_success:  # other members or the group were deleted after the pod was queued
-            return GangAttempt([PodAttempt(first, _gang_rejection(status.message))])
+            return GangSchedulingOutcome([PodAttempt(first, _gang_rejection(status.message))])
         members = self._gangs.members(first.pod)
         taken = (first if uid == first.pod.metadata.uid else self._queue.pop_by_uid(uid) for uid in members)
         waiting = [queued for queued in taken if queued is not None]
         fault = self._gangs.validate_group(first.pod)
         if fault:
             self._gangs.record_attempt(first.pod, "error", fault)
-            return GangAttempt([PodAttempt(queued, PluginError(fault)) for queued in waiting])
+            return GangSchedulingOutcome([PodAttempt(queued, PluginError(fault)) for queued in waiting])
         held = {uid: node for uid in members if (node := self._nominations.nominated_node(uid))}
-        found = self._try_schedule_all(waiting)
+        found = self._try_schedule_gang_members(waiting)
         if not found.why:
             self._gangs.record_attempt(first.pod, "scheduled")
             return found
@@ -84,7 +84,7 @@ class GangCycle:
             # Enough pods fit without preemption, but not on the nodes that they get when placed one by one.
             # Nominate the nodes on which they do fit.
             self._nominate(waiting, room.nodes)
-            placed = self._try_schedule_all(waiting)
+            placed = self._try_schedule_gang_members(waiting)
             if not placed.why:
                 self._gangs.record_attempt(first.pod, "scheduled")
                 return placed
@@ -99,9 +99,9 @@ class GangCycle:
             if node := nodes.get(queued.pod.metadata.uid):
                 self._nominations.put(queued.pod, node)
 
-    def _try_schedule_all(self, waiting: Sequence[QueuedPod]) -> GangAttempt:
+    def _try_schedule_gang_members(self, waiting: Sequence[QueuedPod]) -> GangSchedulingOutcome:
         """Schedules the pods one by one, stopping early once minCount can no longer be reached."""
-        found = GangAttempt()
+        found = GangSchedulingOutcome()
         pod = waiting[0].pod
         minimum, members = self._gangs.min_count(pod), self._gangs.members(pod)
         scheduled = sum(self._cycle.cache.get(uid) is not None for uid in members)
@@ -141,18 +141,20 @@ class GangCycle:
     # Preemption
 
     def _preempt_for_group(
-        self, pod: Pod, waiting: Sequence[QueuedPod], found: GangAttempt, held: Mapping[str, str]
+        self, pod: Pod, waiting: Sequence[QueuedPod], found: GangSchedulingOutcome, held: Mapping[str, str]
     ) -> GangPreemptionResult | None:
         """Asks the plugins to choose victims so that the group fits. If they find no victims, the reason is
         added to ``found``.
         """
         for uid in held:
-            self._nominations.drop(uid)
+            self._nominations.remove_nomination(uid)
         pods = [queued.pod for queued in waiting]
 
-        def attempt() -> tuple[list[tuple[Pod, PlacementResult]], str]:
-            tried = self._try_schedule_all(waiting)
-            self._nominations.apply_for_pod(pod)  # the attempt may have hidden the nominated pods
+        def try_scheduling_group() -> tuple[list[tuple[Pod, PlacementResult]], str]:
+            tried = self._try_schedule_gang_members(waiting)
+            self._nominations.apply_nominations_visible_to_pod(
+                pod
+            )  # the attempt may have hidden the nominated pods
             placed = [
                 (each.queued.pod, each.result)
                 for each in tried.of_pods
@@ -160,8 +162,10 @@ class GangCycle:
             ]
             return placed, tried.why
 
-        self._nominations.apply_for_pod(pod)
-        trial = GangPreemptionInput(self._cycle, pods, self._gangs.group_priority(pod), held, attempt)
+        self._nominations.apply_nominations_visible_to_pod(pod)
+        trial = GangPreemptionInput(
+            self._cycle, pods, self._gangs.group_priority(pod), held, try_scheduling_group
+        )
         for plugin in self._cycle.framework.post_filter:
             if not hasattr(plugin, "post_filter_group"):
                 continue
@@ -177,11 +181,11 @@ class GangCycle:
 
     def _fail_all_pods(
         self,
-        found: GangAttempt,
+        found: GangSchedulingOutcome,
         waiting: Sequence[QueuedPod],
         error: Exception | None,
         nodes: Mapping[str, str],
-    ) -> GangAttempt:
+    ) -> GangSchedulingOutcome:
         """Marks every pod of the group as failed. ``nodes`` maps pod UIDs to the nodes nominated by preemption."""
         tried = {attempt.queued.pod.metadata.uid: attempt.result for attempt in found.of_pods}
         failures: list[PodAttempt] = []

@@ -17,7 +17,7 @@ NOTE_LIMIT: Final = 1024
 """The maximum length of an event message, in characters."""
 
 
-class BindInstruction(Struct, frozen=True):
+class BindPodInstruction(Struct, frozen=True):
     """An instruction to run the binding cycle (Permit, PreBind, Bind) and then call ``bound`` or
     ``on_bind_failed``.
 
@@ -33,7 +33,7 @@ class BindInstruction(Struct, frozen=True):
     again: bool = False
 
 
-class FailureInstruction(Struct, frozen=True):
+class SchedulingFailureReport(Struct, frozen=True):
     """An instruction to record ``note`` as a FailedScheduling event and to write ``condition``, unless it is
     None, to the pod's status.
 
@@ -72,7 +72,7 @@ class ConsultExtendersInstruction(Struct, frozen=True):
     pod: Pod
 
 
-Decision = BindInstruction | FailureInstruction
+Decision = BindPodInstruction | SchedulingFailureReport
 Instruction = Decision | ConsultExtendersInstruction
 
 

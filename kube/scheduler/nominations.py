@@ -21,7 +21,7 @@ def is_nomination_placeholder(pod: Pod) -> bool:
     return pod.metadata.uid.startswith(_PREFIX)
 
 
-class _Nomination(Struct, eq=False):
+class _NominatedPodPlaceholder(Struct, eq=False):
     """A nominated pod's placeholder. ``counts`` is true while the placeholder is in the cache."""
 
     pod: Pod
@@ -30,12 +30,12 @@ class _Nomination(Struct, eq=False):
 
 
 class Nominations:
-    """Tracks nominated pods. Call ``apply_for_pod`` before evaluating whether a pod fits."""
+    """Tracks nominated pods. Call ``apply_nominations_visible_to_pod`` before evaluating whether a pod fits."""
 
     def __init__(self, cache: Cache) -> None:
         self._cache = cache
-        self._by_uid: dict[str, _Nomination] = {}
-        self._by_priority: dict[int, dict[str, _Nomination]] = {}
+        self._by_uid: dict[str, _NominatedPodPlaceholder] = {}
+        self._by_priority: dict[int, dict[str, _NominatedPodPlaceholder]] = {}
         self._lowest: int | None = None
         """The lowest priority whose nominations are in the cache, or None if all are."""
         self._own = ""
@@ -54,14 +54,14 @@ class Nominations:
         uid = pod.metadata.uid
         if self.nominated_node(uid) == node:
             return
-        self.drop(uid)
+        self.remove_nomination(uid)
         stand_in = replace(pod, metadata=replace(pod.metadata, uid=f"{_PREFIX}{uid}"))
-        nomination = self._by_uid[uid] = _Nomination(stand_in, node)
+        nomination = self._by_uid[uid] = _NominatedPodPlaceholder(stand_in, node)
         priority = pod.spec.priority or 0
         self._by_priority.setdefault(priority, {})[uid] = nomination
-        self._set_in_cache(nomination, self._meets_min_priority(nomination))
+        self._assume_or_forget_nominated_pod(nomination, self._meets_min_priority(nomination))
 
-    def drop(self, uid: str) -> None:
+    def remove_nomination(self, uid: str) -> None:
         nomination = self._by_uid.pop(uid, None)
         if nomination is None:
             return
@@ -70,7 +70,7 @@ class Nominations:
         del group[uid]
         if not group:
             del self._by_priority[priority]
-        self._set_in_cache(nomination, False)
+        self._assume_or_forget_nominated_pod(nomination, False)
 
     def lower_priority_uids(self, priority: int, node: str) -> tuple[str, ...]:
         """The uids of the pods with a lower priority that are nominated for the node."""
@@ -82,36 +82,37 @@ class Nominations:
             if nomination.node == node
         )
 
-    def apply_for_pod(self, pod: Pod) -> None:
+    def apply_nominations_visible_to_pod(self, pod: Pod) -> None:
         """Puts into the cache the nominations that this pod must respect: those of other pods with equal or
         higher priority.
         """
         uid, priority = pod.metadata.uid, pod.spec.priority or 0
         self._restore_excluded_nomination()
-        self._set_min_priority(priority)
+        self._set_min_counted_priority(priority)
         if uid in self._by_uid:
             self._own = uid
-            self._set_in_cache(self._by_uid[uid], False)
+            self._assume_or_forget_nominated_pod(self._by_uid[uid], False)
 
-    def hide_all(self) -> None:
-        """Removes all nominations from the cache until ``apply_for_pod`` is called."""
+    def remove_all_from_cache(self) -> None:
+        """Removes all nominations from the cache until ``apply_nominations_visible_to_pod`` is called."""
         self._restore_excluded_nomination()
         if self._by_priority:
-            self._set_min_priority(max(self._by_priority) + 1)
+            self._set_min_counted_priority(max(self._by_priority) + 1)
 
     def _restore_excluded_nomination(self) -> None:
-        """Puts back the nomination that ``apply_for_pod`` left out of the cache. ``_set_min_priority``
-        expects the nominations of one priority to be either all in the cache or all absent.
+        """Puts back the nomination that ``apply_nominations_visible_to_pod`` left out of the cache.
+        ``_set_min_counted_priority`` expects the nominations of one priority to be either all in the cache or
+        all absent.
         """
         if self._own in self._by_uid:
             nomination = self._by_uid[self._own]
-            self._set_in_cache(nomination, self._meets_min_priority(nomination))
+            self._assume_or_forget_nominated_pod(nomination, self._meets_min_priority(nomination))
         self._own = ""
 
-    def _meets_min_priority(self, nomination: _Nomination) -> bool:
+    def _meets_min_priority(self, nomination: _NominatedPodPlaceholder) -> bool:
         return self._lowest is None or (nomination.pod.spec.priority or 0) >= self._lowest
 
-    def _set_min_priority(self, lowest: int) -> None:
+    def _set_min_counted_priority(self, lowest: int) -> None:
         if lowest == self._lowest:
             return
         self._lowest = lowest
@@ -119,9 +120,9 @@ class Nominations:
             for nomination in group.values():
                 if nomination.counts == (priority >= lowest):
                     break  # all nominations of this priority are already added or removed
-                self._set_in_cache(nomination, priority >= lowest)
+                self._assume_or_forget_nominated_pod(nomination, priority >= lowest)
 
-    def _set_in_cache(self, nomination: _Nomination, counts: bool) -> None:
+    def _assume_or_forget_nominated_pod(self, nomination: _NominatedPodPlaceholder, counts: bool) -> None:
         if nomination.counts is counts:
             return
         nomination.counts = counts

@@ -10,7 +10,7 @@ from kube.scheduler.cache.columns import NodeColumns
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.interface import VectorPlugin
-from kube.scheduler.framework.selection import Scorer
+from kube.scheduler.framework.selection import WeightedScorePlugin
 
 _CACHE_SIZE: Final = 1024
 
@@ -26,7 +26,7 @@ class NodeScoreCache:
         pod: PodInfo,
         state: CycleState,
         filters: Sequence[VectorPlugin],
-        scorers: Sequence[Scorer],
+        scorers: Sequence[WeightedScorePlugin],
     ) -> None:
         self._columns = columns
         self._pod = pod
@@ -42,14 +42,14 @@ class NodeScoreCache:
     def get_score(self, row: int) -> int:
         """The sum of the weighted scores, or REJECTED if the pod does not fit."""
         if self._amounts is None:
-            return self._evaluate_node(row)
+            return self._filter_and_score_node(row)
         amounts = tuple(map(itemgetter(row), self._amounts))
         answer = self._known.get(amounts)
         if answer is None:
-            answer = self._known[amounts] = self._evaluate_node(row)
+            answer = self._known[amounts] = self._filter_and_score_node(row)
         return answer
 
-    def _evaluate_node(self, row: int) -> int:
+    def _filter_and_score_node(self, row: int) -> int:
         state, pod, columns = self._state, self._pod, self._columns
         for plugin in self._filters:
             if plugin.filter_row(state, pod, columns, row):

@@ -15,10 +15,10 @@ from kube.api.types.core_v1 import Pod
 from kube.base.cache import LruCache
 from kube.scheduler.cache.cache import Cache
 from kube.scheduler.cache.pod_facts import PodInfo
-from kube.scheduler.evaluation import Evaluation
-from kube.scheduler.explain import Explanation, explain, summarize_choice
+from kube.scheduler.evaluation import NodeFilterScoreResults
+from kube.scheduler.explain import Explanation, explain_node_evaluation, summarize_choice
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.diagnosis import NO_NODES, Diagnosis, FitError, Rejection
+from kube.scheduler.framework.diagnosis import NO_NODES, Diagnosis, FitError, NodeRejection
 from kube.scheduler.framework.failures import describe_plugin_error
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.status import Code, Status, unresolvable
@@ -62,14 +62,14 @@ def rejection_from_error(error: Exception, framework: Framework) -> RejectionRes
     return RejectionResult(Status(Code.ERROR, (text,)), text, frozenset(), nominated="")
 
 
-def rejection_after_selection(status: Status) -> RejectionResult:
+def build_chosen_node_rejection(status: Status) -> RejectionResult:
     """Builds the result for a plugin that rejects the node after it was chosen. As only that node was tried,
     the message says "0/1 nodes are available".
     """
     if not status.is_rejected:
         return RejectionResult(status, status.message, frozenset(), nominated="")
     plugins = frozenset({status.plugin})
-    diagnosis = Diagnosis([Rejection(status, np.zeros(1, np.int64))], unschedulable_plugins=plugins)
+    diagnosis = Diagnosis([NodeRejection(status, np.zeros(1, np.int64))], unschedulable_plugins=plugins)
     message = str(FitError(1, diagnosis))
     return RejectionResult(status, message, plugins, diagnosis.pending_plugins(), nominated="")
 
@@ -81,11 +81,11 @@ class SchedulingCycle:
         self.framework = framework
         self.cache = cache
         self._rng = chance
-        self.evaluations: LruCache[Any, Evaluation] = LruCache(_CACHE_SIZE)
+        self.evaluations: LruCache[Any, NodeFilterScoreResults] = LruCache(_CACHE_SIZE)
         """Cached evaluations, by the signature of the pods."""
 
     @property
-    def _filter_names(self) -> frozenset[str]:
+    def _filter_plugin_names(self) -> frozenset[str]:
         return frozenset(plugin.name for plugin in self.framework.filters)
 
     def run(self, pod: Pod, nominated: str = "") -> PlacementResult | RejectionResult:
@@ -93,8 +93,8 @@ class SchedulingCycle:
         info = PodInfo(pod, self.cache.facts.get_facts(pod))
         columns = self.cache.columns
         if not columns.count:
-            return RejectionResult(unresolvable(NO_NODES), NO_NODES, self._filter_names, nominated="")
-        evaluation = self.evaluate(info)
+            return RejectionResult(unresolvable(NO_NODES), NO_NODES, self._filter_plugin_names, nominated="")
+        evaluation = self.evaluate_nodes_for_pod(info)
         if isinstance(evaluation, RejectionResult):
             diagnosis = evaluation.diagnosis
             return evaluation if diagnosis is None else self.post_filter(info, diagnosis.state, diagnosis)
@@ -102,19 +102,19 @@ class SchedulingCycle:
         return self.post_filter(info, evaluation.state, evaluation.diagnose()) if chosen is None else chosen
 
     def choose_node(
-        self, info: PodInfo, evaluation: Evaluation, nominated: str
+        self, info: PodInfo, evaluation: NodeFilterScoreResults, nominated: str
     ) -> PlacementResult | RejectionResult | None:
         """Chooses the nominated node if the pod fits there, or else one of the best nodes. Returns None if
         the pod fits nowhere.
         """
-        if nominated and evaluation.fits(nominated):
+        if nominated and evaluation.pod_fits_node(nominated):
             return self.assume_and_reserve(info, evaluation.state, nominated)
         row = evaluation.pick_best_node(self._rng)
         if row is None:
             return None
         return self.assume_and_reserve(info, evaluation.state, self.cache.columns.names[row])
 
-    def evaluate(self, info: PodInfo) -> Evaluation | RejectionResult:
+    def evaluate_nodes_for_pod(self, info: PodInfo) -> NodeFilterScoreResults | RejectionResult:
         """Returns the plugins' results for all nodes, from the cache if possible. Returns a RejectionResult
         if a PreFilter plugin rejects the pod.
         """
@@ -122,7 +122,7 @@ class SchedulingCycle:
         if signature is None:
             return self.evaluate_uncached(info)
         known = self.evaluations.get(signature)
-        if known is None or not known.refresh():
+        if known is None or not known.try_apply_cache_changes():
             found = self.evaluate_uncached(info)
             if isinstance(found, RejectionResult) or found.is_single_use:
                 return found
@@ -132,7 +132,7 @@ class SchedulingCycle:
 
     def evaluate_uncached(
         self, info: PodInfo, among: frozenset[str] | None = None
-    ) -> Evaluation | RejectionResult:
+    ) -> NodeFilterScoreResults | RejectionResult:
         """Evaluates the pod without using cached results. ``among`` restricts the evaluation to these node names."""
         state = CycleState()
         names, status, narrowing = self.framework.run_pre_filter(state, info)
@@ -144,7 +144,9 @@ class SchedulingCycle:
         if names is not None:
             row_of = self.cache.columns.row_of
             only = np.array(sorted(row_of[name] for name in names if name in row_of), np.int64)
-        return Evaluation(self.framework, self.cache.columns, info, state, only=only, narrowing=narrowing)
+        return NodeFilterScoreResults(
+            self.framework, self.cache.columns, info, state, only=only, narrowing=narrowing
+        )
 
     def _pre_filter_rejection(
         self, state: CycleState, status: Status, narrowing: Sequence[str]
@@ -176,7 +178,7 @@ class SchedulingCycle:
     def _build_rejection(self, diagnosis: Diagnosis) -> RejectionResult:
         message = str(FitError(self.cache.columns.count, diagnosis))
         status = Status(Code.UNSCHEDULABLE, (message,))
-        plugins = diagnosis.unschedulable_plugins or self._filter_names
+        plugins = diagnosis.unschedulable_plugins or self._filter_plugin_names
         return RejectionResult(status, message, plugins, diagnosis.pending_plugins(), diagnosis)
 
     def explain(self, pod: Pod) -> Explanation:
@@ -184,10 +186,10 @@ class SchedulingCycle:
         weights = {scorer.plugin.name: scorer.weight for scorer in self.framework.scorers}
         if not self.cache.columns.count:
             return Explanation((), (), weights, NO_NODES)
-        evaluation = self.evaluate(PodInfo(pod, self.cache.facts.get_facts(pod)))
+        evaluation = self.evaluate_nodes_for_pod(PodInfo(pod, self.cache.facts.get_facts(pod)))
         if isinstance(evaluation, RejectionResult):
             return Explanation((), (), weights, evaluation.message)
-        return explain(evaluation, self.cache.columns, weights)
+        return explain_node_evaluation(evaluation, self.cache.columns, weights)
 
     def assume_and_reserve(
         self,
@@ -216,7 +218,7 @@ class SchedulingCycle:
         if status.is_success:
             return PlacementResult(node_name, state, waits)
         self.unreserve(pod, state, node_name)
-        return rejection_after_selection(status)
+        return build_chosen_node_rejection(status)
 
     def _run_reserve_and_permit(
         self, pod: Pod, state: CycleState, node_name: str

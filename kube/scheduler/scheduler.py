@@ -23,17 +23,17 @@ from kube.scheduler.event_handlers import EventHandlers, collect_queueing_hints
 from kube.scheduler.explain import Explanation
 from kube.scheduler.framework.events import ASSIGNED_POD_DELETE
 from kube.scheduler.framework.failures import PluginError, describe_plugin_error
-from kube.scheduler.framework.handle import Handle, ListerOf, PluginFactory
+from kube.scheduler.framework.handle import FrameworkHandle, ListerOf, PluginFactory
 from kube.scheduler.framework.profile import Profile
 from kube.scheduler.framework.runtime import Framework
 from kube.scheduler.framework.status import Code, Status
-from kube.scheduler.gang_cycle import GangCycle
+from kube.scheduler.gang_cycle import GangSchedulingCycle
 from kube.scheduler.instructions import (
-    BindInstruction,
+    BindPodInstruction,
     ConsultExtendersInstruction,
     Decision,
-    FailureInstruction,
     Instruction,
+    SchedulingFailureReport,
     build_unscheduled_condition,
     truncate_event_message,
 )
@@ -45,12 +45,12 @@ from kube.scheduler.schedule_one import (
     PlacementResult,
     RejectionResult,
     SchedulingCycle,
-    rejection_after_selection,
+    build_chosen_node_rejection,
     rejection_from_error,
 )
 
 if TYPE_CHECKING:
-    from kube.scheduler.extenders import Extenders
+    from kube.scheduler.extenders import SchedulerExtenderClients
 
 
 class Scheduler:
@@ -66,16 +66,16 @@ class Scheduler:
         registry: Mapping[str, PluginFactory] = IN_TREE,
         client: TypedClient | None = None,
         lister: ListerOf = lambda _: Lister(),
-        extenders: "Extenders | None" = None,
+        extenders: "SchedulerExtenderClients | None" = None,
         backoff: tuple[float, float] = (INITIAL_BACKOFF, MAX_BACKOFF),
         **environment: Any,
     ) -> None:
         """``lister`` gives plugins the caches of other kinds, which are empty by default. ``backoff`` is the
-        initial and maximum back-off in seconds. ``environment`` holds additional ``Handle`` fields.
+        initial and maximum back-off in seconds. ``environment`` holds additional ``FrameworkHandle`` fields.
         """
         self.cache = Cache(lambda: lister(Namespace))
         self.nominations = Nominations(self.cache)
-        handle = Handle(self.cache.columns, client, lister, chance, **environment)
+        handle = FrameworkHandle(self.cache.columns, client, lister, chance, **environment)
         self._preempting = handle.preempting
         self.cycles: dict[str, SchedulingCycle] = {}
         for profile in profiles:
@@ -96,7 +96,7 @@ class Scheduler:
         self.extenders = extenders
         self._rng = chance
         handlers = EventHandlers(self.cache, self.queue, self.nominations, self.cycles, handle.gangs)
-        self.node_changed = handlers.node_changed
+        self.node_changed = handlers.on_node_changed
         self.pod_changed = handlers.pod_changed
         self.object_changed = handlers.object_changed
         self._admit = handlers.load_plugins_for_pod
@@ -117,7 +117,7 @@ class Scheduler:
         cycle = self.cycles[pod.spec.scheduler_name]
         if binding is not None:
             queued.binding = None
-            return cast("BindInstruction", binding)
+            return cast("BindPodInstruction", binding)
         try:
             if queued.error is not None:
                 raise queued.error
@@ -125,7 +125,9 @@ class Scheduler:
                 return self._schedule_gang(queued, cycle, now)
             if self.extenders is not None and self.extenders.extenders_for_pod(pod):
                 return ConsultExtendersInstruction(queued, pod)
-            result = cycle.run(pod) if not self.nominations else self._run_with_nominated_pods(cycle, pod)
+            result = (
+                cycle.run(pod) if not self.nominations else self._schedule_with_nominated_pods(cycle, pod)
+            )
         except Exception as error:  # noqa: BLE001  # a plugin error fails only this pod
             return self._handle_plugin_error(queued, cycle, error, now)
         return self._to_decision(queued, pod, cycle, result, now)
@@ -136,8 +138,10 @@ class Scheduler:
         """
         if self.extenders is not None and self.extenders.extenders_for_pod(queued.pod):
             raise PluginError("extenders can't take part in the scheduling of a pod group")
-        run_one = partial(self._run_with_nominated_pods, cycle)
-        found = GangCycle(cycle.framework.gangs, cycle, self.queue, self.nominations, run_one).run(queued)
+        run_one = partial(self._schedule_with_nominated_pods, cycle)
+        found = GangSchedulingCycle(cycle.framework.gangs, cycle, self.queue, self.nominations, run_one).run(
+            queued
+        )
         waiting = tuple(each.queued.pod.metadata.uid for each in found.of_pods)
         if any(victim.metadata.deletion_timestamp is None for victim in found.victims):
             self._preempting.update(waiting)
@@ -148,7 +152,7 @@ class Scheduler:
                 decision = self._to_decision(each.queued, each.queued.pod, cycle, each.result, now)
             self._pending_decisions.append(decision)
         first = self._pending_decisions.popleft()
-        if found.victims and isinstance(first, FailureInstruction):
+        if found.victims and isinstance(first, SchedulingFailureReport):
             group = cycle.framework.gangs.group_of(queued.pod)
             first = replace(first, victims=found.victims, group=group.metadata.uid, waiting=waiting)
         return first
@@ -157,20 +161,22 @@ class Scheduler:
         self, asked: ConsultExtendersInstruction, clock: Callable[[], float]
     ) -> Decision | None:
         """Schedules a pod with the extenders. Returns None if the pod left the queue in the meantime."""
-        from kube.scheduler.extended_cycle import ExtenderCycle  # noqa: PLC0415  # few schedulers have extenders
+        from kube.scheduler.extended_cycle import ExtenderSchedulingCycle  # noqa: PLC0415  # few schedulers have extenders
 
         assert self.extenders is not None
         queued, pod, uid = asked.queued, asked.pod, asked.pod.metadata.uid
         cycle = self.cycles[pod.spec.scheduler_name]
-        extended = ExtenderCycle(cycle, self.extenders, self._rng)
+        extended = ExtenderSchedulingCycle(cycle, self.extenders, self._rng)
         try:
             nominated = self.nominations.nominated_node(uid)
-            result = await extended.run(pod, nominated, lambda: self.nominations.apply_for_pod(pod))
+            result = await extended.run(
+                pod, nominated, lambda: self.nominations.apply_nominations_visible_to_pod(pod)
+            )
         except Exception as error:  # noqa: BLE001  # a plugin error fails only this pod
             return self._handle_plugin_error(queued, cycle, error, clock())
         is_gone = self.queue.get(uid) is not queued
         if isinstance(result, PlacementResult):
-            self.nominations.drop(uid)
+            self.nominations.remove_nomination(uid)
             if is_gone:
                 cycle.unreserve(pod, result.state, result.node_name)
         return None if is_gone else self._to_decision(queued, pod, cycle, result, clock())
@@ -184,29 +190,33 @@ class Scheduler:
         now: float,
     ) -> Decision:
         if isinstance(result, PlacementResult):
-            return BindInstruction(queued, pod, result.node_name, result.state, result.waits, cycle.framework)
+            return BindPodInstruction(
+                queued, pod, result.node_name, result.state, result.waits, cycle.framework
+            )
         return self._handle_failure(queued, result, now)
 
     def _handle_plugin_error(
         self, queued: QueuedPod, cycle: SchedulingCycle, error: Exception, now: float
-    ) -> FailureInstruction:
+    ) -> SchedulingFailureReport:
         # Invalidates the cached evaluations, which the error may have left incomplete.
         self.cache.columns.structure += 1
         return self._handle_failure(queued, rejection_from_error(error, cycle.framework), now, error)
 
-    def _run_with_nominated_pods(self, cycle: SchedulingCycle, pod: Pod) -> PlacementResult | RejectionResult:
+    def _schedule_with_nominated_pods(
+        self, cycle: SchedulingCycle, pod: Pod
+    ) -> PlacementResult | RejectionResult:
         result = beside_nominated.schedule_with_nominated_pods(cycle, self.nominations, pod)
         if isinstance(result, PlacementResult):
-            self.nominations.drop(pod.metadata.uid)
+            self.nominations.remove_nomination(pod.metadata.uid)
         return result
 
-    def on_bound(self, bind: BindInstruction) -> None:
+    def on_bound(self, bind: BindPodInstruction) -> None:
         """Handles a successful binding. The pod stays assumed until the informer shows it on its node."""
         self.queue.delete(bind.pod.metadata.uid)
 
     def on_bind_failed(
-        self, bind: BindInstruction, status: Status, now: float, error: Exception | None = None
-    ) -> FailureInstruction | None:
+        self, bind: BindPodInstruction, status: Status, now: float, error: Exception | None = None
+    ) -> SchedulingFailureReport | None:
         """Removes the assumed pod from the cache and requeues it. Returns None if the pod was deleted or is
         already bound.
 
@@ -223,15 +233,15 @@ class Scheduler:
             unknown = self._handle_failure(queued, RejectionResult(status, status.message, frozenset()), now)
             return replace(unknown, condition=None)
         bind.framework.run_unreserve(bind.state, bind.pod, bind.node_name)
-        failed: FailureInstruction | None = None
+        failed: SchedulingFailureReport | None = None
         forgotten = self.cache.forget(uid)
         if is_waiting:
-            failed = self._handle_failure(queued, rejection_after_selection(status), now, error)
+            failed = self._handle_failure(queued, build_chosen_node_rejection(status), now, error)
         if forgotten:
-            self._requeue_other_pods(bind.pod, queued, now)
+            self._requeue_pods_helped_by_removal(bind.pod, queued, now)
         return failed
 
-    def prepare_explain(self, pod: Pod) -> Pod:
+    def prepare_pod_for_explain(self, pod: Pod) -> Pod:
         """Prepares for ``explain`` by letting the plugins request the listers that they need. Returns the pod
         with API defaults applied, because the pod may not have passed through the API server. Raises
         LookupError for a pod of another scheduler.
@@ -247,7 +257,7 @@ class Scheduler:
     def explain(self, pod: Pod) -> "Explanation":
         """Explains where the pod fits and why. Raises LookupError for a pod of another scheduler."""
         cycle = self.cycles[pod.spec.scheduler_name]
-        self.nominations.apply_for_pod(pod)
+        self.nominations.apply_nominations_visible_to_pod(pod)
         try:
             self._pre_enqueue(pod)  # ignore a rejection, which does not affect which nodes fit
             return cycle.explain(pod)
@@ -257,14 +267,14 @@ class Scheduler:
 
     def _handle_failure(
         self, queued: QueuedPod, rejected: RejectionResult, now: float, error: Exception | None = None
-    ) -> FailureInstruction:
+    ) -> SchedulingFailureReport:
         pod = queued.pod
         victims = () if rejected.diagnosis is None else rejected.diagnosis.victims
         if any(victim.metadata.deletion_timestamp is None for victim in victims):
             self._preempting.add(pod.metadata.uid)
         self.queue.add_unschedulable(queued, rejected.plugins, now, pending=rejected.pending)
         is_error = not rejected.status.is_rejected
-        return FailureInstruction(
+        return SchedulingFailureReport(
             queued,
             pod,
             truncate_event_message(rejected.message),
@@ -285,35 +295,37 @@ class Scheduler:
 
     def _update_nomination(self, pod: Pod, node: str | None) -> str | None:
         """Nominates the node for the pod, or clears the nomination if ``node`` is empty. Returns the value
-        for ``FailureInstruction.nominated``.
+        for ``SchedulingFailureReport.nominated``.
         """
         if node:
             self.nominations.put(pod, node)
             return node
         if node is None or (pod.metadata.uid not in self.nominations and not pod.status.nominated_node_name):
             return None
-        self.nominations.drop(pod.metadata.uid)
+        self.nominations.remove_nomination(pod.metadata.uid)
         return ""
 
-    def on_victims_deleted(self, failed: FailureInstruction, now: float) -> None:
+    def on_victims_deleted(self, failed: SchedulingFailureReport, now: float) -> None:
         """Lets the preempting pod be scheduled again, now that all its victims are being deleted."""
         for uid in failed.waiting or (failed.pod.metadata.uid,):
             self._preempting.discard(uid)
             self.queue.recheck_gate(uid, now)
 
-    def on_preemption_failed(self, failed: FailureInstruction, now: float) -> None:
+    def on_preemption_failed(self, failed: SchedulingFailureReport, now: float) -> None:
         """Handles a failure to delete a victim. The preempting pod is retried after its back-off, and loses
         its nomination so that other pods can use the node.
         """
         for uid in failed.waiting or (failed.pod.metadata.uid,):
             self._preempting.discard(uid)
-            self.nominations.drop(uid)
+            self.nominations.remove_nomination(uid)
             if (queued := self.queue.get(uid)) is not None:
                 self.queue.back_off(queued, now)
         for victim in failed.victims[:1]:
-            self._requeue_other_pods(victim, failed.queued, now)
+            self._requeue_pods_helped_by_removal(victim, failed.queued, now)
 
-    def _requeue_other_pods(self, gone: Pod, besides: QueuedPod, now: float) -> None:
+    def _requeue_pods_helped_by_removal(self, gone: Pod, besides: QueuedPod, now: float) -> None:
         """Requeues the pods that the removal of ``gone`` may help, except ``besides``."""
         uid = besides.pod.metadata.uid
-        self.queue.move_all(ASSIGNED_POD_DELETE, gone, None, now, only=lambda pod: pod.metadata.uid != uid)
+        self.queue.requeue_pods_for_event(
+            ASSIGNED_POD_DELETE, gone, None, now, only=lambda pod: pod.metadata.uid != uid
+        )

@@ -62,7 +62,7 @@ class PreemptionDryRun:
                 return plugin.status_of(state, info, code).said_by(plugin.name)
         return SUCCESS
 
-    def still_fits(self, row: int) -> bool:
+    def pod_still_fits_node(self, row: int) -> bool:
         """Reruns only the filters that depend on the node's pods. Valid only after ``run_filters`` has
         succeeded for the node.
         """

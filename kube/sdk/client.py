@@ -19,11 +19,11 @@ from kube.api.types.core_v1 import Event, Pod, PodExecOptions, PodLogOptions
 from kube.apimachinery import fields
 from kube.apimachinery.arguments import check_argument_types
 from kube.apiserver.testbench.spans import Span, parse_positive_duration
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes
-from kube.client.custom_kinds import CustomKinds
+from kube.client.custom_kinds import CustomResourceTracker
 from kube.client.http.pod_streams import HTTPPodStreams
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Request, Transport
@@ -32,7 +32,7 @@ from kube.client.kubeconfig import kubeconfig
 from kube.client.kubeconfig.kubeconfig import Kubeconfig
 from kube.client.pods import streams, targets
 from kube.client.pods.streams import PodStreams
-from kube.client.typed import Selector, build_options
+from kube.client.typed import Selector, build_request_options
 from kube.client.wait import ObjectWaiter, build_deleted_predicate
 from kube.client.watch import DEFAULT_BUFFER, Watch
 from kube.sdk.objects import Object, ObjectClient, Target, default_kind_to_pod
@@ -87,7 +87,7 @@ class Client(ObjectClient):
         """
         if not hasattr(transport, "call"):
             raise TypeError("a Client needs a transport: use Cluster.client or Client.from_kubeconfig()")
-        require_sync("streams", streams)
+        require_non_async_function("streams", streams)
         super().__init__(
             transport, resources=resources, namespace=namespace, service_account=service_account, clock=clock
         )
@@ -122,7 +122,7 @@ class Client(ObjectClient):
         """Loads the CRDs so that ``resource`` and ``Informer`` know their kinds. Ordinary requests discover
         kinds automatically.
         """
-        kinds = CustomKinds(self.resources)
+        kinds = CustomResourceTracker(self.resources)
         for definition in (await self.list(CustomResourceDefinition)).items:
             kinds.apply_crd_change(None, definition)
 
@@ -168,7 +168,7 @@ class Client(ObjectClient):
         """Watches for events after ``resource_version``. If it is omitted, existing objects are sent first as
         ADDED events. See :class:`ClientWatch`.
         """
-        options = build_options(
+        options = build_request_options(
             label_selector=label_selector,
             field_selector=field_selector,
             resource_version=resource_version,
@@ -317,7 +317,7 @@ class Client(ObjectClient):
         # kubelet puts the node's name in the UID field.
         uid = _get_uid(kind)
         own = (each for each in found if not uid or each.involved_object.uid in ("", uid, name))
-        return tuple(sorted(own, key=evidence.last_seen))
+        return tuple(sorted(own, key=evidence.event_last_seen_time))
 
     # Pods
 

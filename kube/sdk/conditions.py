@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 
 
 def build_status_patch(
@@ -14,7 +14,7 @@ def build_status_patch(
     conditions = {each.get("type"): each for each in status.get("conditions") or ()}
     old = conditions.get(condition["type"], {})
     since = old.get("lastTransitionTime") if old.get("status") == condition["status"] else None
-    new = {**condition, "lastTransitionTime": since or from_seconds(now)}
+    new = {**condition, "lastTransitionTime": since or time_from_unix_seconds(now)}
     if all(old.get(key, "") == new[key] for key in new) and all(
         status.get(key) == fields[key] for key in fields
     ):

@@ -56,7 +56,7 @@ class KindResolver:
         for built_in in (False, True) if self._http is not None else ():
             with suppress(LookupError):
                 return look_up(*names)
-            problems += await self._discover(built_in=built_in)
+            problems += await self._discover_served_kinds(built_in=built_in)
         try:
             return look_up(*names)
         except LookupError as error:
@@ -65,7 +65,7 @@ class KindResolver:
     def resolve_gvk(self, api_version: str, kind: str) -> Awaitable[Resource]:
         return self.resolve(resource_for_kind, self._client.resources, api_version, kind)
 
-    async def _discover(self, *, built_in: bool = False) -> list[str]:
+    async def _discover_served_kinds(self, *, built_in: bool = False) -> list[str]:
         if self._http is None:
             return []
         return await discovery.discover_resources(self._http, self._client.resources, built_in=built_in)
@@ -88,7 +88,7 @@ class KindResolver:
         for _ in range(round(_ESTABLISH_SECONDS / _POLL_SECONDS)):
             if current is None or self._are_kinds_known(current):
                 break
-            await self._discover()
+            await self._discover_served_kinds()
             if not self._are_kinds_known(current):
                 await asyncio.sleep(_POLL_SECONDS)
         self._remove_pending_crd(crd)

@@ -19,7 +19,7 @@ from kube.base.clock import Clock, SystemClock
 from kube.base.on_demand import LazyModule
 from kube.client import mistakes, models
 from kube.client.http.transport import HTTPTransport
-from kube.client.interface import ObjectList, Options, Transport, Verb
+from kube.client.interface import ObjectList, RequestOptions, Transport, Verb
 from kube.client.keys import HasMetadata
 from kube.client.kinds import Kind, T
 from kube.client.typed import PatchBody, PatchName, PropagationPolicy, TypedClient
@@ -179,7 +179,7 @@ class ObjectClient(TypedClient):
         items = list(sources.read_objects(source))
         if owner is not None:
             items = [await self._add_owner_reference(item, owner, namespace) for item in items]
-        return await manifests.apply(items, self._decode, patch, namespace, dry_run=dry_run)
+        return await manifests.apply(items, self._decode_manifest_item, patch, namespace, dry_run=dry_run)
 
     async def _add_owner_reference(
         self, item: "sources.ManifestItem", owner: HasMetadata, namespace: str | None
@@ -207,7 +207,11 @@ class ObjectClient(TypedClient):
         items = list(
             sources.read_objects(f"{text}\n" if isinstance(text, str) and "\n" not in text else text, source)
         )
-        return tuple(await manifests.validate_and_write_items(items, self._decode, write, dry_run=dry_run))
+        return tuple(
+            await manifests.validate_and_write_items(
+                items, self._decode_manifest_item, write, dry_run=dry_run
+            )
+        )
 
     async def patch(
         self,
@@ -234,7 +238,7 @@ class ObjectClient(TypedClient):
         if not isinstance(name, str) or (isinstance(patch, str) and not name):
             raise TypeError('pass a kind, a name and a patch: patch("pod", "web", {"metadata": ...})')
         resource, name, namespace = await self._resolve_target(kind, name, namespace)
-        if models.is_model(patch):
+        if models.is_client_model(patch):
             patch = models.to_manifest(patch)
         with mistakes.annotate_patch_errors(patch, resource, subresource):
             return await super().patch(
@@ -390,7 +394,7 @@ class ObjectClient(TypedClient):
         self, given: Any, name: str, namespace: str | None
     ) -> tuple[Resource, str, str]:
         """Returns the resource, name and namespace that a ``Target`` refers to."""
-        if models.is_model(given):
+        if models.is_client_model(given):
             given = models.to_manifest(given)
         if isinstance(given, Mapping):
             resource, metadata = (
@@ -410,7 +414,7 @@ class ObjectClient(TypedClient):
             raise ValueError("resource name may not be empty")
         return resource, name, self._resolve_namespace(resource, namespace)
 
-    async def _decode(
+    async def _decode_manifest_item(
         self, item: "sources.ManifestItem", *, lenient: bool = False
     ) -> tuple[Any, ApiError | None]:
         """Returns the typed object, and an error if the item has unknown fields. Over HTTP, the server
@@ -430,17 +434,23 @@ class ObjectClient(TypedClient):
         return item.decode_leniently(self.resources)
 
     async def _send_write(
-        self, verb: Verb, obj: Any, namespace: str | None, options: Options, subresource: str = "", **_: Any
+        self,
+        verb: Verb,
+        obj: Any,
+        namespace: str | None,
+        options: RequestOptions,
+        subresource: str = "",
+        **_: Any,
     ) -> Any:
         warnings: list[str] = []
         body, unknown = None, None
-        if models.is_model(obj):
+        if models.is_client_model(obj):
             obj = models.to_manifest(obj)
         if type(obj) is Secret:
             mistakes.warn_of_str_in_secret_data(obj)
         elif isinstance(obj, Mapping):
             tree, lenient = obj, options.field_validation in ("Ignore", "Warn")
-            obj, unknown = await self._decode(sources.ManifestItem(tree), lenient=lenient)
+            obj, unknown = await self._decode_manifest_item(sources.ManifestItem(tree), lenient=lenient)
             if unknown is not None and self._http is not None:
                 body, options = tree, replace(options, field_validation=options.field_validation or "Strict")
             elif unknown is not None and options.field_validation == "Warn":
@@ -461,7 +471,7 @@ class ObjectClient(TypedClient):
             ):
                 raise better from None
             raise
-        return self._after_write(written, options, warnings)
+        return self._report_warnings_and_track_crd(written, options, warnings)
 
     async def _discover_object_kind(self, obj: Any) -> None:
         if isinstance(obj, type) or not hasattr(obj, "api_version"):
@@ -471,7 +481,13 @@ class ObjectClient(TypedClient):
         await self._kinds.resolve_gvk(obj.api_version, obj.kind)
 
     async def _send_named_request(
-        self, verb: Verb, kind: Kind[Any], name: str, namespace: str | None, options: Options, **more: Any
+        self,
+        verb: Verb,
+        kind: Kind[Any],
+        name: str,
+        namespace: str | None,
+        options: RequestOptions,
+        **more: Any,
     ) -> Any:
         known = kind if isinstance(kind, type | Resource) else await self.discover(kind)
         warnings: list[str] = []
@@ -482,17 +498,23 @@ class ObjectClient(TypedClient):
         except NotFoundError as error:
             mistakes.add_status_subresource_hint(error, self.resource(known), more.get("subresource", ""))
             raise
-        return result if verb in ("get", "delete") else self._after_write(result, options, warnings)
+        return (
+            result
+            if verb in ("get", "delete")
+            else self._report_warnings_and_track_crd(result, options, warnings)
+        )
 
-    def _after_write(self, written: Any, options: Options, warnings: list[str]) -> Any:
+    def _report_warnings_and_track_crd(
+        self, written: Any, options: RequestOptions, warnings: list[str]
+    ) -> Any:
         if warnings:
-            mistakes.warn_of_dropped_fields(warnings, written)
+            mistakes.warn_about_unknown_fields(warnings, written)
         if type(written) is CustomResourceDefinition and not options.dry_run:
             self._kinds.add_pending_crd(written)
         return written
 
     async def _send_collection_request(
-        self, verb: Verb, kind: Kind[Any], namespace: str | None, options: Options
+        self, verb: Verb, kind: Kind[Any], namespace: str | None, options: RequestOptions
     ) -> ObjectList[Any]:
         return await super()._send_collection_request(verb, await self.discover(kind), namespace, options)
 

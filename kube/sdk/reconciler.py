@@ -91,12 +91,12 @@ class FunctionReconciler:
         if obj is None:
             return Result()
         if obj.metadata.deletion_timestamp is not None:
-            return await self._finalize(obj)
+            return await self._run_finalizer(obj)
         if missing := [each for each in self._finalizers if each not in obj.metadata.finalizers]:
             obj = await self._set_finalizers(obj, [*obj.metadata.finalizers, *missing])
         return await self._call_user_function(self._reconcile, obj)
 
-    async def _finalize(self, obj: Any) -> Result:
+    async def _run_finalizer(self, obj: Any) -> Result:
         """Runs one finalizer function and removes that finalizer from the object. The update requeues the
         object, so the next reconcile runs the next finalizer.
         """

@@ -5,7 +5,7 @@ from difflib import get_close_matches
 from typing import Any, Final
 
 from kube.api.apiextensions.custom_object import CustomObject
-from kube.client.wait import condition_names, has_condition
+from kube.client.wait import has_condition, phase_and_condition_types
 
 _UNSUPPORTED_SYNTAX_HINTS: Final = {
     "delete": "use wait_for_deletion",
@@ -37,9 +37,9 @@ class WaitCondition:
     def __init__(self, wanted: Callable[[Any], object] | str | None) -> None:
         self._name = ""
         self._seen: set[str] = set()
-        self._predicate = self._parse(wanted) if isinstance(wanted, str) else wanted or _is_ready
+        self._predicate = self._parse_to_predicate(wanted) if isinstance(wanted, str) else wanted or _is_ready
 
-    def _parse(self, text: str) -> Callable[[Any], object]:
+    def _parse_to_predicate(self, text: str) -> Callable[[Any], object]:
         if remedy := _UNSUPPORTED_SYNTAX_HINTS.get(text.partition("=")[0]):
             raise ValueError(f"{text!r} is not a condition: {remedy}")
         if text == "create":
@@ -53,7 +53,7 @@ class WaitCondition:
         """Evaluates the condition on the object. Returns an awaitable if the predicate is async."""
         __tracebackhide__ = True
         if self._name:
-            self._seen.update(condition_names(obj))
+            self._seen.update(phase_and_condition_types(obj))
         return obj is not None and self._predicate(obj)
 
     def timeout_hint(self) -> str:

@@ -21,7 +21,7 @@ from kube.cri.programs.rules import image_name_variants
 from kube.cri.wildcard import matches_wildcard
 from kube.shake.core import installation
 from kube.shake.core.installation import Json, OperatorDeployment
-from kube.shake.settings import Settings, ShakeSetupError
+from kube.shake.settings import ShakeSettings, ShakeSetupError
 
 _KUSTOMIZATIONS: Final = ("kustomization.yaml", "kustomization.yml", "Kustomization")
 _HELM: Final = (
@@ -76,19 +76,21 @@ def _run_command(command: Sequence[str]) -> bytes:
     return done.stdout
 
 
-async def install(cluster: Cluster, settings: Settings, notes: list[str]) -> OperatorDeployment | None:
+async def apply_setup_manifests(
+    cluster: Cluster, settings: ShakeSettings, notes: list[str]
+) -> OperatorDeployment | None:
     """Applies the setup manifests. Returns the container that the operator process stands in for, if any.
     Raises ShakeSetupError on failure.
     """
     items = read_manifests(settings.setup or ())
     objects, image = to_dicts(items), settings.image
     missing = installation.missing_add_ons(objects)
-    left_out = {each["kind"] for each in objects if installation.api_group(each) in missing}
+    left_out = {each["kind"] for each in objects if installation.get_api_group(each) in missing}
     if left_out := left_out - {"Certificate", "Issuer", "ClusterIssuer"}:
         notes.append(f"Not installed, because the set-up has no CRD for them: {', '.join(sorted(left_out))}.")
-    items = [each for each in items if installation.api_group(cast("Json", each.tree)) not in missing]
+    items = [each for each in items if installation.get_api_group(cast("Json", each.tree)) not in missing]
     try:
-        secrets, problems = installation.issue_certificates(objects, _issue_certificate)
+        secrets, problems = installation.emulate_cert_manager(objects, _issue_certificate)
         deployed = (
             installation.prepare_operator_deployment(objects, image, partial(_image_matches, image))
             if image

@@ -16,13 +16,13 @@ from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import Container, Pod
 from kube.client.kubeconfig import kubeconfig
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.probes import Streams, probe_port
+from kube.cri.probes import Streams, run_network_probe
 from kube.cri.programs.program import PodProgram
 from kube.cri.programs.rules import ImageRule
 from kube.kubelet.containers.prober import resolve_probe
 from kube.shake.core.installation import OperatorDeployment
 from kube.shake.core.report import format_section
-from kube.shake.programs import CommandProgram
+from kube.shake.programs import SubprocessProgram
 from kube.shake.settings import Command, ShakeSetupError
 
 _PROBE_SECONDS: Final = 0.05
@@ -50,7 +50,7 @@ class OperatorPod:
                 return
         await asyncio.Event().wait()
 
-    async def create_program(self, command: Command, folder: Path, seconds: float) -> CommandProgram:
+    async def create_program(self, command: Command, folder: Path, seconds: float) -> SubprocessProgram:
         """Waits until the pod is ready and returns the operator's program. Raises ShakeSetupError on failure."""
         deployed, client = self._deployed, self._cluster().client
         try:
@@ -59,7 +59,9 @@ class OperatorPod:
             await client.wait_for(
                 Pod, pod.name, _is_ready_after_restart, namespace=pod.namespace, timeout=seconds
             )
-            return _PodProcess(command, folder, pod, msgspec.convert(deployed.container, Container), seconds)
+            return _OperatorPodProcess(
+                command, folder, pod, msgspec.convert(deployed.container, Container), seconds
+            )
         except (TimeoutError, RuntimeServiceError) as error:
             why = str(error) or f"the pod of {deployed.workload} does not run"
             raise ShakeSetupError(f"cannot start the operator: {why}") from None
@@ -72,7 +74,7 @@ def _is_ready_after_restart(pod: Pod) -> bool:
     return all(each.ready and each.restart_count for each in pod.status.container_statuses)
 
 
-class _PodProcess(CommandProgram):
+class _OperatorPodProcess(SubprocessProgram):
     def __init__(
         self, command: Command, folder: Path, pod: PodProgram, container: Container, seconds: float
     ) -> None:
@@ -107,11 +109,11 @@ class _PodProcess(CommandProgram):
         now = asyncio.get_running_loop().time
         deadline = now() + self._seconds
         while probe is not None and self.exit_reason() is None:
-            is_ready, output = await probe_port(probe, "127.0.0.1", self._dial)
+            is_ready, output = await run_network_probe(probe, "127.0.0.1", self._dial)
             if is_ready:
                 return
             if now() > deadline:
-                log = format_section("The operator's log", self.read_log().splitlines()[-8:])
+                log = format_section("The operator's log", self.read_output_tail().splitlines()[-8:])
                 raise ShakeSetupError(
                     f"the operator's readiness probe fails for {self._seconds:g} s: {output}{log}"
                 )

@@ -13,14 +13,14 @@ from typing import Any, Final, Protocol
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apiserver.local import LocalTransport
-from kube.apiserver.loopback import Loopback
+from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.request_log import WRITES
 from kube.base.child_process import Process, start_process
 from kube.base.processes import descendants, is_running, kill_all, kill_group
 from kube.base.tasks import TaskOwner, wait_for_task
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, WatchHandle, WatchSink
-from kube.client.isolation import IsolatedTransport
+from kube.client.isolation import CopyingTransport
 from kube.client.kubeconfig import kubeconfig
 from kube.sdk.client import Client
 from kube.shake.core.report import shorten_go_stack_traces
@@ -41,7 +41,7 @@ _CLUSTER_ENV_PREFIXES: Final = ("KUBERNETES_SERVICE_", "KUBERNETES_MASTER", "HEL
 """Prefixes of the environment variables that clients prefer to $KUBECONFIG."""
 
 
-class Program(Protocol):
+class RestartableProgram(Protocol):
     """An operator or a test. It can be started again after ``stop``."""
 
     async def start(self) -> None:
@@ -56,14 +56,14 @@ class Program(Protocol):
     def exit_reason(self) -> str | None:
         """Returns None while the program runs, "" if it succeeded, and otherwise a description of its failure."""
 
-    def is_busy(self) -> bool:
+    def has_running_process(self) -> bool:
         """Returns whether the program is known to be running on or waiting for a CPU."""
 
-    def read_log(self) -> str:
+    def read_output_tail(self) -> str:
         """Returns the tail of the program's output."""
 
 
-class CommandProgram:
+class SubprocessProgram:
     """Runs a command as a subprocess. The program's home directory, temporary files and output are created
     under ``folder``.
     """
@@ -121,7 +121,7 @@ class CommandProgram:
             return None
         return f"signal {-code}" if code < 0 else f"exit status {code}" if code else ""
 
-    def is_busy(self) -> bool:
+    def has_running_process(self) -> bool:
         return any(map(is_running, self.pids()))
 
     def pids(self) -> list[int]:
@@ -133,7 +133,7 @@ class CommandProgram:
             else [process.pid, *descendants(process.pid)]
         )
 
-    def read_log(self) -> str:
+    def read_output_tail(self) -> str:
         with self._output.open("rb") as output:
             output.seek(max(output.seek(0, os.SEEK_END) - _TRACE_BYTES, 0))
             return shorten_go_stack_traces(output.read(_TRACE_BYTES).decode(errors="replace"))[-_TAIL_BYTES:]
@@ -192,7 +192,7 @@ class FunctionProgram:
     """Runs an async function as a program. Its log contains the exceptions that terminated it."""
 
     def __init__(
-        self, function: Callable[[Client], Awaitable[object]], loopback: Loopback, user: UserInfo
+        self, function: Callable[[Client], Awaitable[object]], loopback: LoopbackBackend, user: UserInfo
     ) -> None:
         self._function = function
         self._loopback = loopback
@@ -201,12 +201,15 @@ class FunctionProgram:
         self._log = ""
 
     async def start(self) -> None:
-        connection = _KillableTransport(self._loopback.external_backend(), self._user)
-        self._running = TaskOwner("shake").start(self._run(connection), name=self._user.username), connection
+        connection = _KillableTransport(self._loopback.build_external_client_backend(), self._user)
+        self._running = (
+            TaskOwner("shake").start(self._run_operator_function(connection), name=self._user.username),
+            connection,
+        )
 
-    async def _run(self, connection: _KillableTransport) -> str:
+    async def _run_operator_function(self, connection: _KillableTransport) -> str:
         try:
-            await self._function(Client(IsolatedTransport(connection), resources=self._loopback.resources))
+            await self._function(Client(CopyingTransport(connection), resources=self._loopback.resources))
         except (asyncio.CancelledError, KeyboardInterrupt):
             raise
         # Only the tests generated from samples raise this error, and their traceback would not help the user.
@@ -236,8 +239,8 @@ class FunctionProgram:
             return None
         return "CancelledError" if task.cancelled() else task.result()
 
-    def is_busy(self) -> bool:
+    def has_running_process(self) -> bool:
         return False  # the function runs on the caller's thread, so it can't be running now
 
-    def read_log(self) -> str:
+    def read_output_tail(self) -> str:
         return self._log

@@ -13,20 +13,28 @@ from kube.actors.cluster.cluster import Cluster
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, NotFoundError
-from kube.apimachinery.patch.merge import diff
+from kube.apimachinery.patch.merge import create_merge_patch
 from kube.sdk.client import Client
 from kube.shake import manifests
-from kube.shake.core.changes import Change, Sample, content_fields, generate_changes, split_samples
+from kube.shake.core.changes import (
+    SampleCustomResource,
+    SampleFieldChange,
+    generate_single_field_changes,
+    split_sample_crs_from_others,
+    without_metadata_and_status,
+)
 from kube.shake.core.installation import Json
 from kube.shake.core.oracles import SpecChangeRuns
 from kube.shake.core.records import RecordedRun
-from kube.shake.settings import Code, Settings, ShakeSetupError
+from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
 from kube.shake.tap import CHECKPOINT
 
 _REJECTION_STATUS_CODES: Final = (400, 403, 422)
 
 
-async def prepare_samples(cluster: Cluster, settings: Settings, notes: list[str]) -> "SampleTests":
+async def load_sample_resource_tests(
+    cluster: Cluster, settings: ShakeSettings, notes: list[str]
+) -> "SampleTestGenerator":
     """Loads the samples and applies their prerequisites: namespaces and any objects that are not custom
     resources. Raises ShakeSetupError on failure.
     """
@@ -34,7 +42,7 @@ async def prepare_samples(cluster: Cluster, settings: Settings, notes: list[str]
     namespace = (settings.deployed and settings.deployed.watched_namespace) or "default"
     crds = [_to_dict(each) for each in (await client.list(CustomResourceDefinition)).items]
     try:
-        found, others = split_samples(
+        found, others = split_sample_crs_from_others(
             manifests.to_dicts(manifests.read_manifests(settings.samples)), crds, namespace
         )
         spaces = sorted({namespace, *(each.ref.namespace for each in found)} - {""})
@@ -47,16 +55,18 @@ async def prepare_samples(cluster: Cluster, settings: Settings, notes: list[str]
     samples = {each.ref: each for each in reversed(found)}
     if repeated := sorted({str(each.ref) for each in found if each is not samples[each.ref]}):
         notes.append(f"Only the first sample with each of these names was used: {', '.join(repeated)}.")
-    return SampleTests([each for each in found if each is samples[each.ref]], settings.timeout)
+    return SampleTestGenerator([each for each in found if each is samples[each.ref]], settings.timeout)
 
 
-class SampleTests:
+class SampleTestGenerator:
     """Generates tests from sample custom resources. All samples are created together, because they may depend
     on each other.
     """
 
-    def __init__(self, samples: Sequence[Sample], timeout: float) -> None:
-        self.changes = {str(each): each for sample in samples for each in generate_changes(sample)}
+    def __init__(self, samples: Sequence[SampleCustomResource], timeout: float) -> None:
+        self.changes = {
+            str(each): each for sample in samples for each in generate_single_field_changes(sample)
+        }
         self._samples = samples
         self._timeout = timeout
 
@@ -65,22 +75,22 @@ class SampleTests:
         change to each sample. It then deletes the samples and creates them again.
         """
         await self.create_samples(client)
-        await _wait_for_checkpoint(client)
+        await _wait_for_test_checkpoint(client)
         edits = []
         for sample in self._samples:
             for change in self.changes.values():
                 if (
                     change.sample is sample
                     and not change.is_immutable
-                    and await (edit := SampleEdit(change)).apply(client)
+                    and await (edit := RevertibleSampleEdit(change)).apply(client)
                 ):
                     edits.append(edit)
                     break
         if edits:
-            await _wait_for_checkpoint(client)
+            await _wait_for_test_checkpoint(client)
             for edit in edits:
                 await edit.revert(client)
-            await _wait_for_checkpoint(client)
+            await _wait_for_test_checkpoint(client)
         for sample in reversed(self._samples):
             await client.delete(sample.manifest)
         for sample in self._samples:
@@ -88,7 +98,7 @@ class SampleTests:
                 await client.wait_for_deletion(sample.manifest, timeout=self._timeout / 2)
             except TimeoutError as error:
                 raise ShakeSetupError(f"the sample {sample.ref} is not deleted: {error}") from None
-        await _wait_for_checkpoint(client)
+        await _wait_for_test_checkpoint(client)
         await self.create_samples(client)
 
     async def create_samples(self, client: Client) -> None:
@@ -98,21 +108,23 @@ class SampleTests:
             except ApiError as error:
                 raise ShakeSetupError(f"the sample {sample.ref} was rejected: {error}") from None
 
-    async def run_change_test(self, edit: "SampleEdit", client: Client, *, takes_back: bool = True) -> None:
+    async def run_change_test(
+        self, edit: "RevertibleSampleEdit", client: Client, *, takes_back: bool = True
+    ) -> None:
         await self.create_samples(client)
-        await _wait_for_checkpoint(client)
+        await _wait_for_test_checkpoint(client)
         if await edit.apply(client) and takes_back:
-            await _wait_for_checkpoint(client)
+            await _wait_for_test_checkpoint(client)
             await edit.revert(client)
 
     async def run_experiment(
         self, name: str, run: Callable[[Code], Awaitable[RecordedRun]]
     ) -> SpecChangeRuns:
         """Tests the named change. ``run`` executes a test on a new cluster."""
-        edit, fresh = SampleEdit(self.changes[name]), None
+        edit, fresh = RevertibleSampleEdit(self.changes[name]), None
         changed = await run(partial(self.run_change_test, edit))
         if edit.after is not None and not changed.failure:
-            fresh = await run(partial(self._create_with_change, edit))
+            fresh = await run(partial(self._create_samples_with_edit_applied, edit))
         return SpecChangeRuns(
             sample=edit.change.sample.ref,
             changed=changed,
@@ -121,7 +133,7 @@ class SampleTests:
             is_taken_back=edit.is_taken_back,
         )
 
-    async def _create_with_change(self, edit: "SampleEdit", client: Client) -> None:
+    async def _create_samples_with_edit_applied(self, edit: "RevertibleSampleEdit", client: Client) -> None:
         for sample in self._samples:
             if sample is not edit.change.sample:
                 await client.create(sample.manifest)
@@ -132,12 +144,12 @@ class SampleTests:
                 )
 
 
-class SampleEdit:
+class RevertibleSampleEdit:
     """Applies and reverts one change in one run. Once the server accepts the change, ``after`` holds the
     object's content, including defaults.
     """
 
-    def __init__(self, change: Change) -> None:
+    def __init__(self, change: SampleFieldChange) -> None:
         self.change = change
         self.after: Json | None = None
         self.is_taken_back = self.is_created = False
@@ -152,27 +164,27 @@ class SampleEdit:
 
     async def revert(self, client: Client) -> None:
         """Reverts the change, including any defaults that it caused to be set."""
-        patch = diff(await self._read_content(client), self._before)
+        patch = create_merge_patch(await self._read_content(client), self._before)
         self.is_taken_back = (
             await _write_unless_rejected(client.patch(self.change.sample.manifest, patch)) is not None
         )
 
     async def _read_content(self, client: Client) -> Json:
         manifest: Any = self.change.sample.manifest
-        return content_fields(_to_dict(await client.get(manifest)))
+        return without_metadata_and_status(_to_dict(await client.get(manifest)))
 
 
 async def _write_unless_rejected(write: Awaitable[Any]) -> Json | None:
     """Returns the content of the written object, or None if validation or a webhook rejected the write."""
     try:
-        return content_fields(_to_dict(await write))
+        return without_metadata_and_status(_to_dict(await write))
     except ApiError as error:
         if error.code not in _REJECTION_STATUS_CODES and "denied the request" not in error.message:
             raise
     return None
 
 
-async def _wait_for_checkpoint(client: Client) -> None:
+async def _wait_for_test_checkpoint(client: Client) -> None:
     with suppress(NotFoundError):
         await client.get("namespace", CHECKPOINT)
 

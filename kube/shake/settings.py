@@ -35,7 +35,7 @@ class ShakeSetupError(Exception):
     """The trials can't start or continue, because the manifests, the operator or the test fail even without faults."""
 
 
-class Settings(Struct, frozen=True, kw_only=True):
+class ShakeSettings(Struct, frozen=True, kw_only=True):
     """The options of ``kube.testing.shake``, with times in seconds. Raises TypeError or ValueError for
     invalid options.
     """
@@ -118,7 +118,7 @@ def _takes_one_argument(function: Callable[..., object]) -> bool:
     return True
 
 
-def build_settings(**given: Any) -> Settings:
+def build_settings(**given: Any) -> ShakeSettings:
     """Builds Settings from user input. Accepts numbers or durations for times, a single pattern instead of a
     list, and None for the default ``jobs``.
     """
@@ -132,4 +132,4 @@ def build_settings(**given: Any) -> Settings:
         # Run three trials per CPU, because a trial is idle about two thirds of the time. More than 8 would
         # not help, because all clusters share one thread.
         given["jobs"] = min(3 * (os.cpu_count() or 1), 8)
-    return Settings(**given)
+    return ShakeSettings(**given)

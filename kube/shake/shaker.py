@@ -19,14 +19,14 @@ from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.judge import (
     Difference,
-    differences_after_fault,
-    differences_before_fault,
     find_differences,
+    find_differences_before_fault,
+    find_new_differences_after_fault,
     find_new_rbac_denials,
 )
 from kube.shake.core.machine import GAVE_UP
-from kube.shake.core.masks import FieldMasks
-from kube.shake.core.names import NameNormalizer
+from kube.shake.core.masks import VolatileFieldMasks
+from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.noise import NoisyFieldDetector
 from kube.shake.core.oracles import (
     AFTER_REVERT_PREFIX,
@@ -37,7 +37,13 @@ from kube.shake.core.oracles import (
     is_change_reverted,
 )
 from kube.shake.core.pace import drop_premature_runs, has_longer_polling_period, slowest_operator_timing
-from kube.shake.core.plan import NO_OLD_STATES, Fault, Plan, plan_faults, select_trials
+from kube.shake.core.plan import (
+    NO_OLD_STATES,
+    FaultTrialPlan,
+    PlannedFault,
+    filter_and_shard_plan,
+    plan_faults,
+)
 from kube.shake.core.records import RecordedRun
 from kube.shake.core.report import (
     OUT_OF_BUDGET,
@@ -45,12 +51,19 @@ from kube.shake.core.report import (
     Outcome,
     ShakeResult,
     Verdict,
-    add_outcome,
     format_writes_around_fault,
+    record_trial_outcome,
 )
-from kube.shake.samples import SampleEdit, SampleTests, prepare_samples
-from kube.shake.settings import Code, Settings, ShakeSetupError
-from kube.shake.trial import LOG_LINES, Trial, address_ranges, new_cluster, open_trial, run_cluster
+from kube.shake.samples import RevertibleSampleEdit, SampleTestGenerator, load_sample_resource_tests
+from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
+from kube.shake.trial import (
+    LOG_LINES,
+    FaultInjectionTrial,
+    list_cluster_ip_ranges,
+    new_cluster,
+    open_trial,
+    run_cluster,
+)
 
 _ATTEMPTS: Final = 5
 _NO_STALE_TRIAL_NOTE: Final = (
@@ -72,18 +85,18 @@ class ShakeRunner:
     """
 
     def __init__(
-        self, settings: Settings, on_progress: Callable[[ShakeResult], None] = lambda _: None
+        self, settings: ShakeSettings, on_progress: Callable[[ShakeResult], None] = lambda _: None
     ) -> None:
         self.result = ShakeResult()
         self._settings = settings
         self._on_progress = on_progress
-        self._masks = FieldMasks(settings.ignore)
+        self._masks = VolatileFieldMasks(settings.ignore)
         self._jobs = settings.jobs
         self._snapshot: object = None
         self._baseline_runs: list[RecordedRun] = []
         self._numbers = count(1)
         self._noise = NoisyFieldDetector()
-        self._samples = SampleTests((), settings.timeout)
+        self._samples = SampleTestGenerator((), settings.timeout)
         self._masks_of_changes = self._masks
         self._run_seconds = 0.0
         self._refused: RecordedRun | None = None
@@ -94,10 +107,10 @@ class ShakeRunner:
         """The estimated duration of the planned trials, assuming each takes as long as the latest baseline run."""
         return self.result.planned * self._run_seconds / self._jobs
 
-    async def plan_trials(self) -> Sequence[Fault]:
+    async def plan_trials(self) -> Sequence[PlannedFault]:
         """Records the baseline runs and returns the faults that would be tried."""
         await self._prepare_snapshot()
-        await self._record_baseline()
+        await self._record_remaining_baseline_runs()
         return self._choose_faults()
 
     async def run(self) -> None:
@@ -107,12 +120,12 @@ class ShakeRunner:
         try:
             await self._prepare_snapshot()
             if self._jobs == 1 or not await self._run_trials_during_baseline(deadline):
-                await self._record_baseline()
+                await self._record_remaining_baseline_runs()
                 if self._jobs < self._settings.jobs:
                     self.result.notes.append(
                         "The trials run one at a time, because runs side by side failed. Does the operator listen on a fixed port?"
                     )
-                await self._run_trials(self._choose_faults(), deadline)
+                await self._run_fault_trials(self._choose_faults(), deadline)
             pace, quiet = slowest_operator_timing(self._baseline_runs), self._settings.quiet
             if max(pace.start, pace.period) > 2 * quiet:
                 self.result.notes.append(
@@ -133,9 +146,9 @@ class ShakeRunner:
         reached" outcome, so that the exit status stays nonzero even if the user marks these findings as
         known.
         """
-        for fault in (Fault("rbac", each) for each in sorted(run.refusals)):
-            add_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
-        add_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
+        for fault in (PlannedFault("rbac", each) for each in sorted(run.refusals)):
+            record_trial_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
+        record_trial_outcome(self.result, Outcome("all faults", "not reached", str(error).splitlines()[0]))
         self.result.planned = self.result.trials
 
     async def _run_trials_during_baseline(self, deadline: float) -> bool:
@@ -155,24 +168,24 @@ class ShakeRunner:
             try:
                 faults = self._choose_faults()
             except ShakeSetupError:  # the extended baseline run may still observe the missing writes
-                self._reset_baseline((await asyncio.shield(patient))[1])
+                self._keep_only_extended_baseline((await asyncio.shield(patient))[1])
                 return False
             try:
-                await self._run_trials(faults, deadline, patient)
+                await self._run_fault_trials(faults, deadline, patient)
             except _IncompleteBaselineError:
-                self._reset_baseline(patient.result()[1])
+                self._keep_only_extended_baseline(patient.result()[1])
                 return False
         return True
 
-    def _reset_baseline(self, patient: RecordedRun) -> None:
+    def _keep_only_extended_baseline(self, patient: RecordedRun) -> None:
         """Discards all baseline runs except the extended run. If the extended run failed, it is discarded
         too, and is later repeated while no other run is active.
         """
         self._baseline_runs[:] = [] if patient.failure else [patient]
 
-    async def _run_trials(
+    async def _run_fault_trials(
         self,
-        faults: Sequence[Fault],
+        faults: Sequence[PlannedFault],
         deadline: float,
         patient: Awaitable[tuple[ShakeSetupError, RecordedRun]] | None = None,
     ) -> None:
@@ -180,7 +193,7 @@ class ShakeRunner:
         raises ``_IncompleteBaselineError`` before recording any verdict.
         """
         now = asyncio.get_running_loop().time
-        waiting, unjudged = deque(faults), deque[tuple[Fault, RecordedRun | SpecChangeRuns, float]]()
+        waiting, unjudged = deque(faults), deque[tuple[PlannedFault, RecordedRun | SpecChangeRuns, float]]()
         is_learned, reason = asyncio.Event(), "the trials were interrupted"
         self.result.planned, skipped = len(faults), set[str]()
         self._on_progress(self.result)
@@ -207,7 +220,9 @@ class ShakeRunner:
                     self.result.planned -= 1
                     self.result.left_out[why] = self.result.left_out.get(why, 0) + 1
                     continue
-                add_outcome(self.result, Outcome(str(fault), verdict, why, round(seconds + now() - begin, 1)))
+                record_trial_outcome(
+                    self.result, Outcome(str(fault), verdict, why, round(seconds + now() - begin, 1))
+                )
                 self._on_progress(self.result)
 
         async def run_worker() -> None:
@@ -238,9 +253,9 @@ class ShakeRunner:
             decided = {each.trial for each in self.result.outcomes} | skipped
             for name in map(str, faults):
                 if name not in decided:
-                    add_outcome(self.result, Outcome(name, "not run", reason))
+                    record_trial_outcome(self.result, Outcome(name, "not run", reason))
 
-    async def replay(self, name: str, then: Callable[[Cluster], Awaitable[None]]) -> None:
+    async def replay_trial(self, name: str, then: Callable[[Cluster], Awaitable[None]]) -> None:
         """Runs one trial and keeps its cluster and operator running until ``then`` returns."""
         now = asyncio.get_running_loop().time
         begin = now()
@@ -248,7 +263,7 @@ class ShakeRunner:
         if fault.action == "change":
             verdict = await self._evaluate_trial(fault, await self._run_spec_change_experiment(fault))
             edit, is_back = (
-                SampleEdit(self._samples.changes[fault.target]),
+                RevertibleSampleEdit(self._samples.changes[fault.target]),
                 verdict[1].startswith(AFTER_REVERT_PREFIX),
             )
             test = partial(self._samples.run_change_test, edit, takes_back=is_back)
@@ -263,27 +278,27 @@ class ShakeRunner:
                 verdict = self._evaluate_rbac_denial(fault, run)
             elif run.fault_at is None:
                 verdict = _not_reached_verdict(fault, run)
-            elif found := self._differences_after_fault(run):
+            elif found := self._find_differences_after_fault(run):
                 verdict = self._record_finding(fault, run, found)
             else:
-                verdict = self._verdict_without_finding(run)
-            add_outcome(self.result, Outcome(name, *verdict))
+                verdict = self._clean_or_unconfirmed_verdict(run)
+            record_trial_outcome(self.result, Outcome(name, *verdict))
             self.result.planned, self.result.left_out = 1, {}
             self.result.seconds = round(now() - begin, 1)
             await then(trial.cluster)
 
-    async def _find_fault_by_name(self, name: str) -> Fault:
+    async def _find_fault_by_name(self, name: str) -> PlannedFault:
         if name.startswith("rbac:"):  # skip the baseline runs, which may fail without this permission
             await self._prepare_snapshot()
-            return Fault("rbac", name.removeprefix("rbac:"))
+            return PlannedFault("rbac", name.removeprefix("rbac:"))
         await self.plan_trials()
-        names = NameNormalizer(self._baseline_runs)
+        names = GeneratedNameNormalizer(self._baseline_runs)
         faults = {
             str(each): each
             for run in self._baseline_runs
             for each in plan_faults([run], names, self._masks).faults
         }
-        faults |= {str(each): each for each in self._plan_rbac_and_change_faults()[0]}
+        faults |= {str(each): each for each in self._plan_rbac_and_change_trials()[0]}
         if name not in faults:
             raise ShakeSetupError(f"there is no trial {name!r}: {suggest_name(name, [*faults], 'trials')}")
         return faults[name]
@@ -291,9 +306,9 @@ class ShakeRunner:
     async def _prepare_snapshot(self) -> None:
         settings = self._settings
         async with run_cluster(new_cluster(settings)) as cluster:
-            self._masks = FieldMasks(settings.ignore, address_ranges(cluster.config))
-            self._masks_of_changes = FieldMasks(
-                [*settings.ignore, *HISTORY_PATTERNS], address_ranges(cluster.config)
+            self._masks = VolatileFieldMasks(settings.ignore, list_cluster_ip_ranges(cluster.config))
+            self._masks_of_changes = VolatileFieldMasks(
+                [*settings.ignore, *HISTORY_PATTERNS], list_cluster_ip_ranges(cluster.config)
             )
             if settings.has_commands:
                 # The first HTTP request makes the server write FlowSchema statuses. Trigger that now, so that
@@ -301,14 +316,14 @@ class ShakeRunner:
                 async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
                     await client.list("namespaces")
             settings = replace(
-                settings, deployed=await manifests.install(cluster, settings, self.result.notes)
+                settings, deployed=await manifests.apply_setup_manifests(cluster, settings, self.result.notes)
             )
             if settings.samples:
-                self._samples = await prepare_samples(cluster, settings, self.result.notes)
+                self._samples = await load_sample_resource_tests(cluster, settings, self.result.notes)
             self._settings = replace(settings, test=settings.test or self._samples.run_lifecycle_test)
             self._snapshot = await cluster.snapshot()
 
-    async def _record_baseline(self) -> None:
+    async def _record_remaining_baseline_runs(self) -> None:
         """Records the remaining baseline runs. The first run is extended to catch late operator activity."""
         if not self._baseline_runs:
             await self._record_baseline_run(is_patient=True)
@@ -343,7 +358,7 @@ class ShakeRunner:
             raise error
         self._baseline_runs.append(run)
 
-    def _choose_faults(self) -> Sequence[Fault]:
+    def _choose_faults(self) -> Sequence[PlannedFault]:
         if not any(
             write.by == "operator" and write.changed for run in self._baseline_runs for write in run.writes
         ):
@@ -352,36 +367,36 @@ class ShakeRunner:
                 "acts on, and wait for the result"
             )
         faults, (others, immutable) = (
-            plan_faults(self._baseline_runs, NameNormalizer(self._baseline_runs), self._masks),
-            self._plan_rbac_and_change_faults(),
+            plan_faults(self._baseline_runs, GeneratedNameNormalizer(self._baseline_runs), self._masks),
+            self._plan_rbac_and_change_trials(),
         )
         # Changes that add a field missing from the sample are tried last.
         late = [
             each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
         ]
-        whole = Plan(
+        whole = FaultTrialPlan(
             (*(each for each in others if each not in late), *faults.faults, *late),
             faults.left_out | {"with changes of immutable fields": immutable},
         )
         try:
-            chosen = select_trials(whole, self._settings.only, self._settings.shard)
+            chosen = filter_and_shard_plan(whole, self._settings.only, self._settings.shard)
         except ValueError as error:
             raise ShakeSetupError(str(error)) from None
         self.result.left_out = chosen.left_out
         return chosen.faults
 
-    def _plan_rbac_and_change_faults(self) -> tuple[list[Fault], int]:
+    def _plan_rbac_and_change_trials(self) -> tuple[list[PlannedFault], int]:
         """Returns the trials that inject no fault (RBAC denials and sample changes), and the number of
         changes skipped as immutable.
         """
         refused = sorted({each for run in self._baseline_runs for each in run.refusals})
         changes = sorted(self._samples.changes.values(), key=lambda each: each.rank)
-        allowed = [Fault("change", str(each)) for each in changes if not each.is_immutable]
-        return [*(Fault("rbac", each) for each in refused), *allowed], len(changes) - len(allowed)
+        allowed = [PlannedFault("change", str(each)) for each in changes if not each.is_immutable]
+        return [*(PlannedFault("rbac", each) for each in refused), *allowed], len(changes) - len(allowed)
 
     def _open_trial(
-        self, fault: Fault | None = None, test: Code | None = None, *, is_patient: bool = False
-    ) -> AbstractAsyncContextManager[Trial]:
+        self, fault: PlannedFault | None = None, test: Code | None = None, *, is_patient: bool = False
+    ) -> AbstractAsyncContextManager[FaultInjectionTrial]:
         settings = self._settings if test is None else replace(self._settings, test=test)
         injected = None if fault is None or fault.action in ("rbac", "change") else fault
         return open_trial(
@@ -389,7 +404,7 @@ class ShakeRunner:
         )
 
     async def _run_trial(
-        self, fault: Fault | None, test: Code | None = None, *, is_patient: bool = False
+        self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool = False
     ) -> RecordedRun:
         _, run = await self._run_with_lease_retries(fault, test, is_patient=is_patient)
         return (
@@ -397,7 +412,7 @@ class ShakeRunner:
         )
 
     async def _run_with_lease_retries(
-        self, fault: Fault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
+        self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError, RecordedRun]:
         """Executes a run, and returns (the error to raise if the run had to succeed, the recorded run).
         Retries if the operator lost its Lease. Leases expire in real time, so a stalled host can cause that.
@@ -407,17 +422,21 @@ class ShakeRunner:
                 run = await trial.run(number)
                 is_refused_lease = any(" leases." in each for each in run.refusals)
                 if not (run.failure and _LOST_LEASE.search(run.log)) or is_refused_lease:
-                    return trial.build_setup_error(run), run
+                    return trial.build_baseline_failure_error(run), run
         raise ShakeSetupError(
             f"the operator has lost its Lease in {_ATTEMPTS} runs in a row: if the machine is overloaded, give fewer --jobs"
         )
 
-    async def _run_spec_change_experiment(self, fault: Fault, *, is_patient: bool = False) -> SpecChangeRuns:
+    async def _run_spec_change_experiment(
+        self, fault: PlannedFault, *, is_patient: bool = False
+    ) -> SpecChangeRuns:
         return await self._samples.run_experiment(
             fault.target, partial(self._run_trial, None, is_patient=is_patient)
         )
 
-    async def _evaluate_change(self, fault: Fault, first: SpecChangeRuns) -> tuple[Verdict, str]:
+    async def _evaluate_spec_change_trial(
+        self, fault: PlannedFault, first: SpecChangeRuns
+    ) -> tuple[Verdict, str]:
         """Evaluates a change to a sample. If there are differences, a second experiment must confirm them.
         The second experiment waits for late operator activity, and also shows which fields vary between two
         newly created objects.
@@ -437,34 +456,36 @@ class ShakeRunner:
             return "not run", "with changes that are refused"
         return "clean", ""
 
-    def _evaluate_rbac_denial(self, fault: Fault, run: RecordedRun) -> tuple[Verdict, str]:
+    def _evaluate_rbac_denial(self, fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
         if fault.target not in run.refusals:
             return "not confirmed", "RBAC did not deny this request again"
         return self._record_finding(
             fault, run, find_new_rbac_denials((), replace(run, refusals=frozenset([fault.target])))
         )
 
-    async def _evaluate_trial(self, fault: Fault, first: RecordedRun | SpecChangeRuns) -> tuple[Verdict, str]:
+    async def _evaluate_trial(
+        self, fault: PlannedFault, first: RecordedRun | SpecChangeRuns
+    ) -> tuple[Verdict, str]:
         """Returns the trial's verdict. A new difference is a finding only if it recurs in a second trial and
         is absent from an additional baseline run.
         """
         if isinstance(first, SpecChangeRuns):
-            return await self._evaluate_change(fault, first)
+            return await self._evaluate_spec_change_trial(fault, first)
         if fault.action == "rbac":
             return self._evaluate_rbac_denial(fault, first)
         if first.fault_at is None:  # retry, because the operator's writes may depend on a race
             first = await self._run_trial(fault)
         if first.fault_at is None:
             return _not_reached_verdict(fault, first)
-        found = self._differences_after_fault(first)
+        found = self._find_differences_after_fault(first)
         is_new = self._noise.add_pre_fault_differences(
-            differences_before_fault(self._baseline_runs, first, self._masks)
+            find_differences_before_fault(self._baseline_runs, first, self._masks)
         )
         self._noise.add(fault, found)
         if not found:
             if is_new:
                 await self._record_baseline_run()
-            return self._verdict_without_finding(first)
+            return self._clean_or_unconfirmed_verdict(first)
         if self._get_matching_finding(found) is not None:
             return self._record_finding(fault, first, found)
         second = await self._run_trial(fault)
@@ -475,24 +496,26 @@ class ShakeRunner:
             return self._record_finding(fault, second, repeated)
         return "not confirmed", f"in a run without faults too: {found[0].what}"
 
-    def _differences_after_fault(self, run: RecordedRun) -> list[Difference]:
-        return differences_after_fault(self._baseline_runs, run, self._masks)
+    def _find_differences_after_fault(self, run: RecordedRun) -> list[Difference]:
+        return find_new_differences_after_fault(self._baseline_runs, run, self._masks)
 
-    def _verdict_without_finding(self, run: RecordedRun) -> tuple[Verdict, str]:
+    def _clean_or_unconfirmed_verdict(self, run: RecordedRun) -> tuple[Verdict, str]:
         """Returns "clean", or "not confirmed" if differences before the fault could have masked its effect."""
-        early = differences_before_fault(self._baseline_runs, run, self._masks)
+        early = find_differences_before_fault(self._baseline_runs, run, self._masks)
         return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
 
     def _reproduced_differences(self, first: RecordedRun, second: RecordedRun) -> list[Difference]:
-        earlier = {each.what for each in self._differences_after_fault(first)}
-        return [each for each in self._differences_after_fault(second) if each.what in earlier]
+        earlier = {each.what for each in self._find_differences_after_fault(first)}
+        return [each for each in self._find_differences_after_fault(second) if each.what in earlier]
 
     def _get_matching_finding(self, found: Sequence[Difference]) -> Finding | None:
         whats = {each.what for each in found}
         same = (each for each in self.result.findings if {one.what for one in each.differences} == whats)
         return next(same, None)
 
-    def _record_finding(self, fault: Fault, run: RecordedRun, found: list[Difference]) -> tuple[Verdict, str]:
+    def _record_finding(
+        self, fault: PlannedFault, run: RecordedRun, found: list[Difference]
+    ) -> tuple[Verdict, str]:
         if (finding := self._get_matching_finding(found)) is not None:
             finding.also.append(str(fault))
         else:
@@ -508,7 +531,7 @@ class ShakeRunner:
         return "finding", found[0].what
 
 
-def _not_reached_verdict(fault: Fault, run: RecordedRun) -> tuple[Verdict, str]:
+def _not_reached_verdict(fault: PlannedFault, run: RecordedRun) -> tuple[Verdict, str]:
     if run.failure:
         return "not reached", f"before the fault, {run.failure}: {run.failure_detail}"
     return "not reached", fault.not_reached_reason

@@ -16,19 +16,19 @@ from kube.actors.cluster.cluster import Cluster
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
-from kube.apimachinery.errors import ApiError, NotFoundError, timeout
+from kube.apimachinery.errors import ApiError, NotFoundError, timeout_error
 from kube.apiserver.authentication.interface import ALL_AUTHENTICATED, MASTERS
 from kube.apiserver.endpoints.resources import success_status_code
 from kube.apiserver.http.messages import ConnectionDroppedError
-from kube.apiserver.interception import InterceptedCall, OpenWatch
+from kube.apiserver.interception import InterceptedCall, InterceptedWatch
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.storage.interface import ListResult
 from kube.apiserver.testbench.injection import DelayedWatch
 from kube.apiserver.testbench.rules import RuleSpec
 from kube.client.interface import Patch, Request, WatchSink
-from kube.shake.core.injection import FaultInjection
-from kube.shake.core.masks import LEADER, SUFFIX_LENGTH, TOUCH, FieldMasks, Fields, format_path
+from kube.shake.core.injection import FaultInjectionState
+from kube.shake.core.masks import LEADER, SUFFIX_LENGTH, TOUCH, Fields, VolatileFieldMasks, format_path
 from kube.shake.core.pace import OperatorTimingMeter
 from kube.shake.core.records import ObjectRef, RecordedRead, RecordedWrite, Writer
 from kube.why.secrets import printed_secret_forms
@@ -53,9 +53,9 @@ class RequestInterceptor:
     def __init__(
         self,
         cluster: Cluster,
-        injection: FaultInjection,
+        injection: FaultInjectionState,
         meter: OperatorTimingMeter,
-        masks: FieldMasks,
+        masks: VolatileFieldMasks,
         kill: Callable[[], None],
         *,
         user: str = OPERATOR.username,
@@ -91,7 +91,7 @@ class RequestInterceptor:
         """The UIDs of objects that have been deleted or that the garbage collector will delete."""
         self._late: list[DelayedWatch] = []
 
-    def open_watches(self) -> list[OpenWatch]:
+    def list_operator_watches(self) -> list[InterceptedWatch]:
         """Returns the operator's open watches."""
         return [each for each in self._cluster.loopback.interceptor.watches if each.call.user == self._user]
 
@@ -104,17 +104,17 @@ class RequestInterceptor:
     def rbac_denials(self) -> frozenset[str]:
         return frozenset(self._forbidden - self._authorized)
 
-    def build_ref(self, kind: str, namespace: str, name: str) -> ObjectRef:
+    def build_normalized_object_ref(self, kind: str, namespace: str, name: str) -> ObjectRef:
         return ObjectRef(
-            kind, self._masks.normalize(namespace, self.suffixes), self._masks.normalize(name, self.suffixes)
+            kind, self._masks.mask_text(namespace, self.suffixes), self._masks.mask_text(name, self.suffixes)
         )
 
-    def record_secret(self, obj: object) -> None:
+    def record_secret_values(self, obj: object) -> None:
         if isinstance(obj, Secret):
             self.secrets.update(printed_secret_forms([obj]))
 
     async def disturb(
-        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: OpenWatch | None
+        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T:
         request, by = call.request, self._writers.get(call.user, "cluster")
         if by == "operator":
@@ -177,17 +177,17 @@ class RequestInterceptor:
         request = call.request
         if self._masks.is_ignored(request.resource.kind) or self._is_leader_election_lock(call):
             return
-        ref = self.build_ref(
+        ref = self.build_normalized_object_ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
         # Count the test's in-flight write as a step too, because the operator may react to that write before
         # the test receives the response.
         step = self._injection.test_steps + (self._test_writes > 0)
-        match self._injection.record_read(RecordedRead(request.verb, ref, has_found, step)):
+        match self._injection.record_read_and_trigger_fault(RecordedRead(request.verb, ref, has_found, step)):
             case "fail-read":
                 raise RuleSpec(action="fail", status=500).build_error(call)
             case "timeout-read":
-                raise timeout("request did not complete within the allotted timeout")
+                raise timeout_error("request did not complete within the allotted timeout")
 
     # -- writes
 
@@ -199,7 +199,7 @@ class RequestInterceptor:
             with deadline.suspended() if deadline else nullcontext():  # settling may take minutes
                 await self.gate.wait()
 
-    def release_checkpoint(self) -> None:
+    def release_test_from_checkpoint(self) -> None:
         gate, self.gate = self.gate, None
         if gate is not None:
             gate.set()
@@ -213,13 +213,15 @@ class RequestInterceptor:
         write = RecordedWrite(
             by=by,
             verb=request.verb,
-            ref=self.build_ref(request.resource.kind, namespace, call.name + "*" * is_generated),
+            ref=self.build_normalized_object_ref(
+                request.resource.kind, namespace, call.name + "*" * is_generated
+            ),
             subresource=request.subresource,
-            is_conditional=_has_resource_version_check(request),
+            is_conditional=_has_resource_version_precondition(request),
         )
         if by == "operator" and self._is_leader_election_lock(call):
             self.locks.add((request.resource.plural, namespace, call.name))
-        self.record_secret(request.body)  # the client may log the Secret even if the write fails
+        self.record_secret_values(request.body)  # the client may log the Secret even if the write fails
         first_action = self._injection.action_for_write(write)
         try:
             await self._inject_before_write(first_action, call, by)
@@ -230,7 +232,7 @@ class RequestInterceptor:
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
             self._record_write(refused := replace(write, status=error.code, changed=False))
-            if self._injection.catch_up_on_conflict(refused):
+            if self._injection.end_staleness_on_conflict(refused):
                 self.changes += 1  # resets the quiet timer, giving the operator time to retry
                 self.flush_held_events(write.ref.kind)
             raise
@@ -242,7 +244,7 @@ class RequestInterceptor:
                 self._injection.hidden = write.ref
             return answer
         self._record_write(replace(write, status=0))
-        self._injection.begin()
+        self._injection.mark_started()
         if action == "kill":
             self._kill_operator()
         raise ConnectionDroppedError("the connection was closed before the response")
@@ -254,15 +256,15 @@ class RequestInterceptor:
     async def _inject_before_write(self, action: str | None, call: InterceptedCall, by: Writer) -> None:
         request = call.request
         if action == "fail":
-            self._injection.begin()
+            self._injection.mark_started()
             raise RuleSpec(action="fail", status=500).build_error(call)
-        if action == "conflict" and _has_resource_version_check(request):
+        if action == "conflict" and _has_resource_version_precondition(request):
             # Really modify the object, because after a conflict the operator may rely on receiving a watch
             # event.
-            self._injection.begin()
+            self._injection.mark_started()
             await bump_resource_version(self._cluster, request.resource, request.namespace, request.name)
         elif action == "hide":
-            self._injection.begin()
+            self._injection.mark_started()
             self.delay_watches(request.resource.kind)
         elif action == "kill" and by == "test":
             self._kill_operator()
@@ -295,7 +297,7 @@ class RequestInterceptor:
         )  # exec and proxy requests have no result
         logged = call.to_log_entry(status)
         if isinstance(result, ObjectResult):
-            self.record_secret(result.object)
+            self.record_secret_values(result.object)
         if not logged.changed or self._masks.is_ignored(kind) or self._is_leader_election_lock(call):
             return replace(write, status=status, changed=False)
         if is_generated:
@@ -338,11 +340,11 @@ class RequestInterceptor:
     def delay_watches(self, kind: str) -> None:
         """Withholds watch events of this kind from the operator."""
         self._injection.lagging.add(kind)
-        for watch in self.open_watches():
+        for watch in self.list_operator_watches():
             if watch.call.request.resource.kind == kind:
                 self._delay_watch(watch)
 
-    def _delay_watch(self, watch: OpenWatch) -> None:
+    def _delay_watch(self, watch: InterceptedWatch) -> None:
         late = DelayedWatch(
             cast("WatchSink", watch.sink), partial(self._get_event_delay, watch.call.request.resource.kind)
         )
@@ -352,13 +354,13 @@ class RequestInterceptor:
     def _get_event_delay(self, kind: str) -> float:
         if kind not in self._injection.lagging:
             return 0.0
-        self._injection.hold_events(kind)
+        self._injection.start_holding_watch_events(kind)
         return inf
 
     async def _serve_stale_list(self, request: Request) -> Any:
         revision = str(self._injection.old_revision)
         options = replace(request.options, resource_version=revision, resource_version_match="Exact", limit=0)
-        self._injection.hold_events(request.resource.kind)
+        self._injection.start_holding_watch_events(request.resource.kind)
         instance = self._cluster.loopback.instance
         assert instance is not None
         return await instance.local.call(replace(request, options=options), OPERATOR, [])
@@ -370,14 +372,14 @@ class RequestInterceptor:
         # Deliver the kinds that the test writes first. Otherwise a race would decide whether the operator
         # sees new children with an old spec.
         first = {each.ref.kind for each in self._injection.writes if each.by == "test"}
-        held = [(each, cast("OpenWatch", each.handle).call) for each in self._late if not each.over]
+        held = [(each, cast("InterceptedWatch", each.handle).call) for each in self._late if not each.over]
         for late, call in sorted(held, key=lambda each: each[1].request.resource.kind not in first):
             if kind not in ("", call.request.resource.kind):
                 continue
             if self._injection.action == "hide":
                 late.fail(RuleSpec(action="expire-watches").build_error(call))
             else:
-                late.flush(everything=True)
+                late.forward_due_events(everything=True)
 
 
 def _format_permission(request: LoggedRequest) -> str:
@@ -386,7 +388,7 @@ def _format_permission(request: LoggedRequest) -> str:
     return f"{request.verb} {resource}" + f" in {request.namespace}" * bool(request.namespace)
 
 
-def _has_resource_version_check(request: Request) -> bool:
+def _has_resource_version_precondition(request: Request) -> bool:
     if isinstance(request.body, Patch):
         return _RESOURCE_VERSION_PATTERN.search(request.body.data) is not None
     return request.verb == "update" and bool(request.body.metadata.resource_version)

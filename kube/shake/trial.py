@@ -21,26 +21,26 @@ from kube.apimachinery.errors import NotFoundError
 from kube.base.clock import LoopClock, SystemClock
 from kube.client.kubeconfig.kubeconfig import build_kubeconfig
 from kube.controllers.nodeipam import default_cluster_cidr
-from kube.shake.core.injection import FaultInjection
-from kube.shake.core.judge import differences_after_fault, state_differences
+from kube.shake.core.injection import FaultInjectionState
+from kube.shake.core.judge import find_cluster_state_differences, find_new_differences_after_fault
 from kube.shake.core.machine import (
     TEST_FAILS,
     UNSETTLED,
-    Command,
-    Observation,
     RunFailedError,
+    TrialCommand,
     TrialStateMachine,
+    TrialTickObservation,
     TrialTimeouts,
 )
-from kube.shake.core.masks import FieldMasks
-from kube.shake.core.names import NameNormalizer
-from kube.shake.core.pace import OperatorTimingMeter, pending_timer_seconds, slowest_operator_timing
-from kube.shake.core.plan import Fault, max_state_lifetime
+from kube.shake.core.masks import VolatileFieldMasks
+from kube.shake.core.names import GeneratedNameNormalizer
+from kube.shake.core.pace import OperatorTimingMeter, estimate_pending_timer_seconds, slowest_operator_timing
+from kube.shake.core.plan import PlannedFault, max_seconds_until_next_write
 from kube.shake.core.records import ObjectRef, RecordedRun
 from kube.shake.core.report import format_section
 from kube.shake.pod import OperatorPod
-from kube.shake.programs import CommandProgram, FunctionProgram, Program
-from kube.shake.settings import Code, Settings, ShakeSetupError
+from kube.shake.programs import FunctionProgram, RestartableProgram, SubprocessProgram
+from kube.shake.settings import Code, ShakeSettings, ShakeSetupError
 from kube.shake.tap import OPERATOR, TEST, RequestInterceptor, bump_resource_version
 from kube.store.kv import prefix_end
 from kube.why.secrets import printed_secret_forms, redact
@@ -54,15 +54,15 @@ class _PartialMetadata(msgspec.Struct):
     namespace: str = ""
 
 
-class _PartialObject(msgspec.Struct):
+class _KindAndMetadata(msgspec.Struct):
     kind: str
     metadata: _PartialMetadata
 
 
-_PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_PartialObject)
+_PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_KindAndMetadata)
 
 
-def new_cluster(settings: Settings, **more: Any) -> Cluster:
+def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
     # A cluster that listens on a port creates 50 more objects. The snapshot must include them, or every trial
@@ -87,7 +87,7 @@ async def run_cluster(cluster: Cluster) -> AsyncIterator[Cluster]:
             await cluster.stop()
 
 
-def address_ranges(config: ClusterConfig) -> list[str]:
+def list_cluster_ip_ranges(config: ClusterConfig) -> list[str]:
     """Returns the IP ranges of the nodes, pods, Services and load balancers."""
     nodes = config.node_configs()
     pods = config.cluster_cidr or default_cluster_cidr(len(nodes), config.node_mask)
@@ -100,14 +100,14 @@ def address_ranges(config: ClusterConfig) -> list[str]:
 
 @asynccontextmanager
 async def open_trial(
-    settings: Settings,
+    settings: ShakeSettings,
     snapshot: object,
     learned: Sequence[RecordedRun],
-    masks: FieldMasks,
-    fault: Fault | None,
+    masks: VolatileFieldMasks,
+    fault: PlannedFault | None,
     *,
     is_patient: bool = False,
-) -> AsyncIterator["Trial"]:
+) -> AsyncIterator["FaultInjectionTrial"]:
     """Sets up a trial, and removes its cluster, processes and files on exit. ``learned`` holds the baseline
     runs and is empty in the first run. With ``is_patient``, the run waits the full ``patience`` timeout
     whenever it settles, to catch late operator activity.
@@ -123,8 +123,8 @@ async def open_trial(
             run_cluster(new_cluster(settings, snapshot=snapshot, **access))
         )
 
-        async def create_program(code: Code, user: UserInfo) -> Program:
-            made: Program
+        async def create_program_under_test(code: Code, user: UserInfo) -> RestartableProgram:
+            made: RestartableProgram
             if callable(code):
                 made = FunctionProgram(code, cluster.loopback, user)
             else:
@@ -138,16 +138,16 @@ async def open_trial(
                 if pod is not None and user is OPERATOR:
                     made = await pod.create_program(code, Path(folder), settings.timeout)
                 else:
-                    made = CommandProgram(code, Path(folder), config)
+                    made = SubprocessProgram(code, Path(folder), config)
             parts.push_async_callback(made.stop)
             return made
 
         assert settings.test is not None
         operator, test = (
-            await create_program(settings.operator, OPERATOR),
-            await create_program(settings.test, TEST),
+            await create_program_under_test(settings.operator, OPERATOR),
+            await create_program_under_test(settings.test, TEST),
         )
-        yield Trial(
+        yield FaultInjectionTrial(
             settings,
             cluster,
             operator=operator,
@@ -159,17 +159,17 @@ async def open_trial(
         )
 
 
-class Trial:
+class FaultInjectionTrial:
     def __init__(
         self,
-        settings: Settings,
+        settings: ShakeSettings,
         cluster: Cluster,
         *,
-        operator: Program,
-        test: Program,
+        operator: RestartableProgram,
+        test: RestartableProgram,
         learned: Sequence[RecordedRun],
-        masks: FieldMasks,
-        fault: Fault | None,
+        masks: VolatileFieldMasks,
+        fault: PlannedFault | None,
         is_patient: bool,
     ) -> None:
         self.cluster = cluster
@@ -179,8 +179,8 @@ class Trial:
         self._baseline_runs = learned
         self._masks = masks
         self._is_patient = is_patient
-        names, pace = NameNormalizer(learned), slowest_operator_timing(learned)
-        self._injection = FaultInjection(fault, names)
+        names, pace = GeneratedNameNormalizer(learned), slowest_operator_timing(learned)
+        self._injection = FaultInjectionState(fault, names)
         self._meter = OperatorTimingMeter(settings.quiet, pace if learned else None)
         user = settings.deployed.user if settings.deployed else OPERATOR.username
         self._tap = RequestInterceptor(cluster, self._injection, self._meter, masks, operator.kill, user=user)
@@ -196,7 +196,7 @@ class Trial:
             else patience,
             timeout=settings.timeout,
             pace=pace,
-            lifetime=max_state_lifetime(learned, names, fault.target)
+            lifetime=max_seconds_until_next_write(learned, names, fault.target)
             if fault and fault.action == "hide"
             else 0.0,
         )
@@ -220,10 +220,12 @@ class Trial:
         self.cluster.loopback.interceptor.faults = self._tap
         try:
             await self._operator.start()
-            while (run := await self._execute_command(self._machine.advance(self._observe()))) is None:
+            while (
+                run := await self._execute_command(self._machine.advance(self._observe_operator_and_test()))
+            ) is None:
                 pass
         except RunFailedError as error:
-            return await self._snapshot_run(error.failure, self._describe_failure(error))
+            return await self._capture_recorded_run(error.failure, self._describe_failure(error))
         else:
             return run
         finally:
@@ -234,8 +236,8 @@ class Trial:
             # state at that checkpoint.
             await self.test.stop()
 
-    def _observe(self) -> Observation:
-        return Observation(
+    def _observe_operator_and_test(self) -> TrialTickObservation:
+        return TrialTickObservation(
             has_called=self._tap.has_called,
             has_watches=self._expected_watches <= self._watched_kinds(),
             operator_ending=self._operator.exit_reason(),
@@ -243,64 +245,68 @@ class Trial:
             is_at_checkpoint=self._tap.gate is not None,
         )
 
-    async def _execute_command(self, command: Command) -> RecordedRun | None:
+    async def _execute_command(self, command: TrialCommand) -> RecordedRun | None:
         """Executes the command. Returns the recorded run if it has finished, otherwise None."""
         match command:
-            case Command.WAIT:
+            case TrialCommand.WAIT:
                 await self._wait_one_tick()
-            case Command.START_TEST:
-                await self._start_test()
-            case Command.STOP_TEST:
+            case TrialCommand.START_TEST:
+                await self._start_test_process()
+            case TrialCommand.STOP_TEST:
                 await self.test.stop()
-            case Command.RESTART:
+            case TrialCommand.RESTART:
                 await self._restart_operator()
-            case Command.CATCH_UP:
+            case TrialCommand.CATCH_UP:
                 self._tap.flush_held_events()
-            case Command.COMPARE:
+            case TrialCommand.COMPARE:
                 await self._compare_with_baseline()
-            case Command.CHECKPOINT:
-                return await self._handle_checkpoint()
-            case Command.FINISH:
-                return await self._snapshot_run()
+            case TrialCommand.CHECKPOINT:
+                return await self._compare_state_at_checkpoint()
+            case TrialCommand.FINISH:
+                return await self._capture_recorded_run()
         return None
 
     async def _wait_one_tick(self) -> None:
         now, seconds = asyncio.get_running_loop().time, self._machine.tick_seconds
         begin = now()
         await asyncio.sleep(seconds)
-        is_busy = self._tap.unanswered > 0 or self._operator.is_busy() or self.test.is_busy()
+        is_busy = (
+            self._tap.unanswered > 0
+            or self._operator.has_running_process()
+            or self.test.has_running_process()
+        )
         if not is_busy:
             self._meter.tick(seconds, now() - begin)
         self._machine.tick(self._tap.changes, is_busy=is_busy)
 
-    async def _start_test(self) -> None:
+    async def _start_test_process(self) -> None:
         self._first_watches = self._watched_kinds()
         if (fault := self._injection.fault) is not None and fault.action == "hold":
             self._tap.delay_watches(fault.target)
         await self.test.start()
 
     async def _compare_with_baseline(self) -> None:
-        run = await self._snapshot_run()
+        run = await self._capture_recorded_run()
         can_compare = self._has_baseline_state() and not self._is_patient
-        if can_compare and not state_differences(self._baseline_runs, run, self._masks):
-            self._machine.record_comparison(is_usual=True)
+        if can_compare and not find_cluster_state_differences(self._baseline_runs, run, self._masks):
+            self._machine.record_baseline_comparison(is_usual=True)
         else:
             timers, period = (
-                pending_timer_seconds(run.objects),
+                estimate_pending_timer_seconds(run.objects),
                 slowest_operator_timing([*self._baseline_runs, run]).period,
             )
             # Allow for exponential back-off, whose next pause is twice as long.
             if self._injection.fault is not None:
                 timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
-            self._machine.record_comparison(is_usual=False, timers=timers, period=period)
+            self._machine.record_baseline_comparison(is_usual=False, timers=timers, period=period)
 
-    async def _handle_checkpoint(self) -> RecordedRun | None:
-        run = await self._snapshot_run()
+    async def _compare_state_at_checkpoint(self) -> RecordedRun | None:
+        run = await self._capture_recorded_run()
         is_judged = run.fault_at is not None and self._has_baseline_state()
-        if is_judged and differences_after_fault(self._baseline_runs, run, self._masks):
+        if is_judged and find_new_differences_after_fault(self._baseline_runs, run, self._masks):
             return run
         self._checkpoints.append(run)
-        self._tap.release_checkpoint()
+        self._tap.release_test_from_checkpoint()
         return None
 
     def _has_baseline_state(self) -> bool:
@@ -316,11 +322,11 @@ class Trial:
             )
             return "; ".join(each for each, _ in counts.most_common(2))
         if error.failure == TEST_FAILS and not callable(self._settings.test):
-            return "; ".join([error.detail, *self.test.read_log().strip().splitlines()[-1:]])
+            return "; ".join([error.detail, *self.test.read_output_tail().strip().splitlines()[-1:]])
         return error.detail
 
     def _watched_kinds(self) -> frozenset[str]:
-        return frozenset(watch.call.request.resource.kind for watch in self._tap.open_watches())
+        return frozenset(watch.call.request.resource.kind for watch in self._tap.list_operator_watches())
 
     async def _restart_operator(self) -> None:
         """Restarts the operator. Deletes the old process's Leases, so that the new process need not wait for
@@ -328,7 +334,7 @@ class Trial:
         """
         await self._operator.stop()
         # Cancel the old process's watches, because the server may not have noticed the disconnect yet.
-        for watch in self._tap.open_watches():
+        for watch in self._tap.list_operator_watches():
             watch.cancel()
         for resource, namespace, name in sorted(self._tap.locks):
             with suppress(NotFoundError):
@@ -336,13 +342,20 @@ class Trial:
         self._tap.has_called = False
         await self._operator.start()
 
-    async def _snapshot_run(self, failure: str = "", detail: str = "") -> RecordedRun:
+    async def _capture_recorded_run(self, failure: str = "", detail: str = "") -> RecordedRun:
         tap, objects = self._tap, set[tuple[ObjectRef, bytes]]()
         for stored in (await self.cluster.store.range(_REGISTRY, prefix_end(_REGISTRY))).kvs:
             value = stored.value
             with suppress(msgspec.DecodeError):  # the store also holds values that are not API objects
                 head = _PARTIAL_OBJECT_DECODER.decode(value)
-                objects.add((tap.build_ref(head.kind, head.metadata.namespace, head.metadata.name), value))
+                objects.add(
+                    (
+                        tap.build_normalized_object_ref(
+                            head.kind, head.metadata.namespace, head.metadata.name
+                        ),
+                        value,
+                    )
+                )
         return RecordedRun(
             writes=tuple(self._injection.writes),
             times=tuple(self._injection.times),
@@ -360,19 +373,20 @@ class Trial:
             fault_at=self._injection.began_at,
             failure=failure,
             failure_detail=self._redact_secrets(detail),
-            log=self._redact_secrets(self._operator.read_log()),
+            log=self._redact_secrets(self._operator.read_output_tail()),
         )
 
     def _redact_secrets(self, text: str) -> str:
         return redact(text, self._tap.secrets.union(*(run.secrets for run in self._baseline_runs)))
 
-    def build_setup_error(self, run: RecordedRun) -> ShakeSetupError:
+    def build_baseline_failure_error(self, run: RecordedRun) -> ShakeSetupError:
         """Builds the error for a failed baseline run."""
         remedy = "; use --ignore for fields that always change, or a longer --timeout"
         return ShakeSetupError(
             f"{run.failure}, even without faults: {run.failure_detail}{remedy * (run.failure == UNSETTLED)}"
             + format_section(
-                "The test's output", self._redact_secrets(self.test.read_log()).splitlines()[-LOG_LINES:]
+                "The test's output",
+                self._redact_secrets(self.test.read_output_tail()).splitlines()[-LOG_LINES:],
             )
             + format_section("The operator's log", run.log.splitlines()[-LOG_LINES:])
         )

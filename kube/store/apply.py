@@ -113,7 +113,7 @@ class StateMachine:
             OptimisticDelete: self._apply_optimistic_delete,
             DeleteRange: self._apply_delete_range,
             Txn: self._apply_txn,
-            Compact: self._compact,
+            Compact: self._apply_compaction,
             LeaseGrantRequest: self._apply_lease_grant,
             LeaseRevokeRequest: self._apply_lease_revoke,
             AlarmRequest: self._apply_alarm,
@@ -132,7 +132,7 @@ class StateMachine:
     def _apply_put(self, op: Put) -> PutResult:
         kv = self.kv
         if op.lease or op.ignore_value or op.ignore_lease:
-            self._check_put(op)
+            self._validate_put_op(op)
             kv.revision += 1
             return self._put(op)
         revision = kv.revision = kv.revision + 1
@@ -201,18 +201,18 @@ class StateMachine:
                 prevs.append(prev)
         return DeleteRangeResult(len(prevs), kv.revision, tuple(prevs) if prev_kv else ())
 
-    def _check_put(self, op: Put) -> None:
+    def _validate_put_op(self, op: Put) -> None:
         """Raises LeaseNotFoundError if the lease is unknown, or KeyNotFoundError if the put reuses the value
         or lease of a missing key.
         """
-        self._check_lease(op.lease)
-        self._check_reused_key_exists(op)
+        self._require_lease_exists(op.lease)
+        self._require_key_for_ignore_flags(op)
 
-    def _check_lease(self, lease: int) -> None:
+    def _require_lease_exists(self, lease: int) -> None:
         if lease and lease not in self.lessor:
             raise LeaseNotFoundError(lease)
 
-    def _check_reused_key_exists(self, op: Put) -> None:
+    def _require_key_for_ignore_flags(self, op: Put) -> None:
         if (op.ignore_value or op.ignore_lease) and op.key not in self.kv.live:
             raise KeyNotFoundError(op.key)
 
@@ -221,7 +221,7 @@ class StateMachine:
     def _apply_txn(self, txn: Txn) -> TxnResult:
         plan = self._plan_txn(txn)
         self._validate_txn_plan(plan)
-        return self._execute_plan(plan, self.kv.revision)
+        return self._execute_txn_plan(plan, self.kv.revision)
 
     def read_txn(self, txn: Txn) -> TxnResult:
         """Executes a read-only txn, which needs no log entry. Errors from its range operations propagate."""
@@ -243,33 +243,33 @@ class StateMachine:
 
     def _validate_txn_plan(self, plan: _TxnPlan) -> None:
         """Validates all puts and then all ranges, so that the first error is the one that etcd would report."""
-        self._check_puts(plan, KeyRanges())
-        self._check_range_revisions(plan)
+        self._validate_txn_puts(plan, KeyRanges())
+        self._validate_txn_range_revisions(plan)
 
-    def _check_puts(self, plan: _TxnPlan, deleted: KeyRanges) -> None:
+    def _validate_txn_puts(self, plan: _TxnPlan, deleted: KeyRanges) -> None:
         """Validates the puts of a txn. ``deleted`` holds the keys that the txn deletes earlier; a put can't
         keep the value or lease of such a key. (etcd detects this too late and crashes.)
         """
         for op in plan.ops:
             if isinstance(op, Put):
                 if op.lease or op.ignore_value or op.ignore_lease:
-                    self._check_reused_key_exists(op)
-                    self._check_lease(op.lease)
+                    self._require_key_for_ignore_flags(op)
+                    self._require_lease_exists(op.lease)
                     if (op.ignore_value or op.ignore_lease) and op.key in deleted:
                         raise KeyNotFoundError(op.key)
             elif isinstance(op, DeleteRange):
                 deleted.add(op.key, op.range_end)
             elif isinstance(op, _TxnPlan):
-                self._check_puts(op, deleted)
+                self._validate_txn_puts(op, deleted)
 
-    def _check_range_revisions(self, plan: _TxnPlan) -> None:
+    def _validate_txn_range_revisions(self, plan: _TxnPlan) -> None:
         for op in plan.ops:
             if isinstance(op, Range):
                 self.kv.check_revision(op.revision)
             elif isinstance(op, _TxnPlan):
-                self._check_range_revisions(op)
+                self._validate_txn_range_revisions(op)
 
-    def _execute_plan(self, plan: _TxnPlan, before: int) -> TxnResult:
+    def _execute_txn_plan(self, plan: _TxnPlan, before: int) -> TxnResult:
         """``before`` is the store revision before the txn. The txn's first write starts the next revision."""
         kv = self.kv
         responses: list[OpResult] = []
@@ -285,12 +285,12 @@ class StateMachine:
             elif isinstance(op, Range):
                 responses.append(execute_range(kv, op))
             else:
-                responses.append(self._execute_plan(op, before))
+                responses.append(self._execute_txn_plan(op, before))
         return TxnResult(plan.succeeded, kv.revision, tuple(responses))
 
     # ---- other requests
 
-    def _compact(self, request: Compact) -> None:
+    def _apply_compaction(self, request: Compact) -> None:
         self.kv.compact(request.revision)
 
     def _apply_lease_grant(self, request: LeaseGrantRequest) -> LeaseGrant:
@@ -305,7 +305,7 @@ class StateMachine:
 
     # ---- members
 
-    def change_members(self, change: ConfChange) -> tuple[MemberInfo, ...] | StoreError:
+    def apply_membership_change(self, change: ConfChange) -> tuple[MemberInfo, ...] | StoreError:
         """Applies a membership change and returns the new members, or the error if it is rejected. The Raft
         layer must also skip a rejected change (see ``membership.to_noop_change``).
         """
@@ -376,7 +376,8 @@ class StateMachine:
     # ---- reads
 
     def hash_kv(self, revision: int = 0) -> HashKV:
-        """Hashes the whole keyspace in one step. ``KeySpaceHash`` computes the same hash incrementally.
+        """Hashes the whole keyspace in one step. ``IncrementalKeySpaceHasher`` computes the same hash
+        incrementally.
 
         Raises CompactedError or FutureRevisionError if the revision is not available.
         """

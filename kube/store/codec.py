@@ -64,7 +64,7 @@ _decode_entries = msgspec.msgpack.Decoder(list[StoredEntry]).decode
 # ---- entries ----------------------------------------------------------------------------------------------
 
 
-def encode_data(data: object) -> bytes:
+def encode_entry_payload(data: object) -> bytes:
     """Encodes a log entry's payload. Raises CodecError if it can't be encoded.
 
     The payload must be None, a request whose puts have no ``note``, or a ConfChange whose context is None or
@@ -76,7 +76,7 @@ def encode_data(data: object) -> bytes:
         raise CodecError(f"{type(data).__name__} is not the data of a log entry: {error}") from None
 
 
-def decode_data(data: bytes | memoryview) -> object:
+def decode_entry_payload(data: bytes | memoryview) -> object:
     """Raises CodecError if the data is malformed."""
     return _to_raft_payload(_decode_or_raise(_decode_data, data))
 
@@ -114,7 +114,7 @@ def _decode_or_raise(decode: Any, data: bytes | memoryview) -> Any:
 # ---- snapshots --------------------------------------------------------------------------------------------
 
 
-class SnapshotHead(msgspec.Struct, frozen=True):
+class SnapshotHeaderChunk(msgspec.Struct, frozen=True):
     """The first chunk of a snapshot. It holds the state other than the key-value pairs, and the number of
     pairs in the following chunks.
     """
@@ -127,7 +127,7 @@ class SnapshotHead(msgspec.Struct, frozen=True):
     format: int = FORMAT
 
 
-_decode_head = msgspec.msgpack.Decoder(SnapshotHead).decode
+_decode_head = msgspec.msgpack.Decoder(SnapshotHeaderChunk).decode
 _decode_piece = msgspec.msgpack.Decoder(list[KeyValue]).decode
 
 
@@ -140,12 +140,12 @@ def encode_snapshot(snapshot: Snapshot, piece_bytes: int = PIECE_BYTES) -> Itera
     if state is not None and not isinstance(state, StateSnapshot):
         raise CodecError(f"{type(state).__name__} is not the state of a store")
     if state is None:
-        yield _encode(SnapshotHead(snapshot.index, snapshot.term, snapshot.conf, None))
+        yield _encode(SnapshotHeaderChunk(snapshot.index, snapshot.term, snapshot.conf, None))
         return
     kv = state.kv
     empty = msgspec.structs.replace(state, kv=msgspec.structs.replace(kv, bases=(), changes=()))
     counts = (len(kv.changes), len(kv.bases))
-    yield _encode(SnapshotHead(snapshot.index, snapshot.term, snapshot.conf, empty, counts))
+    yield _encode(SnapshotHeaderChunk(snapshot.index, snapshot.term, snapshot.conf, empty, counts))
     yield from _encode_chunks(kv.changes, piece_bytes)
     yield from _encode_chunks(kv.bases, piece_bytes)
 
@@ -172,7 +172,7 @@ class SnapshotDecoder:
     """
 
     def __init__(self, known: dict[tuple[bytes, int], KeyValue] | None = None) -> None:
-        self.head: SnapshotHead | None = None
+        self.head: SnapshotHeaderChunk | None = None
         """The snapshot's header chunk, or None until it arrives."""
         self._key_values: list[list[KeyValue | bytes]] = []
         self._known = known

@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable, Mapping
 
 from kube.store.administration import HashKV
 from kube.store.errors import CompactedError
-from kube.store.mvcc.hashing import KeySpaceHash
+from kube.store.mvcc.hashing import IncrementalKeySpaceHasher
 from kube.store.mvcc.kvstore import KVStore
 
 UNKNOWN_MEMBER = 0
@@ -26,7 +26,7 @@ async def find_corrupt_members(
     hashes: dict[int, HashKV] = {}
     for member, kv in replicas.items():
         try:
-            making = KeySpaceHash(kv, revision)
+            making = IncrementalKeySpaceHasher(kv, revision)
             while (made := making.step()) is None:
                 await pause()
         except CompactedError:

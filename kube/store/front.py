@@ -32,12 +32,12 @@ from kube.store.errors import (
     TooManyRequestsError,
 )
 from kube.store.member import Input, Member, MemberConfig, MemberObserver, TransferLeadership
-from kube.store.proposals import PendingProposals, Proposal
+from kube.store.proposals import PendingProposal, PendingProposals
 from kube.store.raft.config import Config
 from kube.store.raft.messages import ConfChange
 from kube.store.raft.raft import Role
 from kube.store.raft.storage import StableStorage
-from kube.store.requests import PUT_GROWTH, AlarmAction, AlarmRequest, Request, frees_space
+from kube.store.requests import PUT_GROWTH, AlarmAction, AlarmRequest, Request, only_removes_data
 from kube.store.subscriptions import Subscriptions
 from kube.store.transport import Transport
 
@@ -56,19 +56,19 @@ HASH_PAUSE = 0.02
 """Seconds to pause between the steps of a hash comparison, which limits it to about 10% of the event loop's time."""
 
 
-def reject_input(_: Input) -> bool:
+def reject_input_when_stopped(_: Input) -> bool:
     """The ``submit`` function of a stopped member. It rejects every input."""
     return False
 
 
-class Replica:
+class ReplicaSlot:
     """A member and its storage. The storage outlives the member when it stops."""
 
     def __init__(self, id_: int, storage: StableStorage) -> None:
         self.id = id_
         self.storage = storage
         self.member: Member | None = None
-        self.submit: Callable[[Input], bool] = reject_input
+        self.submit: Callable[[Input], bool] = reject_input_when_stopped
 
     @property
     def term(self) -> int:
@@ -90,7 +90,7 @@ class StoreFrontend(MemberObserver, ABC):
         rng: random.Random,
         transport: Transport,
         directory: "StoreDirectory | None",
-        replicas: Iterable[Replica],
+        replicas: Iterable[ReplicaSlot],
         cluster_id: int,
     ) -> None:
         self.config = config
@@ -109,12 +109,12 @@ class StoreFrontend(MemberObserver, ABC):
         self._transport = transport
         self._quota = config.quota_bytes if config.quota_bytes > 0 else math.inf
         self._replicas = {replica.id: replica for replica in replicas}
-        self._leader: Replica | None = None
+        self._leader: ReplicaSlot | None = None
         """The leader, if it runs in this process."""
         self._proposals = PendingProposals(self._submit)
-        self._unsent: deque[Proposal] = deque()
+        self._unsent: deque[PendingProposal] = deque()
         """Proposals that are waiting for a leader."""
-        self._in_flight: dict[Proposal, None] = {}
+        self._in_flight: dict[PendingProposal, None] = {}
         self._bytes_in_flight = 0
         self._capacity_waiters: deque[asyncio.Future[None]] = deque()
         """Requests that are blocked by the limits on in-flight count or bytes."""
@@ -130,7 +130,7 @@ class StoreFrontend(MemberObserver, ABC):
 
     # ---- members
 
-    async def prepare_member(self, id_: int) -> None:
+    async def prepare_member_storage(self, id_: int) -> None:
         """Prepares a member's on-disk storage. Call this before ``start_member`` if the store has a data
         directory.
 
@@ -148,7 +148,7 @@ class StoreFrontend(MemberObserver, ABC):
             )
             storage = await syncer.run(partial(storage.reopen, random.Random(self._rng.getrandbits(64))))
             directory.storages[id_] = replica.storage = storage
-        elif storage.unsynced:
+        elif storage.has_unsynced_writes:
             await storage.sync_to_disk(syncer)
 
     @abstractmethod
@@ -161,7 +161,7 @@ class StoreFrontend(MemberObserver, ABC):
 
     def _create_member(
         self,
-        replica: Replica,
+        replica: ReplicaSlot,
         raft: Config,
         snapshot_entries: int,
         handlers: Mapping[type, Callable[[Any], object]] | None = None,
@@ -191,7 +191,7 @@ class StoreFrontend(MemberObserver, ABC):
             return
         self._transport.detach(member.id)
         replica.member = None
-        replica.submit = reject_input
+        replica.submit = reject_input_when_stopped
         if self.subscriptions.home is member.machine.watches:
             self.subscriptions.move_to_member(None)
         self._update_leader()
@@ -199,11 +199,11 @@ class StoreFrontend(MemberObserver, ABC):
             # Resubmit the proposal, because it may have been lost with the stopped member's mailbox.
             self._submit(proposal)
 
-    def all_replicas(self) -> tuple[Replica, ...]:
+    def all_replicas(self) -> tuple[ReplicaSlot, ...]:
         """Returns all replicas, sorted by ID."""
         return tuple(self._replicas.values())
 
-    def any_member(self) -> Member:
+    def get_leader_or_any_member(self) -> Member:
         """Returns the serving leader, or otherwise any member running in this process. Raises StoppedError if
         no member is running.
         """
@@ -226,21 +226,21 @@ class StoreFrontend(MemberObserver, ABC):
     async def wait_until_ticks_needed(self) -> None:
         """Waits until the members need Raft ticks. They always need ticks while a request is pending."""
 
-    def should_count_tick(self, id_: int) -> bool:  # noqa: ARG002  # used by the override in Replicas
+    def should_advance_raft_tick(self, id_: int) -> bool:  # noqa: ARG002  # used by the override in Replicas
         """Returns whether a tick should advance this member's election timer."""
         return True
 
-    def _notify_activity(self) -> None:
+    def _on_raft_activity(self) -> None:
         """A hook that is called when new activity may require Raft ticks."""
 
     # ---- callbacks from members (MemberObserver)
 
-    def leadership_changed(self, member: Member) -> None:
+    def on_leadership_changed(self, member: Member) -> None:
         if member.serving_term:
             self._log.info("serving", member=member.id, term=member.serving_term)
         self._update_leader()
 
-    def proposals_dropped(self, proposals: Sequence[Proposal]) -> None:
+    def on_proposals_dropped(self, proposals: Sequence[PendingProposal]) -> None:
         leader = self._leader.member if self._leader is not None else None
         for proposal in proposals:
             if leader is not None and proposal.owner is leader and leader.raft.role is Role.LEADER:
@@ -251,7 +251,7 @@ class StoreFrontend(MemberObserver, ABC):
             else:
                 self._submit(proposal)
 
-    def watch_fanout_pending(self, member: Member) -> None:
+    def on_watch_fanout_pending(self, member: Member) -> None:
         if self._pumping is None:
             self._pumping = self._loop.call_soon(self._serve_deferred_watch_batch, member)
 
@@ -261,10 +261,10 @@ class StoreFrontend(MemberObserver, ABC):
         """
         self._pumping = None
         if member.machine.watches.serve_deferred_watches(WATCHES_PER_ITERATION):
-            self.watch_fanout_pending(member)
+            self.on_watch_fanout_pending(member)
         member.report_watch_failures()
 
-    def watch_failed(self, error: Exception) -> None:
+    def on_watch_sink_failed(self, error: Exception) -> None:
         self._log.error("a watch sink failed, so the watch was closed", exc_info=error)
 
     @abstractmethod
@@ -279,16 +279,16 @@ class StoreFrontend(MemberObserver, ABC):
         """Proposes a request of ``size`` bytes and returns its result once it has been applied."""
         if size > self.config.max_request_bytes:
             raise RequestTooLargeError(size, self.config.max_request_bytes)
-        if self.directory is not None and not frees_space(request):
+        if self.directory is not None and not only_removes_data(request):
             self._require_disk_space(self.directory, size)
         measured = self.measured
         if measured is not None and measured.machine.kv.size + size + PUT_GROWTH >= self._quota:
-            await self._check_quota(measured, request)
+            await self._check_storage_quota(measured, request)
         in_flight = self._in_flight
         if len(in_flight) >= self.config.max_in_flight or self._bytes_in_flight >= MAX_BYTES_IN_FLIGHT:
             await self._wait_for_capacity()
         future: asyncio.Future[object] = self._loop.create_future()
-        proposal = Proposal(request, size, notes, future, self._sweeps + self._timeout_sweeps)
+        proposal = PendingProposal(request, size, notes, future, self._sweeps + self._timeout_sweeps)
         in_flight[proposal] = None
         self._bytes_in_flight += size
         try:
@@ -308,11 +308,11 @@ class StoreFrontend(MemberObserver, ABC):
                 del result  # break the reference cycle between the exception's traceback and this frame
         return result
 
-    def _start_proposal(self, proposal: Proposal) -> None:
+    def _start_proposal(self, proposal: PendingProposal) -> None:
         self._submit(proposal)
 
     @abstractmethod
-    def _submit(self, proposal: Proposal) -> None:
+    def _submit(self, proposal: PendingProposal) -> None:
         """Sends a proposal to the leader, or queues it in ``_unsent`` until there is a leader."""
 
     def _submit_unsent_proposals(self) -> None:
@@ -328,12 +328,14 @@ class StoreFrontend(MemberObserver, ABC):
         voters = self.voters
         full = 0
         for id_, storage in directory.storages.items():
-            if storage.full and id_ in voters:
+            if storage.is_disk_full and id_ in voters:
                 full += 1
-        if full > (len(voters) - 1) // 2 or directory.would_starve_followers(self._bytes_in_flight + size):
+        if full > (len(voters) - 1) // 2 or directory.would_exhaust_follower_disk(
+            self._bytes_in_flight + size
+        ):
             raise DiskFullError(directory.path)
 
-    async def _check_quota(self, member: Member, request: Request | ConfChange) -> None:
+    async def _check_storage_quota(self, member: Member, request: Request | ConfChange) -> None:
         """Raises NoSpaceError if the request would exceed the quota. Also activates the NOSPACE alarm, which
         stays active until a user disarms it.
         """
@@ -343,14 +345,14 @@ class StoreFrontend(MemberObserver, ABC):
         if alarm not in member.machine.alarms and not self._alarming:
             self._alarming = True
             try:
-                await self.raise_alarm(alarm)
+                await self.activate_alarm(alarm)
             except StoreError as error:  # the next request over quota retries the alarm
                 self._log.error("alarm could not be raised", error=str(error))
             finally:
                 self._alarming = False
         raise NoSpaceError
 
-    async def raise_alarm(self, alarm: Alarm) -> None:
+    async def activate_alarm(self, alarm: Alarm) -> None:
         """Activates an alarm through the Raft log, so that all members see it."""
         self._log.error("alarm", member=alarm.member, alarm=alarm.type.name)
         await self.propose(AlarmRequest(AlarmAction.ACTIVATE, alarm), 16)
@@ -425,7 +427,7 @@ class StoreFrontend(MemberObserver, ABC):
         if target not in leader.member.node.conf_state.voters:
             raise BadLeaderTransfereeError(target)
         leader.submit(TransferLeadership(target))
-        self._notify_activity()
+        self._on_raft_activity()
         last_sweep = self._sweeps + self._timeout_sweeps
         while self.leader != target:
             if self._sweeps >= last_sweep or self._closed:
@@ -433,7 +435,7 @@ class StoreFrontend(MemberObserver, ABC):
             await self._wait_for_leader_change()
 
     @abstractmethod
-    async def wait_for_read_member(self) -> Member:
+    async def wait_for_readable_member(self) -> Member:
         """Returns a member for a linearizable read: one that has applied every write acknowledged before this
         call.
 
@@ -442,14 +444,14 @@ class StoreFrontend(MemberObserver, ABC):
         """
 
     @abstractmethod
-    def get_read_member_nowait(self) -> Member | None:
+    def get_linearizable_member_nowait(self) -> Member | None:
         """Returns a member for a linearizable read if one is available without waiting, otherwise None."""
 
     async def _wait_for_leader_change(self) -> None:
         """Waits until the leader may have changed, or until the next check for timed-out requests."""
         changed: asyncio.Future[None] = self._loop.create_future()
         self._changed.append(changed)
-        self._notify_activity()
+        self._on_raft_activity()
         await changed
 
     # ---- sweeps and closing
@@ -466,10 +468,10 @@ class StoreFrontend(MemberObserver, ABC):
                 proposal.set_result(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
                 self._submit_unsent_proposals()
-            self._after_sweep()
+            self._after_timeout_sweep()
             self._wake_all_waiters()
 
-    def _after_sweep(self) -> None:
+    def _after_timeout_sweep(self) -> None:
         """A hook that is called after each periodic check for timed-out requests."""
 
     def _wake_all_waiters(self) -> None:

@@ -1,10 +1,10 @@
 r"""The store protocols that all other packages use. They express etcd v3 semantics as Python types.
 
-The semantics follow etcd's API reference (the ``KV``, ``Watch``, ``Lease`` and ``Maintenance`` services) and,
-for the optimistic requests, the ``Interface`` of etcd's ``client/v3/kubernetes`` package. Keys and values are
-bytes. Revisions are ints, and an empty store is at revision 1. A lease of 0 means no lease. An empty
-``range_end`` selects a single key, and ``b"\0"`` selects every key from ``key`` on. Errors are defined in
-``kube.store.errors``.
+The semantics follow etcd's API reference (the ``KV``, ``Watch``, ``Lease`` and ``StoreMaintenanceApi``
+services) and, for the optimistic requests, the ``Interface`` of etcd's ``client/v3/kubernetes`` package. Keys
+and values are bytes. Revisions are ints, and an empty store is at revision 1. A lease of 0 means no lease. An
+empty ``range_end`` selects a single key, and ``b"\0"`` selects every key from ``key`` on. Errors are defined
+in ``kube.store.errors``.
 """
 
 from collections.abc import Callable
@@ -235,7 +235,7 @@ class Txn(msgspec.Struct, frozen=True, tag=True, array_like=True):
 Op: TypeAlias = Range | Put | DeleteRange | Txn
 
 
-def optimistic_put_txn(
+def build_optimistic_put_txn(
     key: bytes, value: bytes, mod_revision: int, lease: int = 0, note: object | None = None
 ) -> Txn:
     """Returns a txn equivalent to ``KV.optimistic_put``, for stores that only support txns."""
@@ -553,7 +553,7 @@ class KV(Protocol):
         ...
 
 
-class Leases(Protocol):
+class LeaseOperations(Protocol):
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
         """Creates a lease with a TTL of ``ttl`` seconds. If ``lease`` is 0, the store chooses the ID.
 
@@ -578,12 +578,12 @@ class Leases(Protocol):
         ...
 
 
-class Maintenance(Protocol):
+class StoreMaintenanceApi(Protocol):
     async def status(self) -> StoreStatus:
         """Returns the store's status, like etcd's Status call."""
         ...
 
 
 @runtime_checkable
-class Store(KV, Watcher, Leases, Maintenance, Protocol):
+class Store(KV, Watcher, LeaseOperations, StoreMaintenanceApi, Protocol):
     """A store with all the services that the API server needs."""

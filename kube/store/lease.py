@@ -65,7 +65,7 @@ class Lessor:
 
     # ---- operations applied from the log
 
-    def check_grant(self, lease: int, ttl: int) -> None:
+    def check_can_grant(self, lease: int, ttl: int) -> None:
         """Raises LeaseExistsError if the ID is taken, LeaseTTLTooLargeError if the TTL is too large, or
         LeaseNotFoundError if the ID is 0.
         """
@@ -77,8 +77,8 @@ class Lessor:
             raise LeaseExistsError(lease)
 
     def grant(self, lease: int, ttl: int) -> Lease:
-        """Raises the same errors as ``check_grant``."""
-        self.check_grant(lease, ttl)
+        """Raises the same errors as ``check_can_grant``."""
+        self.check_can_grant(lease, ttl)
         granted = self._leases[lease] = Lease(lease, max(ttl, self.min_ttl))
         if self.primary:
             self._schedule_expiry(granted)

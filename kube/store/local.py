@@ -39,7 +39,7 @@ from kube.store.kv import (
     WatchStream,
 )
 from kube.store.lease import minimum_lease_ttl
-from kube.store.mvcc.hashing import KeySpaceHash
+from kube.store.mvcc.hashing import IncrementalKeySpaceHasher
 from kube.store.raft.messages import Snapshot
 from kube.store.ranges import RangeReader
 from kube.store.replicas import InProcessFrontend
@@ -55,7 +55,7 @@ from kube.store.requests import (
     check_txn,
     has_writes,
     request_size,
-    without_notes,
+    without_put_notes,
 )
 from kube.store.subscriptions import Subscription, create_stream
 from kube.store.transport import Transport
@@ -66,7 +66,7 @@ if TYPE_CHECKING:
 _log = get_logger(__name__)
 
 
-async def _raise_empty_key() -> OptimisticResult:
+async def _raise_empty_key_error() -> OptimisticResult:
     raise EmptyKeyError
 
 
@@ -125,9 +125,9 @@ class LocalStore(RangeReader):
     async def txn(self, txn: Txn) -> TxnResult:
         check_txn(txn, self._config.max_txn_ops)
         if not has_writes(txn):
-            return (await self.front.wait_for_read_member()).machine.read_txn(txn)
+            return (await self.front.wait_for_readable_member()).machine.read_txn(txn)
         notes: dict[bytes, object] = {}
-        request = without_notes(txn, notes)
+        request = without_put_notes(txn, notes)
         result = await self.front.propose(request, request_size(request), notes or None)
         assert isinstance(result, TxnResult)
         return result
@@ -136,7 +136,7 @@ class LocalStore(RangeReader):
         self, key: bytes, value: bytes, mod_revision: int, lease: int = 0, *, note: object | None = None
     ) -> Coroutine[Any, Any, OptimisticResult]:
         if not key:
-            return _raise_empty_key()
+            return _raise_empty_key_error()
         notes = None if note is None else {key: note}
         request = OptimisticPut(key, value, mod_revision, lease)
         return self.front.propose(request, len(key) + len(value), notes)
@@ -157,14 +157,14 @@ class LocalStore(RangeReader):
             raise EmptyKeyError
         front = self.front
         member = (
-            front.any_member()
+            front.get_leader_or_any_member()
             if serializable
-            else front.get_read_member_nowait() or await front.wait_for_read_member()
+            else front.get_linearizable_member_nowait() or await front.wait_for_readable_member()
         )
         return member.machine.range(request)
 
     async def current_revision(self) -> int:
-        member = self.front.get_read_member_nowait() or await self.front.wait_for_read_member()
+        member = self.front.get_linearizable_member_nowait() or await self.front.wait_for_readable_member()
         return member.machine.kv.revision
 
     # ---- watches
@@ -183,7 +183,7 @@ class LocalStore(RangeReader):
     ) -> WatchStream:
         if not key:
             raise EmptyKeyError
-        await self.front.wait_for_read_member()
+        await self.front.wait_for_readable_member()
         subscription = Subscription(
             key,
             range_end,
@@ -227,18 +227,18 @@ class LocalStore(RangeReader):
         return LeaseGrant(lease, await self.front.renew_lease(lease))
 
     async def time_to_live(self, lease: int, *, keys: bool = False) -> LeaseStatus:
-        lessor = (await self.front.wait_for_read_member()).machine.lessor
+        lessor = (await self.front.wait_for_readable_member()).machine.lessor
         found = lessor.get(lease)
         attached = tuple(sorted(found.keys)) if keys else ()
         return LeaseStatus(lease, await self.front.remaining_lease_ttl(lease), found.ttl, attached)
 
     async def leases(self) -> tuple[int, ...]:
-        return (await self.front.wait_for_read_member()).machine.lessor.ids()
+        return (await self.front.wait_for_readable_member()).machine.lessor.ids()
 
     # ---- maintenance
 
     async def status(self) -> StoreStatus:
-        member = self.front.any_member()
+        member = self.front.get_leader_or_any_member()
         kv, raft = member.machine.kv, member.raft
         return StoreStatus(
             member=member.id,
@@ -262,16 +262,16 @@ class LocalStore(RangeReader):
 
     async def hash_kv(self, revision: int = 0) -> HashKV:
         """Computes the hash incrementally, so that the store can serve other requests meanwhile."""
-        making = KeySpaceHash(self.front.any_member().machine.kv, revision)
+        making = IncrementalKeySpaceHasher(self.front.get_leader_or_any_member().machine.kv, revision)
         while (made := making.step()) is None:  # noqa: ASYNC110  # yields to other tasks between steps
             await asyncio.sleep(0)
         return made
 
     async def alarms(self) -> tuple[Alarm, ...]:
-        return (await self.front.wait_for_read_member()).machine.alarms
+        return (await self.front.wait_for_readable_member()).machine.alarms
 
     async def raise_alarm(self, alarm: Alarm) -> None:
-        await self.front.raise_alarm(alarm)
+        await self.front.activate_alarm(alarm)
 
     async def disarm(self, alarm: Alarm) -> tuple[Alarm, ...]:
         disarmed = await self.front.propose(AlarmRequest(AlarmAction.DEACTIVATE, alarm), 16)
@@ -285,7 +285,7 @@ class LocalStore(RangeReader):
 
         The snapshot shares its data with the store instead of copying it.
         """
-        member = self.front.get_read_member_nowait() or await self.front.wait_for_read_member()
+        member = self.front.get_linearizable_member_nowait() or await self.front.wait_for_readable_member()
         return Snapshot(
             member.applied_index, member.applied_term, member.node.conf_state, member.machine.snapshot()
         )
@@ -301,15 +301,15 @@ class LocalStore(RangeReader):
 
     @property
     def member_id(self) -> int:
-        return self.front.any_member().id
+        return self.front.get_leader_or_any_member().id
 
     @property
     def raft_term(self) -> int:
-        return self.front.any_member().raft.term
+        return self.front.get_leader_or_any_member().raft.term
 
     async def members(self, *, linearizable: bool = True) -> tuple[MemberInfo, ...]:
         if linearizable:
-            await self.front.wait_for_read_member()
+            await self.front.wait_for_readable_member()
         return self.front.members
 
     async def add_member(self, peer_urls: tuple[str, ...], *, learner: bool = False) -> MemberInfo:  # noqa: ARG002  # required by the store interface
@@ -317,18 +317,18 @@ class LocalStore(RangeReader):
         raise FixedMembersError
 
     async def remove_member(self, member: int) -> None:
-        self._check_member(member)
+        self._require_known_member(member)
         raise FixedMembersError
 
     async def update_member(self, member: int, peer_urls: tuple[str, ...]) -> None:  # noqa: ARG002  # required by the store interface
-        self._check_member(member)
+        self._require_known_member(member)
         raise FixedMembersError
 
     async def promote_member(self, member: int) -> None:
-        self._check_member(member)
+        self._require_known_member(member)
         raise MemberNotLearnerError(member)
 
-    def _check_member(self, member: int) -> None:
+    def _require_known_member(self, member: int) -> None:
         if all(each.id != member for each in self.front.members):
             raise MemberNotFoundError(member)
 
@@ -337,7 +337,7 @@ class LocalStore(RangeReader):
 
     async def ready(self) -> None:
         """Waits until a leader is serving. Raises NoLeaderError after the request timeout."""
-        await self.front.wait_for_read_member()
+        await self.front.wait_for_readable_member()
 
     @property
     def leader(self) -> int:

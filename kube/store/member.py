@@ -2,8 +2,8 @@
 
 ``handle`` takes inputs and processes each resulting Raft Ready: persist, send, apply. It never blocks. If it
 needs a disk sync or must restore a large snapshot, it stops in the middle of a Ready and returns True. The
-caller (``kube.actors.store_member``) then awaits ``sync_and_resume``. Inputs that arrive meanwhile are passed
-in together afterwards, so that they share the next disk sync.
+caller (``kube.actors.store_member``) then awaits ``fsync_and_resume_member``. Inputs that arrive meanwhile
+are passed in together afterwards, so that they share the next disk sync.
 """
 
 import asyncio
@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, cast
 import msgspec
 
 from kube.base.clock import Clock
-from kube.base.cost import items_per_slice
+from kube.base.cost import items_per_time_slice
 from kube.store.administration import MemberInfo
 from kube.store.apply import StateMachine, StateSnapshot
 from kube.store.errors import DiskFullError, StoreError
 from kube.store.membership import to_noop_change
 from kube.store.mvcc.kvstore import run_to_completion
-from kube.store.proposals import PendingProposals, Proposal
+from kube.store.proposals import PendingProposal, PendingProposals
 from kube.store.raft.config import Config
 from kube.store.raft.messages import (
     NO_NODE,
@@ -35,8 +35,8 @@ from kube.store.raft.messages import (
 from kube.store.raft.raft import ProposalDroppedError, Raft, Role
 from kube.store.raft.rawnode import RawNode, Ready
 from kube.store.raft.storage import StableStorage
-from kube.store.requests import LeaseRevokeRequest, frees_space, request_size
-from kube.store.transport import Delivery, PeerUnreachable, SnapshotReported, Transport
+from kube.store.requests import LeaseRevokeRequest, only_removes_data, request_size
+from kube.store.transport import Delivery, PeerUnreachable, SnapshotDeliveryReport, Transport
 from kube.store.wal.syncer import Syncer
 
 if TYPE_CHECKING:
@@ -44,11 +44,11 @@ if TYPE_CHECKING:
 
 PRUNE_BATCHES = 100
 """The memory of compacted revisions is freed in about this many batches."""
-MAX_PRUNE_BATCH_SIZE = items_per_slice(1)
+MAX_PRUNE_BATCH_SIZE = items_per_time_slice(1)
 """The maximum number of changes pruned in one batch."""
-RESTORE_BATCH_SIZE = items_per_slice(1)
+RESTORE_BATCH_SIZE = items_per_time_slice(1)
 """The number of key-value pairs restored from a snapshot per loop iteration."""
-APPLY_BATCH_SIZE = items_per_slice(2)
+APPLY_BATCH_SIZE = items_per_time_slice(2)
 """The number of entries that a disk-backed member applies per loop iteration."""
 ENTRY_BYTES = 64
 """The approximate size of a log entry, excluding its payload."""
@@ -56,13 +56,13 @@ ENTRY_BYTES = 64
 
 class Tick(msgspec.Struct, frozen=True):
     """A Raft clock tick. ``counts`` says whether it advances the election timer; see
-    ``StoreFrontend.should_count_tick``.
+    ``StoreFrontend.should_advance_raft_tick``.
     """
 
     counts: bool = True
 
 
-class Campaign(msgspec.Struct, frozen=True):
+class StartElection(msgspec.Struct, frozen=True):
     """Start an election now."""
 
 
@@ -72,11 +72,13 @@ class TransferLeadership(msgspec.Struct, frozen=True):
     target: int
 
 
-class Prune(msgspec.Struct, frozen=True):
+class PruneCompactedBatch(msgspec.Struct, frozen=True):
     """Free the memory of one batch of compacted revisions."""
 
 
-Input: TypeAlias = Delivery | Proposal | Tick | Campaign | TransferLeadership | Prune
+Input: TypeAlias = (
+    Delivery | PendingProposal | Tick | StartElection | TransferLeadership | PruneCompactedBatch
+)
 
 
 class MemberConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -103,39 +105,39 @@ class MemberConfig(msgspec.Struct, frozen=True, kw_only=True):
 class MemberObserver(Protocol):
     """Receives notifications from a member. They are sent at the end of ``handle``.
 
-    ``members_changed``, ``state_replaced`` and ``reads_ready`` are not used if all members run in one
-    process.
+    ``on_members_changed``, ``on_snapshot_installed`` and ``on_reads_ready`` are not used if all members run
+    in one process.
     """
 
-    def leadership_changed(self, member: "Member") -> None:
+    def on_leadership_changed(self, member: "Member") -> None:
         """Called when the member gains or loses leadership, starts serving as leader, or learns of a
         different leader.
         """
         ...
 
-    def proposals_dropped(self, proposals: Sequence[Proposal]) -> None:
+    def on_proposals_dropped(self, proposals: Sequence[PendingProposal]) -> None:
         """Called with proposals that the member could not accept, for example because it is not the leader."""
         ...
 
-    def watch_fanout_pending(self, member: "Member") -> None:
+    def on_watch_fanout_pending(self, member: "Member") -> None:
         """Called when the member has deferred watch events, which the observer must deliver with
         ``serve_deferred_watches``.
         """
         ...
 
-    def watch_failed(self, error: Exception) -> None:
+    def on_watch_sink_failed(self, error: Exception) -> None:
         """Called when a watch's sink has raised an exception, which closed the watch."""
         ...
 
-    def members_changed(self, member: "Member") -> None:  # noqa: ARG002  # used by subclasses
+    def on_members_changed(self, member: "Member") -> None:  # noqa: ARG002  # used by subclasses
         """Called when ``machine.members`` has changed."""
         return
 
-    def state_replaced(self, member: "Member") -> None:  # noqa: ARG002  # used by subclasses
+    def on_snapshot_installed(self, member: "Member") -> None:  # noqa: ARG002  # used by subclasses
         """Called when the member has installed a snapshot, which replaces its ``machine``."""
         return
 
-    def reads_ready(self, member: "Member", contexts: Sequence[int]) -> None:  # noqa: ARG002  # used by subclasses
+    def on_reads_ready(self, member: "Member", contexts: Sequence[int]) -> None:  # noqa: ARG002  # used by subclasses
         """Called when the member can serve the reads that were requested through ``node.read_index`` with
         these contexts.
         """
@@ -155,13 +157,18 @@ def _committed_entries_before(committed: list[Entry], entries: list[Entry]) -> l
     return committed[: max(0, entries[0].index - committed[0].index)]
 
 
-def _accept_proposals_that_fit(proposals: list[Proposal], disk: "WalStorage") -> list[Proposal]:
+def _accept_proposals_that_fit(proposals: list[PendingProposal], disk: "WalStorage") -> list[PendingProposal]:
     """Returns the proposals that fit on the disk, and fails the rest with DiskFullError."""
-    if disk.has_room(sum(proposal.size + ENTRY_BYTES for proposal in proposals)) and not disk.full:
+    if (
+        disk.has_disk_space_for(sum(proposal.size + ENTRY_BYTES for proposal in proposals))
+        and not disk.is_disk_full
+    ):
         return proposals
     fitting, size = [], 0
     for proposal in proposals:
-        if frees_space(proposal.request) and disk.has_room(size + proposal.size + ENTRY_BYTES):
+        if only_removes_data(proposal.request) and disk.has_disk_space_for(
+            size + proposal.size + ENTRY_BYTES
+        ):
             fitting.append(proposal)
             size += proposal.size + ENTRY_BYTES
         else:
@@ -176,7 +183,7 @@ def _as_wal_storage(storage: StableStorage) -> "WalStorage | None":
     return cast("WalStorage", storage) if getattr(storage, "is_on_disk", False) else None
 
 
-async def sync_and_resume(member: "Member", syncer: Syncer) -> None:
+async def fsync_and_resume_member(member: "Member", syncer: Syncer) -> None:
     """Syncs the disk and resumes processing until the member can accept new inputs. Await this when
     ``handle`` returns True.
 
@@ -185,11 +192,11 @@ async def sync_and_resume(member: "Member", syncer: Syncer) -> None:
     unsettled = True
     while unsettled:
         disk = _as_wal_storage(member.storage)
-        if disk is not None and disk.unsynced:
+        if disk is not None and disk.has_unsynced_writes:
             await disk.sync_to_disk(syncer)
         else:
             await asyncio.sleep(0)
-        unsettled = member.resume_after_sync()
+        unsettled = member.resume_after_storage_sync()
 
 
 class Member:
@@ -239,15 +246,15 @@ class Member:
         self._members = self.machine.members
         self._noticed_term = self.applied_term
         self.pruning = True
-        """Whether ``Prune`` may find memory to release."""
+        """Whether ``PruneCompactedBatch`` may find memory to release."""
         self._snapshot_due = snapshot.index + config.snapshot_entries
         self._handlers: dict[type, Callable[[Any], object]] = {
-            Tick: self._tick,
-            Prune: self._prune,
-            Campaign: lambda _: self.node.campaign(),
+            Tick: self._handle_tick,
+            PruneCompactedBatch: self._prune_compacted_versions,
+            StartElection: lambda _: self.node.campaign(),
             TransferLeadership: lambda wanted: self.node.transfer_leadership(wanted.target),
             PeerUnreachable: lambda report: self.node.report_unreachable(report.peer),
-            SnapshotReported: lambda report: self.node.report_snapshot(
+            SnapshotDeliveryReport: lambda report: self.node.report_snapshot(
                 report.peer, delivered=report.delivered
             ),
             **(handlers or {}),
@@ -259,7 +266,7 @@ class Member:
         self._ready: Ready | None = None
         """The Ready that is waiting for a storage sync."""
         self.unsettled = False
-        """Whether ``sync_and_resume`` must be awaited before the member can handle more inputs."""
+        """Whether ``fsync_and_resume_member`` must be awaited before the member can handle more inputs."""
         self._confirmed_reads: list[ReadState] = []
         """ReadIndex requests that the leader has confirmed but whose index this member has not applied yet."""
 
@@ -273,7 +280,7 @@ class Member:
             )
         return StateMachine(now, min_ttl)
 
-    def _restore_next_batch(self, snapshot: Snapshot) -> None:
+    def _restore_next_snapshot_batch(self, snapshot: Snapshot) -> None:
         """Restores one batch of the leader's snapshot. The old state machine stays in use until the restore
         is complete.
         """
@@ -290,43 +297,43 @@ class Member:
         """Handles the inputs in order. All proposals among the inputs are appended to the Raft log as one
         batch.
 
-        If this returns True, ``sync_and_resume`` must be awaited before the next call.
+        If this returns True, ``fsync_and_resume_member`` must be awaited before the next call.
         """
         if self.unsettled:
             raise AssertionError(f"member {self.id} is still working")
-        proposals: list[Proposal] = []
+        proposals: list[PendingProposal] = []
         raft, handlers = self.raft, self._handlers
         for each in inputs:
-            if type(each) is Proposal:
+            if type(each) is PendingProposal:
                 if each.owner is self and not each.future.done():
                     proposals.append(each)
             else:
                 handlers.get(type(each), raft.step)(each)
         dropped = self._propose(proposals) if proposals else None
-        self._process_ready()
-        self._notify_observer()
+        self._process_raft_ready()
+        self._notify_observer_of_changes()
         if dropped:
-            self._observer.proposals_dropped(dropped)
+            self._observer.on_proposals_dropped(dropped)
         return self.unsettled
 
-    def resume_after_sync(self) -> bool:
+    def resume_after_storage_sync(self) -> bool:
         """Resumes where ``handle`` stopped, after the storage has been synced. Returns True if the member
         must wait again.
         """
         ready = self._ready
         snapshot = None if ready is None else ready.snapshot
         if snapshot is not None and self._restored is None and _is_large_snapshot(snapshot):
-            self._restore_next_batch(snapshot)
+            self._restore_next_snapshot_batch(snapshot)
             if self._restored is None:
                 return True
         self._ready, self.unsettled = None, False
         if ready is not None:
             self._finish_ready_after_sync(ready)
-        self._process_ready()
-        self._notify_observer()
+        self._process_raft_ready()
+        self._notify_observer_of_changes()
         return self.unsettled
 
-    def _notify_observer(self) -> None:
+    def _notify_observer_of_changes(self) -> None:
         """Notifies the observer of changes since the last call."""
         raft = self.raft
         if (
@@ -337,19 +344,19 @@ class Member:
             self._update_leadership()
         if self.machine is not self._machine:
             self._machine = self.machine
-            self._observer.state_replaced(self)
+            self._observer.on_snapshot_installed(self)
         if self.machine.members is not self._members:
             before, self._members = self._members, self.machine.members
             # Restoring a snapshot replaces the member table even if it is unchanged.
             if before != self._members:
-                self._observer.members_changed(self)
+                self._observer.on_members_changed(self)
         watches = self.machine.watches
         if watches.failures:
             self.report_watch_failures()
         if watches.crowds:
-            self._observer.watch_fanout_pending(self)
+            self._observer.on_watch_fanout_pending(self)
 
-    def _propose(self, proposals: list[Proposal]) -> list[Proposal] | None:
+    def _propose(self, proposals: list[PendingProposal]) -> list[PendingProposal] | None:
         """Proposes a batch to Raft. Returns the proposals if Raft dropped them, otherwise None."""
         if self._disk is not None:
             proposals = _accept_proposals_that_fit(proposals, self._disk)
@@ -359,35 +366,35 @@ class Member:
             first = self.raft.propose([(proposal.request, proposal.size) for proposal in proposals])
         except ProposalDroppedError:
             return proposals
-        self._proposals.record_appended(proposals, self.raft.term, first)
+        self._proposals.record_log_positions(proposals, self.raft.term, first)
         return None
 
     def _append_if_disk_has_space(self, message: AppendEntries) -> None:
         """Drops the message if the disk has no room for its entries. The leader treats this as message loss."""
         assert self._disk is not None
         entries = message.entries
-        if not entries or self._disk.has_room(sum(entry.size + ENTRY_BYTES for entry in entries)):
+        if not entries or self._disk.has_disk_space_for(sum(entry.size + ENTRY_BYTES for entry in entries)):
             self.raft.step(message)
 
     def _install_if_disk_has_space(self, message: InstallSnapshot) -> None:
         assert self._disk is not None
-        if not self._disk.full:
+        if not self._disk.is_disk_full:
             self.raft.step(message)
 
-    def _tick(self, tick: Tick) -> None:
+    def _handle_tick(self, tick: Tick) -> None:
         if tick.counts:
             self.node.tick()
-        if self._disk is not None and self._disk.full:
-            self._disk.has_room(0)  # recheck, since space may have been freed
+        if self._disk is not None and self._disk.is_disk_full:
+            self._disk.has_disk_space_for(0)  # recheck, since space may have been freed
         if self.serving_term:
             expired = self.machine.lessor.collect_expired()
-            full = self._disk is not None and self._disk.full
+            full = self._disk is not None and self._disk.is_disk_full
             if expired and self.raft.role is Role.LEADER and not full:
                 requests = [LeaseRevokeRequest(lease) for lease in expired]
                 with suppress(ProposalDroppedError):  # the revocations are retried at a later tick
                     self.node.propose([(request, request_size(request)) for request in requests])
 
-    def _prune(self, _: Prune) -> None:
+    def _prune_compacted_versions(self, _: PruneCompactedBatch) -> None:
         kv = self.machine.kv
         base = kv.base_revision
         portion = max(
@@ -401,7 +408,7 @@ class Member:
 
     # ---- Ready
 
-    def _process_ready(self) -> None:
+    def _process_raft_ready(self) -> None:
         """Processes each Ready in turn, stopping at the first that needs a disk sync."""
         node, storage, disk = self.node, self.storage, self._disk
         end = self.applied_index + APPLY_BATCH_SIZE
@@ -411,17 +418,17 @@ class Member:
                 storage.apply_snapshot(snapshot)
             if ready.must_sync:
                 storage.save(ready.hard_state, ready.entries, must_sync=True)
-            if (disk is not None and disk.unsynced) or (
+            if (disk is not None and disk.has_unsynced_writes) or (
                 snapshot is not None and _is_large_snapshot(snapshot)
             ):
-                self._begin_ready_before_sync(ready)
+                self._start_ready_before_disk_sync(ready)
                 return
             if ready.messages:
                 self._transport.send(ready.messages)
             if snapshot is not None or ready.read_states or self._confirmed_reads:
                 self._apply_ready(ready, ready.committed)
             elif ready.committed:
-                self._apply(ready.committed)
+                self._apply_committed_entries(ready.committed)
             if not node.advance():
                 break
             if disk is not None and self.applied_index >= end:
@@ -430,7 +437,7 @@ class Member:
         if self.applied_index >= self._snapshot_due or storage.log_size > self.config.snapshot_bytes:
             self._compact_log()
 
-    def _begin_ready_before_sync(self, ready: Ready) -> None:
+    def _start_ready_before_disk_sync(self, ready: Ready) -> None:
         """Starts processing a Ready that needs a sync, doing the work that doesn't depend on the sync.
 
         A leader sends its appends now, so that followers write in parallel. Committed entries that are
@@ -441,10 +448,10 @@ class Member:
             self._transport.send(ready.messages)
         synced = _committed_entries_before(ready.committed, ready.entries)
         if synced:
-            self._apply(synced)
+            self._apply_committed_entries(synced)
 
     def _finish_ready_after_sync(self, ready: Ready) -> None:
-        """Finishes processing the Ready that ``_begin_ready_before_sync`` started, once the sync is complete."""
+        """Finishes processing the Ready that ``_start_ready_before_disk_sync`` started, once the sync is complete."""
         if not ready.early:
             self._transport.send(ready.messages)
         self._apply_ready(
@@ -454,26 +461,26 @@ class Member:
 
     def _apply_ready(self, ready: Ready, committed: list[Entry]) -> None:
         if ready.snapshot is not None:
-            self._install_snapshot(ready.snapshot)
+            self._install_raft_snapshot(ready.snapshot)
         if committed:
-            self._apply(committed)
+            self._apply_committed_entries(committed)
         if ready.read_states or self._confirmed_reads:
-            self._serve_reads(ready.read_states)
+            self._release_applied_reads(ready.read_states)
 
-    def _apply(self, entries: list[Entry]) -> None:
+    def _apply_committed_entries(self, entries: list[Entry]) -> None:
         """Applies committed entries, notifies the watches, and only then responds to the writers."""
         kv, watches = self.machine.kv, self.machine.watches
         compacted = kv.compact_revision
         results = self._execute_entries(entries)
         self.applied_index = entries[-1].index
         if watches.touched:
-            watches.flush()
+            watches.deliver_collected_events()
         for proposal, result in results:
             proposal.set_result(result)
         if kv.compact_revision != compacted:
             self.pruning = True
 
-    def _execute_entries(self, entries: list[Entry]) -> list[tuple[Proposal, object]]:
+    def _execute_entries(self, entries: list[Entry]) -> list[tuple[PendingProposal, object]]:
         """Applies entries to the state machine. Returns the matching pending proposals with their results.
 
         Members in one process share the pending proposals. The first member to apply an entry removes the
@@ -481,51 +488,51 @@ class Member:
         """
         machine, proposals = self.machine, self._proposals
         watches, kv, apply, pending = machine.watches, machine.kv, machine.apply, proposals.pending
-        results: list[tuple[Proposal, object]] = []
+        results: list[tuple[PendingProposal, object]] = []
         try:
             for entry in entries:
                 term, data = entry.term, entry.data
                 if term != self.applied_term:
                     self.applied_term = term
-                    proposals.retry_older_terms(term)
+                    proposals.retry_proposals_from_older_terms(term)
                 if data is None:
                     continue
-                result = self._change_members(data) if type(data) is ConfChange else apply(data)
+                result = self._apply_membership_change(data) if type(data) is ConfChange else apply(data)
                 proposal = pending.pop((term, entry.index), None) if pending else None
                 if kv.journal:
-                    watches.collect_events(None if proposal is None else proposal.notes)
+                    watches.queue_journal_as_watch_events(None if proposal is None else proposal.notes)
                 if proposal is not None:
                     results.append((proposal, result))
         except Exception:
             # These proposals have not received their results yet. Put them back, so that the next member to
             # apply these entries completes them.
-            proposals.restore(proposal for proposal, _ in results)
+            proposals.put_back_proposals(proposal for proposal, _ in results)
             raise
         return results
 
-    def _change_members(self, change: ConfChange) -> tuple[MemberInfo, ...] | StoreError:
+    def _apply_membership_change(self, change: ConfChange) -> tuple[MemberInfo, ...] | StoreError:
         """Applies a membership change. Returns the new members, or the error if the change was rejected."""
         machine = self.machine
-        result = machine.change_members(change) if machine.members.members else ()
+        result = machine.apply_membership_change(change) if machine.members.members else ()
         self.node.apply_conf_change(to_noop_change(change) if isinstance(result, StoreError) else change)
         return result
 
-    def _serve_reads(self, confirmed: list[ReadState]) -> None:
+    def _release_applied_reads(self, confirmed: list[ReadState]) -> None:
         applied = self.applied_index
         waiting = [*self._confirmed_reads, *confirmed]
         self._confirmed_reads = [read for read in waiting if read.index > applied]
         ready = [read.context for read in waiting if read.index <= applied]
         if ready:
-            self._observer.reads_ready(self, ready)
+            self._observer.on_reads_ready(self, ready)
 
     def report_watch_failures(self) -> None:
         """Reports exceptions raised by watch sinks to the observer."""
         watches = self.machine.watches
         failures, watches.failures = watches.failures, []
         for _, error in failures:
-            self._observer.watch_failed(error)
+            self._observer.on_watch_sink_failed(error)
 
-    def _install_snapshot(self, snapshot: Snapshot) -> None:
+    def _install_raft_snapshot(self, snapshot: Snapshot) -> None:
         restored, self._restored = self._restored, None
         self.machine = (
             run_to_completion(self._restore_incrementally(snapshot)) if restored is None else restored
@@ -541,7 +548,7 @@ class Member:
             return  # nothing to compact: the log is long only because its entries are uncommitted
         conf = self.node.conf_state
         self.storage.save_snapshot(Snapshot(index, self.applied_term, conf, self.machine.snapshot()))
-        if self._disk is not None and self._disk.full:
+        if self._disk is not None and self._disk.is_disk_full:
             self._disk.reclaim_disk_space(self.machine.kv.size)
         self._snapshot_due = index + self.config.snapshot_entries
         self.storage.compact(index - self.config.catch_up_entries)
@@ -558,11 +565,11 @@ class Member:
         serving_term = raft.term if leads and self.applied_term == raft.term else 0
         if leads is self.leads and serving_term == self.serving_term:
             if other_leader:
-                self._observer.leadership_changed(self)
+                self._observer.on_leadership_changed(self)
             return
         self.leads, self.serving_term = leads, serving_term
         if serving_term:
             self.machine.lessor.promote(self.config.lease_extend)
         else:
             self.machine.lessor.demote()
-        self._observer.leadership_changed(self)
+        self._observer.on_leadership_changed(self)

@@ -103,7 +103,7 @@ class MemberTable(msgspec.Struct, frozen=True):
         info = self.get(member)
         if not info.is_learner:
             raise MemberNotLearnerError(member)
-        return self._replace_member(replace(info, is_learner=False))
+        return self._with_member_replaced(replace(info, is_learner=False))
 
     def _remove_member(self, member: int) -> "MemberTable":
         self.get(member)
@@ -115,14 +115,14 @@ class MemberTable(msgspec.Struct, frozen=True):
         info = self.get(member)
         new = infos.get(member, info)
         self._require_unique_peer_urls(new)
-        return self._replace_member(replace(info, peer_urls=new.peer_urls))
+        return self._with_member_replaced(replace(info, peer_urls=new.peer_urls))
 
     def _require_unique_peer_urls(self, info: MemberInfo) -> None:
         taken = [url for each in self.members if each.id != info.id for url in each.peer_urls]
         if any(url in taken for url in info.peer_urls):
             raise PeerURLExistsError
 
-    def _replace_member(self, info: MemberInfo) -> "MemberTable":
+    def _with_member_replaced(self, info: MemberInfo) -> "MemberTable":
         return MemberTable(tuple(info if each.id == info.id else each for each in self.members), self.removed)
 
     # ---- quorum checks for changes; a member that has never started still counts toward the quorum size
@@ -165,7 +165,7 @@ def to_noop_change(change: ConfChange) -> ConfChange:
 # ---- ids
 
 
-def member_id(peer_urls: Iterable[str], token: str, added_at: int = 0) -> int:
+def compute_member_id(peer_urls: Iterable[str], token: str, added_at: int = 0) -> int:
     """Returns a member ID: a 64-bit hash of the member's sorted peer URLs and the cluster token.
 
     ``added_at`` is the Unix time in microseconds at which the member was added to a running store. It lets
@@ -173,20 +173,20 @@ def member_id(peer_urls: Iterable[str], token: str, added_at: int = 0) -> int:
     member that is removed and added again within a second.)
     """
     text = "".join(sorted(peer_urls)) + token + (str(added_at) if added_at else "")
-    return _hash(text.encode())
+    return _hash_to_nonzero_id(text.encode())
 
 
 def cluster_id(members: Iterable[int]) -> int:
     """Returns a hash of the initial members' IDs (etcd's ``genID``)."""
-    return _hash(b"".join(member.to_bytes(8, "big") for member in sorted(members)))
+    return _hash_to_nonzero_id(b"".join(member.to_bytes(8, "big") for member in sorted(members)))
 
 
-def _hash(data: bytes) -> int:
+def _hash_to_nonzero_id(data: bytes) -> int:
     return int.from_bytes(hashlib.sha1(data, usedforsecurity=False).digest()[:8], "big") or 1
 
 
-def initial_members(cluster: Mapping[str, tuple[str, ...]], token: str) -> tuple[MemberInfo, ...]:
+def build_initial_members(cluster: Mapping[str, tuple[str, ...]], token: str) -> tuple[MemberInfo, ...]:
     """Returns the members of a new store. Their names are empty until they have started."""
     return MemberTable.from_members(
-        MemberInfo(member_id(urls, token), peer_urls=urls) for urls in cluster.values()
+        MemberInfo(compute_member_id(urls, token), peer_urls=urls) for urls in cluster.values()
     ).members

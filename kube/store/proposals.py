@@ -19,7 +19,7 @@ from kube.store.raft.messages import ConfChange
 from kube.store.requests import Request
 
 
-class Proposal(msgspec.Struct, eq=False):
+class PendingProposal(msgspec.Struct, eq=False):
     """A request waiting to be applied. ``deadline`` is not a time but a count of the store's periodic checks
     for timed-out requests.
 
@@ -50,8 +50,8 @@ class PendingProposals:
     leader change.
     """
 
-    def __init__(self, retry: Callable[[Proposal], None]) -> None:
-        self.pending: dict[tuple[int, int], Proposal] = {}
+    def __init__(self, retry: Callable[[PendingProposal], None]) -> None:
+        self.pending: dict[tuple[int, int], PendingProposal] = {}
         """Proposals keyed by (term, index). The member that applies an entry removes and completes its proposal."""
         self._retry = retry
         self._term = 0
@@ -60,7 +60,7 @@ class PendingProposals:
     def __len__(self) -> int:
         return len(self.pending)
 
-    def record_appended(self, proposals: Iterable[Proposal], term: int, first: int) -> None:
+    def record_log_positions(self, proposals: Iterable[PendingProposal], term: int, first: int) -> None:
         """Records that a leader appended the proposals, in order, starting at index ``first``."""
         pending = self.pending
         for index, proposal in enumerate(proposals, first):
@@ -68,16 +68,16 @@ class PendingProposals:
             proposal.index = index
             pending[term, index] = proposal
 
-    def restore(self, proposals: Iterable[Proposal]) -> None:
+    def put_back_proposals(self, proposals: Iterable[PendingProposal]) -> None:
         """Puts back proposals that were removed from ``pending`` but could not be completed."""
         for proposal in proposals:
             self.pending[proposal.term, proposal.index] = proposal
 
-    def forget(self, proposal: Proposal) -> None:
+    def forget(self, proposal: PendingProposal) -> None:
         """Removes a proposal whose caller has stopped waiting."""
         self.pending.pop((proposal.term, proposal.index), None)
 
-    def retry_older_terms(self, term: int) -> None:
+    def retry_proposals_from_older_terms(self, term: int) -> None:
         """Retries the proposals from older terms. Call this when an entry of ``term`` is applied."""
         if term <= self._term:
             return

@@ -10,18 +10,18 @@ import asyncio
 import math
 from collections.abc import Callable
 
-from kube.base.clock import Cancellable, Timeline
+from kube.base.clock import Cancellable, TimerSource
 
 _RESOLUTION = 0.001
 """A timer may fire this many seconds early. Rescheduling for such a small remainder would cause a busy loop."""
 
 
-class Quiescence:
+class IdleTickPauser:
     """Pauses ticks while the store is idle. ``wanted_in`` returns the seconds until the next tick is needed,
     or infinity if only a new request would need one.
     """
 
-    def __init__(self, tick: float, wanted_in: Callable[[], float], timeline: Timeline) -> None:
+    def __init__(self, tick: float, wanted_in: Callable[[], float], timeline: TimerSource) -> None:
         self._tick = tick
         self._wanted_in = wanted_in
         self._timeline = timeline
@@ -36,7 +36,7 @@ class Quiescence:
         if seconds > _RESOLUTION:
             self._wanted.clear()
             if not self._is_check_pending:
-                self._schedule_check(seconds)
+                self._schedule_ticks_needed_check(seconds)
             await self._wanted.wait()
 
     def notify_activity(self) -> None:
@@ -45,23 +45,23 @@ class Quiescence:
         """
         if not (self._is_check_pending or self._wanted.is_set()):
             self._is_check_pending = True
-            self._schedule_check(self._tick)
+            self._schedule_ticks_needed_check(self._tick)
 
     def close(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
 
-    def _schedule_check(self, seconds: float) -> None:
+    def _schedule_ticks_needed_check(self, seconds: float) -> None:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
         if seconds < math.inf:
-            self._timer = self._timeline.call_later(seconds, self._check_ticks_needed)
+            self._timer = self._timeline.call_later(seconds, self._wake_if_ticks_needed)
 
-    def _check_ticks_needed(self) -> None:
+    def _wake_if_ticks_needed(self) -> None:
         self._is_check_pending = False
         seconds = self._wanted_in()
         if seconds > _RESOLUTION:
-            self._schedule_check(seconds)
+            self._schedule_ticks_needed_check(seconds)
         else:
             self._wanted.set()

@@ -8,16 +8,16 @@ import random
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from kube.base.clock import Clock, get_timeline
+from kube.base.clock import Clock, get_timer_scheduler
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.corruption import find_corrupt_members
 from kube.store.errors import NoLeaderError, StoppedError
-from kube.store.front import HASH_PAUSE, Replica, StoreFrontend
-from kube.store.member import Campaign, Input, Member
+from kube.store.front import HASH_PAUSE, ReplicaSlot, StoreFrontend
+from kube.store.member import Input, Member, StartElection
 from kube.store.membership import cluster_id
-from kube.store.proposals import Proposal
-from kube.store.quiescence import Quiescence
+from kube.store.proposals import PendingProposal
+from kube.store.quiescence import IdleTickPauser
 from kube.store.raft.config import Config
 from kube.store.raft.storage import MemoryStorage, StableStorage
 from kube.store.transport import InProcessTransport, Transport
@@ -62,18 +62,18 @@ class InProcessFrontend(StoreFrontend):
             rng,
             transport or InProcessTransport(),
             directory,
-            [Replica(voter, storages.get(voter) or MemoryStorage(self.voters)) for voter in self.voters],
+            [ReplicaSlot(voter, storages.get(voter) or MemoryStorage(self.voters)) for voter in self.voters],
             cluster_id(self.voters) if directory is None else directory.cluster_id,
         )
         self._name = "member"
         self._client_urls: tuple[str, ...] = ()
         self._is_in_process = isinstance(self._transport, InProcessTransport)
         self._quorum = config.replicas // 2 + 1
-        self._timeline = get_timeline(clock)
+        self._timeline = get_timer_scheduler(clock)
         self._catch_up_at = math.inf
         self._seen_index = 0
         """The leader's applied index when ``_catch_up_at`` was set."""
-        self.quiescence = Quiescence(config.tick, self._seconds_until_tick_needed, self._timeline)
+        self.quiescence = IdleTickPauser(config.tick, self._seconds_until_tick_needed, self._timeline)
         if directory is None:
             self._log.info("the store is in memory: its data is lost when the process ends")
         if config.replicas > 1 and config.corrupt_check > 0:
@@ -100,7 +100,7 @@ class InProcessFrontend(StoreFrontend):
         self._transport.attach(id_, submit)
         running = [each for each in self._replicas.values() if each.member is not None]
         if len(running) == len(self.voters) and self._leader is None:
-            running[0].submit(Campaign())
+            running[0].submit(StartElection())
         return member
 
     @property
@@ -125,11 +125,11 @@ class InProcessFrontend(StoreFrontend):
                 self.subscriptions.move_to_member(serving.machine.watches)
             self._wake_all_waiters()
         self._share_leader_key_values()
-        self._notify_activity()
+        self._on_raft_activity()
         if self._leader is not None:
             self._submit_unsent_proposals()
 
-    def state_replaced(self, member: Member) -> None:  # noqa: ARG002  # all members are updated, not just this one
+    def on_snapshot_installed(self, member: Member) -> None:  # noqa: ARG002  # all members are updated, not just this one
         self._share_leader_key_values()
 
     def _share_leader_key_values(self) -> None:
@@ -147,7 +147,7 @@ class InProcessFrontend(StoreFrontend):
     async def wait_until_ticks_needed(self) -> None:
         await self.quiescence.wait_until_ticks_needed()
 
-    def should_count_tick(self, id_: int) -> bool:
+    def should_advance_raft_tick(self, id_: int) -> bool:
         """Returns False while the leader is waiting for its disk, or while so many members are waiting for
         their disks that the rest form no majority. An election would not help then, because a new leader
         would wait for the same disks.
@@ -162,11 +162,11 @@ class InProcessFrontend(StoreFrontend):
                 settling += 1
         return len(self.voters) - settling >= self._quorum
 
-    def _notify_activity(self) -> None:
+    def _on_raft_activity(self) -> None:
         self.quiescence.notify_activity()
 
     def _seconds_until_tick_needed(self) -> float:
-        """Returns the seconds until the members need their next tick; see ``Quiescence``."""
+        """Returns the seconds until the members need their next tick; see ``IdleTickPauser``."""
         leader = self.serving
         if leader is None or self._in_flight or self._unsent or self._changed or not self._is_in_process:
             return 0.0
@@ -183,7 +183,7 @@ class InProcessFrontend(StoreFrontend):
             ):
                 return 0.0
         if raft.transferee or (
-            self.directory and any(each.full for each in self.directory.storages.values())
+            self.directory and any(each.is_disk_full for each in self.directory.storages.values())
         ):
             return 0.0
         return min(self._seconds_until_catch_up(leader), leader.machine.lessor.seconds_until_next_check())
@@ -202,12 +202,12 @@ class InProcessFrontend(StoreFrontend):
 
     # ---- proposals
 
-    def _start_proposal(self, proposal: Proposal) -> None:
+    def _start_proposal(self, proposal: PendingProposal) -> None:
         if len(self._in_flight) == 1:  # ticks then continue until all proposals have completed
             self.quiescence.notify_activity()
         self._submit(proposal)
 
-    def _submit(self, proposal: Proposal) -> None:
+    def _submit(self, proposal: PendingProposal) -> None:
         """Puts the proposal into the leader's mailbox. ``Member.handle`` then commits, applies and completes it."""
         leader = self._leader
         if self._closed:
@@ -228,14 +228,14 @@ class InProcessFrontend(StoreFrontend):
         return 0 if self.serving is None else self.serving.id
 
     async def renew_lease(self, lease: int) -> int:
-        return (await self.wait_for_read_member()).machine.lessor.renew(lease)
+        return (await self.wait_for_readable_member()).machine.lessor.renew(lease)
 
     async def remaining_lease_ttl(self, lease: int) -> float:
-        return (await self.wait_for_read_member()).machine.lessor.remaining_ttl(lease)
+        return (await self.wait_for_readable_member()).machine.lessor.remaining_ttl(lease)
 
-    async def wait_for_read_member(self) -> Member:
+    async def wait_for_readable_member(self) -> Member:
         last_sweep = self._sweeps + self._timeout_sweeps
-        while (member := self.get_read_member_nowait()) is None:
+        while (member := self.get_linearizable_member_nowait()) is None:
             if self._closed:
                 raise StoppedError
             if self._sweeps >= last_sweep:
@@ -243,7 +243,7 @@ class InProcessFrontend(StoreFrontend):
             await self._wait_for_leader_change()
         return member
 
-    def get_read_member_nowait(self) -> Member | None:
+    def get_linearizable_member_nowait(self) -> Member | None:
         """Returns the serving leader if a majority of the members have not moved to a newer term, otherwise
         None.
 
@@ -269,7 +269,7 @@ class InProcessFrontend(StoreFrontend):
         }
         corrupt = await find_corrupt_members(spaces, lambda: self._clock.sleep(pause))
         for member in corrupt:
-            await self.raise_alarm(Alarm(member, AlarmType.CORRUPT))
+            await self.activate_alarm(Alarm(member, AlarmType.CORRUPT))
         return corrupt
 
     async def aclose(self) -> None:

@@ -127,7 +127,7 @@ def estimate_growth(request: Request) -> int:
     return _LEASE_GROWTH if isinstance(request, LeaseGrantRequest) else 0
 
 
-def frees_space(request: object) -> bool:
+def only_removes_data(request: object) -> bool:
     """Returns whether the request only removes data, in which case it is accepted even if the disk is full."""
     if isinstance(request, Txn):
         return not estimate_growth(request)
@@ -154,7 +154,7 @@ def check_txn(txn: Txn, max_ops: int) -> None:
     Raises TooManyOpsError, DuplicateKeyError or any error of ``check_put``. Raises TypeError if a compare's
     operand has the wrong type for its target.
     """
-    _check_ops(txn, max_ops)
+    _validate_txn_ops(txn, max_ops)
     _collect_and_check_writes(txn.success)
     _collect_and_check_writes(txn.failure)
 
@@ -167,25 +167,25 @@ def has_writes(txn: Txn) -> bool:
     )
 
 
-def without_notes(txn: Txn, notes: dict[bytes, object]) -> Txn:
+def without_put_notes(txn: Txn, notes: dict[bytes, object]) -> Txn:
     """Returns a copy of the txn whose puts have no ``note``. The removed notes are stored in ``notes`` by key."""
-    if not _has_notes(txn):
+    if not _has_put_with_note(txn):
         return txn
-    return Txn(txn.compares, _strip_notes(txn.success, notes), _strip_notes(txn.failure, notes))
+    return Txn(txn.compares, _strip_put_notes(txn.success, notes), _strip_put_notes(txn.failure, notes))
 
 
-def _has_notes(txn: Txn) -> bool:
+def _has_put_with_note(txn: Txn) -> bool:
     return any(
-        _has_notes(op) if isinstance(op, Txn) else isinstance(op, Put) and op.note is not None
+        _has_put_with_note(op) if isinstance(op, Txn) else isinstance(op, Put) and op.note is not None
         for op in (*txn.success, *txn.failure)
     )
 
 
-def _strip_notes(ops: tuple[Op, ...], notes: dict[bytes, object]) -> tuple[Op, ...]:
+def _strip_put_notes(ops: tuple[Op, ...], notes: dict[bytes, object]) -> tuple[Op, ...]:
     stripped: list[Op] = []
     for op in ops:
         if isinstance(op, Txn):
-            stripped.append(without_notes(op, notes))
+            stripped.append(without_put_notes(op, notes))
         elif isinstance(op, Put) and op.note is not None:
             notes[op.key] = op.note
             stripped.append(msgspec.structs.replace(op, note=None))
@@ -194,7 +194,7 @@ def _strip_notes(ops: tuple[Op, ...], notes: dict[bytes, object]) -> tuple[Op, .
     return tuple(stripped)
 
 
-def _check_ops(txn: Txn, max_ops: int) -> None:
+def _validate_txn_ops(txn: Txn, max_ops: int) -> None:
     most = max(len(txn.compares), len(txn.success), len(txn.failure))
     if most > max_ops:
         raise TooManyOpsError(most, max_ops)
@@ -205,7 +205,7 @@ def _check_ops(txn: Txn, max_ops: int) -> None:
             raise TypeError(f"{compare.operand!r} can't be compared with a {compare.target.name}")
     for op in (*txn.success, *txn.failure):
         if isinstance(op, Txn):
-            _check_ops(op, max_ops - most)
+            _validate_txn_ops(op, max_ops - most)
         elif isinstance(op, Put):
             check_put(op)
         elif not op.key:

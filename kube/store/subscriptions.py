@@ -5,7 +5,7 @@ from collections import deque
 from collections.abc import Callable
 
 from kube.base.byte_limit import MAX_BYTES
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.store.errors import SlowWatcherError, StoppedError, StoreError, WatchCanceledError
@@ -23,7 +23,7 @@ PROGRESS_SECONDS = 10.0
 _log = get_logger(__name__)
 
 
-def _discard_batch(_: WatchBatch) -> None:
+def _discard_watch_batch(_: WatchBatch) -> None:
     """A no-op sink, used until a stream is attached to the subscription."""
 
 
@@ -53,7 +53,7 @@ class Subscription:
         self.quiet_sweeps = 0
         """The number of periodic idle checks (``sweep_idle_watches``) since the last batch was delivered."""
         self.over = False
-        self.sink: WatchSink = sink or _discard_batch
+        self.sink: WatchSink = sink or _discard_watch_batch
         self._patient = patient
         self._store: WatchableStore | None = None
         self._watch: RangeWatcher | None = None
@@ -91,7 +91,7 @@ class Subscription:
         """Delivers one batch of history. Returns whether more history remains."""
         if self._store is None or self._watch is None:
             return False
-        if self._store.catch_up(self._watch, limit):
+        if self._store.deliver_missed_events(self._watch, limit):
             return True
         if self._progress_wanted:
             self.request_progress()
@@ -129,13 +129,13 @@ class Subscription:
 
 def create_stream(
     subscription: Subscription, sink: WatchSink | None, cancelled: Callable[[Subscription], None]
-) -> "SinkStream":
+) -> "SinkWatchHandle":
     """Returns the stream for a new watch. If there is no ``sink``, the stream buffers the events."""
-    require_sync("the sink of a watch", sink)
-    return (BufferedStream if sink is None else SinkStream)(subscription, cancelled)
+    require_non_async_function("the sink of a watch", sink)
+    return (BufferedWatchStream if sink is None else SinkWatchHandle)(subscription, cancelled)
 
 
-class SinkStream:
+class SinkWatchHandle:
     """The handle of a watch whose batches go to a sink."""
 
     def __init__(self, subscription: Subscription, cancelled: Callable[[Subscription], None]) -> None:
@@ -152,19 +152,19 @@ class SinkStream:
         self._cancelled(self._subscription)
 
 
-class BufferedStream(SinkStream):
+class BufferedWatchStream(SinkWatchHandle):
     """A watch stream that buffers events. ``next`` returns everything since the last call as one batch."""
 
     def __init__(self, subscription: Subscription, cancelled: Callable[[Subscription], None]) -> None:
         super().__init__(subscription, cancelled)
-        subscription.sink = self._push
+        subscription.sink = self._buffer_batch
         self._batches: deque[WatchBatch] = deque()
         self._buffered = 0
         self._bytes = 0
         self._sleeper: asyncio.Future[None] | None = None
         self._error: StoreError | None = None
 
-    def _push(self, batch: WatchBatch) -> None:
+    def _buffer_batch(self, batch: WatchBatch) -> None:
         if batch.error is not None:
             self._error = batch.error
         elif self._batches and (self._buffered + len(batch.events) > MAX_BUFFERED or self._bytes > MAX_BYTES):
@@ -254,7 +254,7 @@ class Subscriptions:
             for subscription in subscriptions:
                 subscription.detach()
             return
-        home.catch_up_all([each.attach(home) for each in subscriptions if not each.over])
+        home.catch_up_unsynced_watches([each.attach(home) for each in subscriptions if not each.over])
         for subscription in subscriptions:
             # History is already delivered; this only sends pending progress notifications.
             subscription.catch_up()

@@ -18,14 +18,14 @@ class PeerUnreachable(msgspec.Struct, frozen=True):
     peer: int
 
 
-class SnapshotReported(msgspec.Struct, frozen=True):
+class SnapshotDeliveryReport(msgspec.Struct, frozen=True):
     """Reports whether a snapshot was delivered to ``peer``."""
 
     peer: int
     delivered: bool
 
 
-Delivery: TypeAlias = Message | PeerUnreachable | SnapshotReported
+Delivery: TypeAlias = Message | PeerUnreachable | SnapshotDeliveryReport
 Inbox: TypeAlias = Callable[[Delivery], bool]
 """Accepts a message without blocking. Returns False if the inbox is full."""
 
@@ -60,12 +60,12 @@ class InProcessTransport:
             inbox = inboxes.get(message.to)
             if inbox is None or not inbox(message):
                 lost = type(message) is InstallSnapshot
-                report = SnapshotReported(message.to, False) if lost else PeerUnreachable(message.to)
+                report = SnapshotDeliveryReport(message.to, False) if lost else PeerUnreachable(message.to)
                 self._report_to_sender(message.from_, report)
             elif type(message) is InstallSnapshot:
-                self._report_to_sender(message.from_, SnapshotReported(message.to, True))
+                self._report_to_sender(message.from_, SnapshotDeliveryReport(message.to, True))
 
-    def _report_to_sender(self, sender: int, report: PeerUnreachable | SnapshotReported) -> None:
+    def _report_to_sender(self, sender: int, report: PeerUnreachable | SnapshotDeliveryReport) -> None:
         inbox = self._inboxes.get(sender)
         if inbox is not None:
             inbox(report)

@@ -31,11 +31,11 @@ class LoopThread:
         """Runs the loop. On exit, the remaining tasks are cancelled, so that no caller waits forever."""
         loop, ending = asyncio.new_event_loop(), asyncio.Event()
 
-        def serve() -> None:
+        def run_loop_until_stopped() -> None:
             with asyncio.Runner(loop_factory=lambda: loop) as runner:
                 runner.run(ending.wait())
 
-        self._thread = threading.Thread(target=serve, name="kube cluster", daemon=True)
+        self._thread = threading.Thread(target=run_loop_until_stopped, name="kube cluster", daemon=True)
         self._thread.start()
         self._loop = loop
         try:

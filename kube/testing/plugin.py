@@ -15,18 +15,18 @@ from typing import TYPE_CHECKING, Any, Final
 
 import pytest
 
-from kube.base.extras import install_command
+from kube.base.extras import build_pip_install_command
 
 if TYPE_CHECKING:
     from kube.actors.cluster.cluster import Cluster
     from kube.actors.snapshots.snapshot import Snapshot
     from kube.testing.prepare import Prepare
     from kube.testing.thread import KubeServer
-    from kube.testing.watchdog import Watchdog
+    from kube.testing.watchdog import DeadlockWatchdog
 
 _REPORTS: Final = pytest.StashKey[dict[str, Callable[[], str]]]()
 """Config stash key: maps each active fixture's name to a function that describes its cluster."""
-_WATCHDOG: Final["pytest.StashKey[Watchdog]"] = pytest.StashKey()
+_WATCHDOG: Final["pytest.StashKey[DeadlockWatchdog]"] = pytest.StashKey()
 _READ_MARKER: Final = pytest.StashKey[bool]()
 
 _EAGER_KUBECONFIG_MODULES: Final = (
@@ -91,7 +91,7 @@ def kube_server(request: pytest.FixtureRequest, kube_snapshot: "Snapshot | None"
 def _kube_needs_asyncio(pytestconfig: pytest.Config) -> None:
     if not any(map(pytestconfig.pluginmanager.has_plugin, ("asyncio", "pytest_asyncio.plugin"))):
         pytest.fail(
-            f"The fixture kube_cluster needs the plugin pytest-asyncio: {install_command('pytest-asyncio')}. "
+            f"The fixture kube_cluster needs the plugin pytest-asyncio: {build_pip_install_command('pytest-asyncio')}. "
             "The fixture kube_server works without it.",
             pytrace=False,
         )
@@ -106,23 +106,23 @@ async def kube_cluster(
     ``@pytest.mark.kube_cluster(nodes=3, manifests="deploy")`` passes arguments to ``Cluster``.
     """
     from kube.actors.cluster.cluster import Cluster  # noqa: PLC0415  # lazy, to keep pytest startup fast
-    from kube.testing.watchdog import Watchdog  # noqa: PLC0415  # lazy, to keep pytest startup fast
+    from kube.testing.watchdog import DeadlockWatchdog  # noqa: PLC0415  # lazy, to keep pytest startup fast
 
-    def report() -> str:
+    def describe_unready_workloads() -> str:
         from kube.why.report import describe_unready_objects  # noqa: PLC0415  # needed only when a test fails
 
         return loop.run_until_complete(describe_unready_objects(cluster.client, cluster.client.logs))
 
-    def sockets() -> list[Any]:
+    def list_apiserver_sockets() -> list[Any]:
         instance = cluster.loopback.instance
-        return [] if instance is None else instance.sockets()
+        return [] if instance is None else instance.listening_sockets()
 
     settings, loop = _get_cluster_settings(request, kube_snapshot), asyncio.get_running_loop()
     async with Cluster(**settings) as cluster:
-        _register_failure_report(request, report)
+        _register_failure_report(request, describe_unready_workloads)
         with ExitStack() as parts:
             if cluster.url:
-                request.node.stash[_WATCHDOG] = parts.enter_context(Watchdog(sockets))
+                request.node.stash[_WATCHDOG] = parts.enter_context(DeadlockWatchdog(list_apiserver_sockets))
                 parts.callback(request.node.stash.__delitem__, _WATCHDOG)
             yield cluster
 

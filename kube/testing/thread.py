@@ -85,10 +85,10 @@ def _blocking_rule_method(
     """Like ``blocking_method``, but wraps the returned rule in a ``BlockingRule``."""
 
     @wraps(method)
-    def call(self: Any, /, *arguments: Any, **keywords: Any) -> BlockingRule:
+    def call_returning_blocking_rule(self: Any, /, *arguments: Any, **keywords: Any) -> BlockingRule:
         return BlockingRule(self._call(method.__name__, *arguments, **keywords), self._thread)
 
-    return call
+    return call_returning_blocking_rule
 
 
 class BlockingFaults(BlockingProxy):

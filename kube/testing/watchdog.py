@@ -20,7 +20,7 @@ _FRAMES: Final = 12
 """The number of innermost stack frames to report."""
 
 
-class Watchdog:
+class DeadlockWatchdog:
     """A context manager that must be entered on the server's event loop. If that loop is blocked while a
     request is pending, a background thread closes the request's connection.
 
@@ -58,7 +58,7 @@ class Watchdog:
         if not any(frame.filename.endswith(_DEBUGGERS) for frame in frames):
             self.stack = self.stack or "".join(traceback.format_list(frames[-_FRAMES:]))
             for each in ready:
-                _disconnect(each)
+                _force_socket_disconnect(each)
 
     def _sockets_with_requests(self) -> list[socket.socket]:
         # The loop may wake up and close a socket at any moment.
@@ -87,7 +87,7 @@ def _has_pending_request(readable: socket.socket) -> bool:
             return not isinstance(error, ConnectionError | BlockingIOError)
 
 
-def _disconnect(ready: socket.socket) -> None:
+def _force_socket_disconnect(ready: socket.socket) -> None:
     with suppress(OSError), _duplicate_socket(ready) as copy:
         try:
             copy.accept()[0].close()

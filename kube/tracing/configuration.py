@@ -12,8 +12,8 @@ from urllib.parse import urlsplit
 from msgspec import Struct
 
 from kube.apimachinery.config_files import ConfigFile, ConfigurationError
-from kube.apimachinery.field import FieldError, Path, aggregate, invalid
-from kube.base.extras import install_command
+from kube.apimachinery.field import FieldError, Path, aggregate_error_messages, invalid
+from kube.base.extras import build_pip_install_command
 from kube.tracing.options import TracingOptions
 
 MILLION: Final = 1_000_000
@@ -23,7 +23,7 @@ _SCHEMES: Final = ("dns", "unix", "unix-abstract", "http", "https")
 _DEFAULTS: Final = TracingOptions()
 
 
-class _Configuration(Struct, rename="camel"):
+class _TracingConfiguration(Struct, rename="camel"):
     api_version: str = ""
     kind: str = ""
     endpoint: str = _DEFAULTS.endpoint
@@ -33,11 +33,11 @@ class _Configuration(Struct, rename="camel"):
 def read(data: bytes, source: str = "") -> TracingOptions:
     """Parses a YAML or JSON configuration. Raises ConfigurationError if it is invalid."""
     file = ConfigFile(data, source)
-    found = file.decode_kind(_Configuration, _KIND, _VERSIONS)
+    found = file.decode_versioned_config(_TracingConfiguration, _KIND, _VERSIONS)
     options = TracingOptions(
         endpoint=found.endpoint, sampling_rate_per_million=found.sampling_rate_per_million
     )
-    file.raise_for_errors(_validation_errors(options))
+    file.raise_for_errors(_validate_tracing_options(options))
     validate_options(options)
     return options
 
@@ -51,11 +51,11 @@ def options_for_all_requests(endpoint: str) -> TracingOptions:
 
 def validate_options(options: TracingOptions) -> None:
     """Raises ConfigurationError if the options are invalid or the endpoint needs a package that is not installed."""
-    if errors := _validation_errors(options):
-        raise ConfigurationError(aggregate(errors))
+    if errors := _validate_tracing_options(options):
+        raise ConfigurationError(aggregate_error_messages(errors))
     if not is_http_endpoint(options.endpoint) and find_spec("grpc") is None:
         raise ConfigurationError(
-            f"{options.endpoint} is an endpoint for gRPC, which needs a package: {install_command('grpcio')} "
+            f"{options.endpoint} is an endpoint for gRPC, which needs a package: {build_pip_install_command('grpcio')} "
             "(the URL of an endpoint for HTTP begins with http://)"
         )
 
@@ -64,7 +64,7 @@ def is_http_endpoint(endpoint: str) -> bool:
     return endpoint.startswith(("http://", "https://"))
 
 
-def _validation_errors(options: TracingOptions) -> list[FieldError]:
+def _validate_tracing_options(options: TracingOptions) -> list[FieldError]:
     return [*_sampling_rate_errors(options.sampling_rate_per_million), *_endpoint_errors(options.endpoint)]
 
 

@@ -29,7 +29,7 @@ def to_headers(context: SpanContext) -> dict[str, str]:
     }
 
 
-def from_headers(headers: Mapping[str, str]) -> SpanContext | None:
+def span_context_from_headers(headers: Mapping[str, str]) -> SpanContext | None:
     """Returns the span context from the headers, or None if it is missing or invalid."""
     match = _PARENT.fullmatch(headers.get(PARENT, "").strip())
     if match is None or match[1] == "ff" or (match[1] == "00" and match[5]):

@@ -10,7 +10,7 @@ from typing import Final
 
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.backoff import Backoff, BackoffState
-from kube.base.cache import size_of
+from kube.base.cache import estimate_size_bytes
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner, wait_for_task
@@ -34,7 +34,7 @@ MAX_RETRY_AFTER: Final = 600.0
 _CLOSE_SECONDS: Final = 1.0
 
 
-class Exporter:
+class SpanExporter:
     def __init__(
         self, receiver: Receiver, metrics: Metrics, resource_attributes: Mapping[str, str] = EMPTY_MAP
     ) -> None:
@@ -51,7 +51,10 @@ class Exporter:
         self._last_error = ""
         self._log = get_logger(__name__)
         counter = metrics.counter("kube_tracing_spans_total", "Spans, by what became of them.", ["result"])
-        self._sent, self._dropped = counter.child("sent"), counter.child("dropped")
+        self._sent, self._dropped = (
+            counter.get_or_create_series("sent"),
+            counter.get_or_create_series("dropped"),
+        )
 
     def start(self) -> None:
         """Sends an empty export request, so that a misconfigured endpoint is logged immediately."""
@@ -70,20 +73,20 @@ class Exporter:
 
     def _start_export_task(self, delay: float) -> None:
         # Use an empty context, so that the task is not attributed to the current request.
-        self._sending = Context().run(self._tasks.start, self._send_all(delay), name="export")
+        self._sending = Context().run(self._tasks.start, self._send_buffered_spans(delay), name="export")
 
-    async def _send_all(self, delay: float) -> None:
+    async def _send_buffered_spans(self, delay: float) -> None:
         """Sends batches until the buffer is empty."""
         await _wait_for_event_or_timeout(delay, self._full)
         while True:
             self._full.clear()
             batch = tuple(islice(self._waiting, BATCH))
             try:
-                self._log_once(
+                self._log_export_failure_once(
                     await self._receiver.send(encode_export_request(batch, self._resource_attributes))
                 )
             except ExportError as error:
-                self._log_once(str(error))
+                self._log_export_failure_once(str(error))
                 if error.is_retryable and not self._closing.is_set():
                     asked = min(error.retry_after, MAX_RETRY_AFTER)
                     await _wait_for_event_or_timeout(max(self._backoff.next(), asked), self._closing)
@@ -98,7 +101,7 @@ class Exporter:
                 break
         self._sending = None
 
-    def _log_once(self, why: str) -> None:
+    def _log_export_failure_once(self, why: str) -> None:
         """Logs an error unless it is the same as the previous error."""
         if why and why != self._last_error:
             self._log.warning("traces can't be exported", error=why)
@@ -115,7 +118,7 @@ class Exporter:
 
 
 def _span_string_bytes(span: Span) -> int:
-    return len(span.name) + len(span.error) + size_of(span.attributes)
+    return len(span.name) + len(span.error) + estimate_size_bytes(span.attributes)
 
 
 async def _wait_for_event_or_timeout(seconds: float, end: asyncio.Event) -> None:

@@ -51,7 +51,7 @@ class Receiver(Protocol):
     async def aclose(self) -> None: ...
 
 
-def create_receiver(endpoint: str, settings: ExportSettings = DEFAULTS) -> Receiver:
+def create_span_receiver(endpoint: str, settings: ExportSettings = DEFAULTS) -> Receiver:
     return (HTTPReceiver if is_http_endpoint(endpoint) else GRPCReceiver)(endpoint, settings)
 
 

@@ -13,7 +13,7 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.cause import CURRENT, Attributes, Cause, CauseFactory, because
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.tracing.context import SpanContext, from_headers, to_headers
+from kube.tracing.context import SpanContext, span_context_from_headers, to_headers
 
 TRACE_SECONDS: Final = 300.0
 """The maximum duration of a trace. Without a limit, periodic work such as probes would extend a trace forever."""
@@ -34,27 +34,27 @@ class Span(Struct):
     """A span from another trace that led to this span."""
 
 
-class TracedCause(Cause, frozen=True, kw_only=True):
+class CauseWithSpan(Cause, frozen=True, kw_only=True):
     """A ``Cause`` that carries a span, so that all work that it triggers belongs to the same trace."""
 
     span: SpanContext
 
 
-class TracedCauses(CauseFactory):
+class SpanInheritingCauseFactory(CauseFactory):
     """Creates causes that inherit their parent cause's span."""
 
     def __init__(self, tracer: "SpanTracer") -> None:
         super().__init__()
         self.tracer = tracer
 
-    def new(self, name: str, parent: Cause | None = None) -> Cause:
-        cause, above = super().new(name, parent), parent if parent is not None else CURRENT.get()
-        return _with_span(cause, above.span) if isinstance(above, TracedCause) else cause
+    def create_cause(self, name: str, parent: Cause | None = None) -> Cause:
+        cause, above = super().create_cause(name, parent), parent if parent is not None else CURRENT.get()
+        return _with_span(cause, above.span) if isinstance(above, CauseWithSpan) else cause
 
 
-def _with_span(cause: Cause | None, span: SpanContext) -> TracedCause:
+def _with_span(cause: Cause | None, span: SpanContext) -> CauseWithSpan:
     known = cause if cause is not None else Cause("", "")
-    return TracedCause(known.id, known.name, known.parent, known.depth, span=span)
+    return CauseWithSpan(known.id, known.name, known.parent, known.depth, span=span)
 
 
 class SpanTracer:
@@ -74,11 +74,11 @@ class SpanTracer:
         self, service: str, name: str, attributes: Mapping[str, str | int] = EMPTY_MAP
     ) -> AbstractContextManager[Attributes]:
         cause = CURRENT.get()
-        if not isinstance(cause, TracedCause) or self._clock.now() > cause.span.until:
+        if not isinstance(cause, CauseWithSpan) or self._clock.now() > cause.span.until:
             return nullcontext({})
         return self._record_span(service, name, attributes, cause.span)
 
-    def trace(
+    def trace_external_request(
         self,
         service: str,
         name: str,
@@ -87,7 +87,7 @@ class SpanTracer:
         headers: Mapping[str, str] = EMPTY_MAP,
         trusted: bool = False,
     ) -> AbstractContextManager[Attributes]:
-        remote, now = from_headers(headers), self._clock.now()
+        remote, now = span_context_from_headers(headers), self._clock.now()
         until = now + TRACE_SECONDS
         if remote is not None and trusted:
             above, link = structs.replace(remote, until=min(until, remote.until)), None
@@ -99,10 +99,10 @@ class SpanTracer:
         return self._record_span(service, name, attributes, above, link)
 
     def to_headers(self, cause: Cause | None) -> Mapping[str, str]:
-        return to_headers(cause.span) if isinstance(cause, TracedCause) else EMPTY_MAP
+        return to_headers(cause.span) if isinstance(cause, CauseWithSpan) else EMPTY_MAP
 
     def cause_from_headers(self, headers: Mapping[str, str]) -> Cause | None:
-        context = from_headers(headers)
+        context = span_context_from_headers(headers)
         return None if context is None else _with_span(None, context)
 
     def _is_sampled(self, trace_id: int) -> bool:

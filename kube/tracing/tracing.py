@@ -7,13 +7,13 @@ from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 from kube.tracing.configuration import MILLION, options_for_all_requests, validate_options
 from kube.tracing.environment import read_export_settings
-from kube.tracing.exporter import Exporter
+from kube.tracing.exporter import SpanExporter
 from kube.tracing.options import TracingOptions
-from kube.tracing.receivers import create_receiver
-from kube.tracing.tracer import SpanTracer, TracedCauses
+from kube.tracing.receivers import create_span_receiver
+from kube.tracing.tracer import SpanInheritingCauseFactory, SpanTracer
 
 
-class Tracing:
+class ClusterTracing:
     """Tracing for one cluster, which must create its causes with ``causes``."""
 
     def __init__(
@@ -23,10 +23,10 @@ class Tracing:
         options = options_for_all_requests(wanted) if isinstance(wanted, str) else wanted
         validate_options(options)
         settings = read_export_settings(os.environ)
-        exporter = Exporter(
-            create_receiver(options.endpoint, settings), metrics, settings.resource_attributes
+        exporter = SpanExporter(
+            create_span_receiver(options.endpoint, settings), metrics, settings.resource_attributes
         )
-        self.causes = TracedCauses(
+        self.causes = SpanInheritingCauseFactory(
             SpanTracer(options.sampling_rate_per_million / MILLION, exporter.add, clock, chance)
         )
         self.aclose = exporter.aclose

@@ -23,7 +23,7 @@ from kube.base.clock import SystemClock
 from kube.client.typed import TypedClient
 from kube.why.decision import SchedulingDecision, explain_scheduling
 from kube.why.deleted import explain_deletion
-from kube.why.evidence import Finding, PodEvidence, last_seen
+from kube.why.evidence import Finding, PodEvidence, event_last_seen_time
 from kube.why.findings import collect_findings
 from kube.why.secrets import printed_secret_forms, redact
 from kube.why.workloads import KINDS, Workload, explain_workload, find_workload_resource
@@ -195,7 +195,7 @@ async def _explain_pod(
     events = await _list_events(client, read_or_none, (pod, *filter(None, claims.values())))
     # The cluster's clock may be ahead of the local clock, for example after a test has advanced it.
     stamps = (meta.creation_timestamp, *(each.last_transition_time for each in pod.status.conditions))
-    now = max([now, *map(to_seconds, filter(None, stamps)), *map(last_seen, events)])
+    now = max([now, *map(to_seconds, filter(None, stamps)), *map(event_last_seen_time, events)])
     evidence = PodEvidence(
         pod=pod,
         now=now,
@@ -248,7 +248,7 @@ async def _list_events(
         # Events for a static pod use the UID that the kubelet assigned, not the mirror pod's UID.
         uids = "", meta.uid, meta.annotations.get(MIRROR_POD_ANNOTATION)
         found += (event for event in listed.items if event.involved_object.uid in uids)
-    return tuple(sorted(found, key=last_seen))
+    return tuple(sorted(found, key=event_last_seen_time))
 
 
 def _iter_failed_containers(pod: Pod) -> Iterator[tuple[str, bool]]:

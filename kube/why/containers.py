@@ -60,9 +60,9 @@ def explain_not_ready(evidence: PodEvidence) -> Iterator[Finding]:
     if is_blocked:
         return
     if waiting:
-        yield _explain_pending_creation(evidence, f"The container {waiting} is being created.")
+        yield _explain_container_creating(evidence, f"The container {waiting} is being created.")
     elif not pod.status.container_statuses:
-        yield _explain_pending_creation(
+        yield _explain_container_creating(
             evidence, f"The kubelet of {pod.spec.node_name} has not started it yet."
         )
     yield from _explain_readiness_gates(pod)
@@ -157,7 +157,7 @@ def _explain_waiting_container(
         text = f"The container {name} has restarted {_format_repeat_count(status.restart_count)} and exits each time. Last time, {text}."
         return Finding(reason, text, advice, evidence.logs.get(name, ()))
     if reason in ("", "ContainerCreating"):
-        return _explain_pending_creation(evidence, f"The container {name} is being created.")
+        return _explain_container_creating(evidence, f"The container {name} is being created.")
     said = waiting.message.strip() or reason
     text = f"The container {name} can't start: {_ensure_trailing_period(said)}"
     advice = _missing_object_advice(said) or _ADVICE.get(reason, "")
@@ -181,7 +181,7 @@ def _node_has_image(evidence: PodEvidence, image: str) -> bool:
     return any(whole in each.names for each in evidence.node.status.images)
 
 
-def _explain_pending_creation(evidence: PodEvidence, otherwise: str) -> Finding:
+def _explain_container_creating(evidence: PodEvidence, otherwise: str) -> Finding:
     """Returns why the pod's containers have not been created yet."""
     event = evidence.find_last_event(*_SETUP_FAILURE_REASONS, "Pulling", "Pulled")
     if event is None or event.reason == "Pulled":

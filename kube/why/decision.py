@@ -16,8 +16,8 @@ from kube.api.helpers.resource_names import CPU
 from kube.api.helpers.resources import to_quantities
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import NANO
-from kube.base.cost import spend
-from kube.base.offload import offload
+from kube.base.cost import charge_loop_work_budget
+from kube.base.offload import run_in_thread_if_slow
 from kube.client.typed import TypedClient
 from kube.scheduler.explain import Explanation
 from kube.scheduler.framework.failures import describe_plugin_error
@@ -94,7 +94,7 @@ async def explain_scheduling(
     plugins, unknown = _get_scheduler_plugins(pod.spec.scheduler_name, configuration)
     notes += unknown
     asked = replace(pod, spec=replace(pod.spec, node_name=""))
-    repeat = partial(_replay_decision, client, plugins)
+    repeat = partial(_replay_scheduling_decision, client, plugins)
     earlier: UnboundPodState | None = None
     if unbound is not None and pod.status.nominated_node_name == node:
         earlier = await find_state_before_nomination(client, unbound)
@@ -133,20 +133,20 @@ def _pre_enqueue_message(scheduler: Scheduler, pod: Pod) -> str:
         return describe_plugin_error(error, framework.weights)
 
 
-async def _replay_decision(
+async def _replay_scheduling_decision(
     client: TypedClient, plugins: _Plugins, pod: Pod, version: str, chosen: str = ""
 ) -> tuple[SchedulerReplay, Explanation]:
     """Replays the scheduling of the pod at a resourceVersion. If the scheduler already selected the node
     ``chosen`` for the pod's PVCs, the replay ignores that selection.
     """
     replay = SchedulerReplay(client, pod, version, *plugins, chosen=chosen)
-    await replay.load()
+    await replay.load_cluster_state()
 
-    def explain() -> Explanation:
-        spend(_COST_PER_NODE * replay.scheduler.cache.columns.count)
+    def explain_scheduling() -> Explanation:
+        charge_loop_work_budget(_COST_PER_NODE * replay.scheduler.cache.columns.count)
         return replay.scheduler.explain(pod)
 
-    return replay, await offload(explain)
+    return replay, await run_in_thread_if_slow(explain_scheduling)
 
 
 async def _replay_before_nomination(

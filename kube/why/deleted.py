@@ -8,7 +8,7 @@ from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import OwnerReference
 from kube.client.typed import TypedClient
-from kube.why.evidence import Finding, first_seen, last_seen
+from kube.why.evidence import Finding, event_first_seen_time, event_last_seen_time
 
 _EVICTION_REASONS: Final = (
     "DeviceTaintManagerEviction",
@@ -31,7 +31,7 @@ async def explain_deletion(client: TypedClient, name: str, namespace: str, now: 
 
     async def list_events(selector: str) -> list[Event]:
         listed = await client.list(Event, namespace=namespace, field_selector=selector)
-        return sorted(listed.items, key=last_seen)
+        return sorted(listed.items, key=event_last_seen_time)
 
     try:
         own = await list_events(f"involvedObject.kind=Pod,involvedObject.name={fields.escape_value(name)}")
@@ -45,8 +45,10 @@ async def explain_deletion(client: TypedClient, name: str, namespace: str, now: 
         return ()
     uid = own[-1].involved_object.uid if own else ""
     first = [each for each in own if each.reason in _FIRST_EVENT_REASONS and each.involved_object.uid == uid]
-    began = min(map(first_seen, first), default=0.0)
-    causes, by_owner = ([each for each in found if last_seen(each) >= began] for found in (causes, by_owner))
+    began = min(map(event_first_seen_time, first), default=0.0)
+    causes, by_owner = (
+        [each for each in found if event_last_seen_time(each) >= began] for found in (causes, by_owner)
+    )
     if not causes and not by_owner:
         if lost := await _explain_deleted_owner(client, own[-1].involved_object):
             return (lost,)
@@ -55,7 +57,7 @@ async def explain_deletion(client: TypedClient, name: str, namespace: str, now: 
     last = (causes or by_owner)[-1]
     who = last.involved_object
     subject = f"{who.kind} {who.name}: " if last in by_owner else ""
-    ago = human_duration(now - last_seen(last))
+    ago = human_duration(now - event_last_seen_time(last))
     return (Finding(last.reason, f"The pod is deleted. {ago} ago: {subject}{last.message.strip()}"),)
 
 

@@ -4,7 +4,7 @@ from typing import Final
 
 from kube.api.types.core_v1 import Container, ContainerStateTerminated, Event
 from kube.apimachinery.time import to_seconds
-from kube.why.evidence import PodEvidence, last_seen
+from kube.why.evidence import PodEvidence, event_last_seen_time
 
 _SIGNALS: Final = {
     1: "SIGHUP",
@@ -62,7 +62,7 @@ def describe_termination(
     text = f"it ended with exit code {code}"
     if signal:
         text += f" ({_SIGNALS.get(signal, f'signal {signal}')})"
-    if signal in _KUBELET_STOP_SIGNALS and (probe := _previously_failed_probe(evidence, name)):
+    if signal in _KUBELET_STOP_SIGNALS and (probe := _find_earlier_failed_probe_type(evidence, name)):
         return f"{text}, probably because its {probe} probe failed again", ""
     meaning, advice = _SHELL_EXIT_CODES.get(code, ("", ""))
     text += meaning
@@ -73,7 +73,7 @@ def describe_termination(
     return text, advice
 
 
-def _previously_failed_probe(evidence: PodEvidence, container: str) -> str:
+def _find_earlier_failed_probe_type(evidence: PodEvidence, container: str) -> str:
     """Returns the type of the probe whose failure killed an earlier run of the container, or "". Earlier runs
     matter because kubelets rate-limit Events, so the latest run may have no Event.
     """
@@ -86,5 +86,5 @@ def _previously_failed_probe(evidence: PodEvidence, container: str) -> str:
 def _happened_during_run(event: Event, end: ContainerStateTerminated) -> bool:
     """Returns whether the event happened during the container run that ``end`` describes."""
     started, finished = (to_seconds(each) if each else None for each in (end.started_at, end.finished_at))
-    seen = last_seen(event)
+    seen = event_last_seen_time(event)
     return (started is None or seen >= started) and (finished is None or seen <= finished + _DELAY)

@@ -11,7 +11,7 @@ from kube.why.ended import describe_termination
 from kube.why.evidence import Finding, PodEvidence
 
 
-def explain_failure(evidence: PodEvidence) -> Iterator[Finding]:
+def explain_pod_failure(evidence: PodEvidence) -> Iterator[Finding]:
     """Yields findings for disruptions such as eviction or preemption, and for the failed containers of a failed pod."""
     pod = evidence.pod
     disruption = find_condition(pod.status.conditions, DISRUPTION_TARGET)
@@ -35,7 +35,7 @@ def explain_failure(evidence: PodEvidence) -> Iterator[Finding]:
             )
 
 
-def explain_terminating(evidence: PodEvidence) -> Iterator[Finding]:
+def explain_terminating_pod(evidence: PodEvidence) -> Iterator[Finding]:
     """Yields findings for a terminating pod. Its ``deletionTimestamp`` marks the end of the grace period."""
     pod = evidence.pod
     meta = pod.metadata

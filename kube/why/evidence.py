@@ -59,7 +59,7 @@ class PodEvidence(Struct, frozen=True):
         return None
 
 
-def last_seen(event: Event) -> float:
+def event_last_seen_time(event: Event) -> float:
     """Returns the Unix time of the event's last occurrence. It is truncated to whole seconds, because only
     some events have fractions.
     """
@@ -68,7 +68,7 @@ def last_seen(event: Event) -> float:
     return to_seconds(moment) // 1 if moment else 0.0
 
 
-def first_seen(event: Event) -> float:
+def event_first_seen_time(event: Event) -> float:
     """Returns the Unix time of the event's first occurrence, in whole seconds."""
     moment = event.first_timestamp or event.event_time or event.metadata.creation_timestamp
     return to_seconds(moment) // 1 if moment else 0.0

@@ -4,13 +4,13 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from kube.why.containers import explain_not_ready, explain_restarts
-from kube.why.ending import explain_failure, explain_terminating
+from kube.why.ending import explain_pod_failure, explain_terminating_pod
 from kube.why.evidence import Finding, PodEvidence
 from kube.why.unscheduled import explain_unscheduled
 
 _EXPLAINERS: Final[tuple[Callable[[PodEvidence], Iterator[Finding]], ...]] = (
-    explain_failure,
-    explain_terminating,
+    explain_pod_failure,
+    explain_terminating_pod,
     explain_unscheduled,
     explain_not_ready,
     explain_restarts,

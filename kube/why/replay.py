@@ -11,7 +11,7 @@ from kube.api.helpers.references import pod_pvc_names
 from kube.api.helpers.volumes import SELECTED_NODE
 from kube.api.types.core_v1 import Node, PersistentVolumeClaim, Pod
 from kube.apimachinery.errors import ApiError
-from kube.base.checkpoints import checkpoint
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient
@@ -23,8 +23,8 @@ _NON_TERMINAL_SELECTOR: Final = "status.phase!=Succeeded,status.phase!=Failed"
 
 
 class SchedulerReplay:
-    """Loads a cluster state into a scheduler. After ``load``, ``scheduler`` knows every relevant object
-    except ``pod`` itself.
+    """Loads a cluster state into a scheduler. After ``load_cluster_state``, ``scheduler`` knows every
+    relevant object except ``pod`` itself.
     """
 
     def __init__(
@@ -58,7 +58,7 @@ class SchedulerReplay:
         self._client.resource(kind)
         return self._caches.setdefault(kind, Indexer())
 
-    async def load(self) -> None:
+    async def load_cluster_state(self) -> None:
         """Raises ApiError if the nodes or pods can't be read."""
         framework = self.scheduler.cycles[self._pod.spec.scheduler_name].framework
         framework.load_plugins_for_pod(self._pod)
@@ -74,7 +74,7 @@ class SchedulerReplay:
             self._read.update(unread)
             for kind in unread:
                 try:
-                    await self._fill_cache(kind)
+                    await self._load_kind_into_cache(kind)
                 except ApiError as error:
                     if kind in (Node, Pod):
                         raise
@@ -82,7 +82,7 @@ class SchedulerReplay:
                         f"Some objects that plugins need could not be read: {error.message}"
                     )
 
-    async def _fill_cache(self, kind: type[Any]) -> None:
+    async def _load_kind_into_cache(self, kind: type[Any]) -> None:
         listed = await self._client.list(
             kind,
             field_selector=_NON_TERMINAL_SELECTOR if kind is Pod else "",
@@ -100,7 +100,7 @@ class SchedulerReplay:
                 scheduler.object_changed(old, new, 0.0)
             elif self._occupies_node(new):
                 scheduler.pod_changed(old, new, 0.0)
-            await checkpoint()
+            await yield_if_time_slice_spent()
 
     def _without_selected_node(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
         """Returns one of the pod's PVCs as it was before the scheduler selected the ``chosen`` node for its

@@ -18,7 +18,7 @@ from kube.apimachinery import fields, serializer
 from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
 from kube.why.answer import Answer, why
-from kube.why.evidence import Finding, last_seen
+from kube.why.evidence import Finding, event_last_seen_time
 from kube.why.secrets import printed_secret_forms, redact
 from kube.why.workloads import KINDS
 
@@ -46,7 +46,7 @@ async def describe_last_state(
     client: TypedClient, logs: Logs, resource: Resource, name: str, namespace: str, *, last: Any
 ) -> str:
     """Describes the last state that a wait observed. Pass ``last=None`` if the object did not exist."""
-    report = _ReportBuilder(client, logs, namespace)
+    report = _UnreadyReportBuilder(client, logs, namespace)
     async with report.capture_errors():
         await report.load_secrets_and_warnings()
         # Check again, because the wait may have timed out before the server's first response.
@@ -70,7 +70,7 @@ async def describe_last_state(
 
 async def describe_unready_objects(client: TypedClient, logs: Logs) -> str:
     """Describes the objects in all namespaces that are not ready, and the warnings about any other objects."""
-    report = _ReportBuilder(client, logs, "")
+    report = _UnreadyReportBuilder(client, logs, "")
     async with report.capture_errors():
         await report.load_secrets_and_warnings()
         unready = await report.list_unready_objects()
@@ -89,7 +89,7 @@ async def describe_unready_objects(client: TypedClient, logs: Logs) -> str:
     return report.render()
 
 
-class _ReportBuilder:
+class _UnreadyReportBuilder:
     """Collects a block of lines for each object. A block's first line must make sense without the rest."""
 
     def __init__(self, client: TypedClient, logs: Logs, namespace: str) -> None:
@@ -113,10 +113,12 @@ class _ReportBuilder:
             )
 
     async def load_secrets_and_warnings(self) -> None:
-        self._secrets = await self._list(Secret)
-        self.warnings = sorted(await self._list(Event, field_selector="type!=Normal"), key=last_seen)
+        self._secrets = await self._list_objects_of_kind(Secret)
+        self.warnings = sorted(
+            await self._list_objects_of_kind(Event, field_selector="type!=Normal"), key=event_last_seen_time
+        )
 
-    async def _list(self, kind: Any, **options: Any) -> Sequence[Any]:
+    async def _list_objects_of_kind(self, kind: Any, **options: Any) -> Sequence[Any]:
         """Returns an empty result on errors. Errors other than Forbidden and NotFound are added to the report."""
         try:
             return (await self._client.list(kind, **{"namespace": self._namespace, **options})).items
@@ -128,17 +130,17 @@ class _ReportBuilder:
     async def list_unready_objects(self) -> list[Any]:
         table = self._client.resources
         rows = [row for plural in _BUILT_IN for row in table.resolve(plural)[:1]]
-        rows += (row for row in table.storage_resources() if row.is_custom)
+        rows += (row for row in table.list_storage_version_resources() if row.is_custom)
         rows = [row for row in rows if row.namespaced or not self._namespace]
-        return [each for row in rows for each in await self._list(row) if not _is_ready(each)]
+        return [each for row in rows for each in await self._list_objects_of_kind(row) if not _is_ready(each)]
 
     async def add_missing_object(self, resource: Resource, name: str) -> None:
         block = [f"{_format_title(resource.kind, self._namespace, name)} does not exist."]
         self.blocks.append(block)
-        namesakes = await self._list(
+        namesakes = await self._list_objects_of_kind(
             resource, namespace="", field_selector=fields.equality_selector("metadata.name", name)
         )
-        if others := namesakes or await self._list(resource, limit=_MAX_ITEMS):
+        if others := namesakes or await self._list_objects_of_kind(resource, limit=_MAX_ITEMS):
             names = (
                 _format_title("", each.metadata.namespace, each.metadata.name) for each in others[:_MAX_ITEMS]
             )

@@ -16,7 +16,7 @@ EXAMPLES: Final = 3
 
 
 class PluginScores(Struct, frozen=True, rename="camel"):
-    """One plugin's scores for the nodes in ``Summary.nodes``, in the same order."""
+    """One plugin's scores for the nodes in ``SchedulingDecisionSummary.nodes``, in the same order."""
 
     plugin: str
     weight: int
@@ -35,7 +35,7 @@ class RejectionReason(Struct, frozen=True, rename="camel"):
     examples: tuple[str, ...]
 
 
-class Summary(Struct, frozen=True, rename="camel"):
+class SchedulingDecisionSummary(Struct, frozen=True, rename="camel"):
     title: str
     state: str = ""
     """A sentence that says which cluster state the explanation is based on."""
@@ -54,21 +54,21 @@ class Summary(Struct, frozen=True, rename="camel"):
     notes: tuple[str, ...] = ()
 
 
-def summarize(made: SchedulingDecision, other: str = "") -> Summary:
+def summarize_scheduling_decision(made: SchedulingDecision, other: str = "") -> SchedulingDecisionSummary:
     """``other`` names a node to compare with the pod's node."""
     if other == made.node:
         other = ""
     explanation = made.explanation
     fitting, rejections = explanation.feasible_nodes(), explanation.nodes_by_rejection()
     fits = any(node.name == made.node for node in fitting)
-    shown = tuple(islice(_named_nodes_first((made.node, other), fitting), NODES)) if fits else ()
+    shown = tuple(islice(_iter_fitting_nodes_named_first((made.node, other), fitting), NODES)) if fits else ()
     other = other or ("" if fits or explanation.message else made.node)
     weights = explanation.weights
-    return Summary(
+    return SchedulingDecisionSummary(
         title=f"Why {made.node or 'no node'}: {_format_decision_headline(made, fitting)}."
         if made.node or not fitting
         else f"Now it would fit on {format_node_count(len(fitting))}.",
-        state=_describe_replayed_state(made) if shown else "",
+        state=_describe_replay_basis(made) if shown else "",
         nodes=tuple(node.name for node in shown),
         totals=tuple(node.total for node in shown),
         plugins=tuple(
@@ -96,7 +96,9 @@ def format_node_count(nodes: int) -> str:
     return "1 node" if nodes == 1 else f"{nodes} nodes"
 
 
-def _named_nodes_first(names: Sequence[str], fitting: Sequence[NodeExplanation]) -> Iterator[NodeExplanation]:
+def _iter_fitting_nodes_named_first(
+    names: Sequence[str], fitting: Sequence[NodeExplanation]
+) -> Iterator[NodeExplanation]:
     """Yields the fitting nodes, starting with those in ``names``."""
     for name in names:
         yield from (node for node in fitting if node.name == name)
@@ -130,7 +132,7 @@ def _format_decision_headline(made: SchedulingDecision, fitting: Sequence[NodeEx
     return f"it has the highest score of {format_node_count(len(fitting))} that fit"
 
 
-def _describe_replayed_state(made: SchedulingDecision) -> str:
+def _describe_replay_basis(made: SchedulingDecision) -> str:
     if made.resource_version:
         return f"This is based on resource version {made.resource_version}, just before the pod got its node."
     return "This is based on the current state."

@@ -9,7 +9,12 @@ from typing import Final
 from kube.base.table import format_table
 from kube.why.answer import Answer, PodAnswer
 from kube.why.evidence import Finding
-from kube.why.summary import EXAMPLES, Summary, format_node_count, summarize
+from kube.why.summary import (
+    EXAMPLES,
+    SchedulingDecisionSummary,
+    format_node_count,
+    summarize_scheduling_decision,
+)
 from kube.why.workloads import Workload
 
 _wrap: Final = partial(wrap, break_on_hyphens=False)  # don't split names at hyphens
@@ -22,11 +27,11 @@ def format_answer(answer: Answer, width: int, other: str = "") -> Iterator[str]:
     """Yields the output lines, without control characters. Lines are wrapped at ``width`` unless a single
     word is longer. ``other`` names a node to compare with the pod's node.
     """
-    for line in _format_lines(answer, width, other):
+    for line in _format_answer_lines(answer, width, other):
         yield "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in line)
 
 
-def _format_lines(answer: Answer, width: int, other: str) -> Iterator[str]:
+def _format_answer_lines(answer: Answer, width: int, other: str) -> Iterator[str]:
     if answer.workload is not None:
         yield from _format_workload(answer.workload, width)
     yield from islice(_format_findings(answer.deleted, width), 1, None)
@@ -66,7 +71,9 @@ def _format_pod(pod: PodAnswer, width: int, other: str) -> Iterator[str]:
         is_said = any(said in finding.text for finding in pod.findings) or (held_back and held_back in said)
         if not said or not is_said:
             yield ""
-            yield from _format_decision(summarize(pod.decision, other), width, other)
+            yield from _format_scheduling_decision(
+                summarize_scheduling_decision(pod.decision, other), width, other
+            )
     for note in (*pod.notes, *(pod.decision.notes if pod.decision is not None else ())):
         yield from _wrap(f"Note: {note}", width, subsequent_indent="  ")
 
@@ -81,7 +88,7 @@ def _format_findings(found: Iterable[Finding], width: int) -> Iterator[str]:
             yield from _wrap(f"  What to do: {finding.advice}", width, subsequent_indent="    ")
 
 
-def _format_decision(made: Summary, width: int, other: str) -> Iterator[str]:
+def _format_scheduling_decision(made: SchedulingDecisionSummary, width: int, other: str) -> Iterator[str]:
     yield from _wrap(made.title, width, subsequent_indent="  ")
     if made.nodes:
         yield from _wrap(f"{made.state} In brackets are the plugins' own scores, before weighting.", width)
@@ -97,7 +104,7 @@ def _format_decision(made: Summary, width: int, other: str) -> Iterator[str]:
     yield from _wrap(made.why_not, width, subsequent_indent="  ")
 
 
-def _format_score_table(made: Summary, ranks: Sequence[str]) -> Iterator[str]:
+def _format_score_table(made: SchedulingDecisionSummary, ranks: Sequence[str]) -> Iterator[str]:
     rows = [["", "", *map(_truncate_name, made.nodes)]]
     for each in made.plugins:
         cells = (f"{score} ({raw})" for score, raw in zip(each.scores, each.raw, strict=True))

@@ -9,7 +9,7 @@ from kube.api.printers.duration import human_duration
 from kube.api.types.core_v1 import PersistentVolumeClaim
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
-from kube.controllers.daemonset.placement import target_node
+from kube.controllers.daemonset.placement import get_target_node_name
 from kube.scheduler.plugins.gang_scheduling import SCHEDULED
 from kube.why.evidence import Finding, PodEvidence
 
@@ -48,7 +48,7 @@ def explain_unscheduled(evidence: PodEvidence) -> Iterator[Finding]:
         return
     if condition is None:
         created = to_seconds(meta.creation_timestamp) if meta.creation_timestamp else evidence.now
-        yield _explain_no_attempt(evidence.now - created, spec.scheduler_name)
+        yield _explain_no_scheduling_attempt(evidence.now - created, spec.scheduler_name)
         return
     for name, claim in evidence.claims.items():
         yield from _explain_pvc(evidence, name, claim)
@@ -56,7 +56,7 @@ def explain_unscheduled(evidence: PodEvidence) -> Iterator[Finding]:
         yield Finding(
             "Nominated", f"Pods of lower priority are being preempted on {node} to make room for it."
         )
-    if only := target_node(pod):
+    if only := get_target_node_name(pod):
         yield Finding("OneNode", f"The pod is for {only} only, as those of DaemonSets are each for one node.")
     group = evidence.group
     together = None if group is None else find_condition(group.status.conditions, SCHEDULED)
@@ -80,7 +80,7 @@ def _has_pvc_selected_node(evidence: PodEvidence, node: str) -> bool:
     )
 
 
-def _explain_no_attempt(seconds: float, scheduler: str) -> Finding:
+def _explain_no_scheduling_attempt(seconds: float, scheduler: str) -> Finding:
     if seconds < SCHEDULER_GRACE_SECONDS:
         return Finding("NotScheduled", "The pod was created just now, and no scheduler has looked at it yet.")
     return Finding(

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.api.helpers.jobs import external_manager
+from kube.api.helpers.jobs import get_external_controller_name
 from kube.api.helpers.pods import is_pod_active, is_pod_ready, is_pod_terminal
 from kube.api.helpers.services import LOAD_BALANCER
 from kube.api.printers.pods import POD as POD_COLUMNS
@@ -14,15 +14,15 @@ from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import Event, Pod, Service
 from kube.apimachinery import fields
 from kube.apimachinery.errors import ApiError, bad_request
-from kube.apimachinery.labels import Selector, from_stored_selector
+from kube.apimachinery.labels import Selector, parse_selector_or_match_nothing
 from kube.apimachinery.meta.accessor import find_condition, has_condition, is_controlled_by
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.client.typed import TypedClient
-from kube.why.evidence import Finding, last_seen
+from kube.why.evidence import Finding, event_last_seen_time
 from kube.why.load_balancers import explain_missing_address
 
 
-def _desired_job_pods(job: Job, succeeded: int) -> int | None:
+def _desired_job_pod_count(job: Job, succeeded: int) -> int | None:
     spec = job.spec
     if spec.suspend or _is_job_finished(job) or (spec.completions is None and succeeded):
         return None
@@ -40,7 +40,7 @@ _DESIRED_POD_COUNTS: Final[Mapping[str, Callable[[Any, int], int | None]]] = {
     "ReplicationController": lambda obj, _: obj.spec.replicas,
     "StatefulSet": lambda obj, _: obj.spec.replicas,
     "DaemonSet": lambda obj, _: obj.status.desired_number_scheduled,
-    "Job": _desired_job_pods,
+    "Job": _desired_job_pod_count,
     "CronJob": lambda _, __: None,
     "Service": lambda _, __: None,
 }
@@ -138,7 +138,7 @@ async def _list_owned_jobs(client: TypedClient, cron_job: CronJob) -> list[Job]:
 
 
 def _parse_selector(selector: Any) -> Selector:
-    return from_stored_selector(
+    return parse_selector_or_match_nothing(
         LabelSelector(match_labels=selector) if isinstance(selector, Mapping) else selector
     )
 
@@ -165,7 +165,7 @@ async def _explain_missing_pods(
     if found or wanted is None or present >= wanted:
         return tuple(found)
     number = f"{present} of {wanted} pods {'exists' if present == 1 else 'exist'}."
-    if isinstance(obj, Job) and (manager := external_manager(obj)):
+    if isinstance(obj, Job) and (manager := get_external_controller_name(obj)):
         text = f"{number} The program {manager} creates them, as spec.managedBy says."
         return (Finding("MissingPods", text, f"Check that {manager} runs."),)
     if present and kind == "StatefulSet" and obj.spec.pod_management_policy != "Parallel":
@@ -184,7 +184,7 @@ async def _list_events(client: TypedClient, obj: Any) -> list[Event]:
         namespace=obj.metadata.namespace,
         field_selector=f"involvedObject.name={fields.escape_value(obj.metadata.name)},involvedObject.uid={obj.metadata.uid}",
     )
-    return sorted(events.items, key=last_seen)
+    return sorted(events.items, key=event_last_seen_time)
 
 
 async def _explain_blocked_cron_job(client: TypedClient, cron_job: CronJob) -> tuple[Finding, ...]:
@@ -193,7 +193,7 @@ async def _explain_blocked_cron_job(client: TypedClient, cron_job: CronJob) -> t
         succeeded = job.status.succeeded or 0
         if not _is_job_finished(job) and (
             found := await _explain_missing_pods(
-                client, "Job", job, _desired_job_pods(job, succeeded), succeeded
+                client, "Job", job, _desired_job_pod_count(job, succeeded), succeeded
             )
         ):
             return found

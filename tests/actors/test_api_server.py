@@ -12,7 +12,7 @@ import pytest
 
 from kube.actors.api_server import ApiServer
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.authorization_v1 import (
     ResourceAttributes,
@@ -24,8 +24,8 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver import start_hooks
 from kube.apiserver.authentication.interface import MASTERS
-from kube.apiserver.bootstrap.objects import Bootstrap
-from kube.apiserver.loopback import Loopback
+from kube.apiserver.bootstrap.objects import DefaultObjectBootstrapper
+from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import CertificateAuthority
 from kube.apiserver.server import ListenError, Server
@@ -44,7 +44,7 @@ class Cluster:
         self.system = system
         self.store = store
         self.authority = CertificateAuthority.create(SystemClock().now(), SeededRandom(5))
-        self.loopback = Loopback()
+        self.loopback = LoopbackBackend()
         self.admin = self.loopback.transport(ADMIN)
 
     async def start(self, **options):
@@ -80,7 +80,7 @@ async def cluster():
     clock = SystemClock()
     async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         yield Cluster(system, store)
 
 
@@ -182,7 +182,7 @@ async def test_a_lasting_obstacle_to_the_start_is_logged_once(cluster, monkeypat
     """An object in the store cannot be decoded. The start goes on, and its hook is repeated."""
     monkeypatch.setattr(start_hooks, "_RETRY", Backoff(initial=0.005, cap=0.005))
     attempts, often = [], asyncio.Event()
-    namespaces = Bootstrap.ensure_namespaces
+    namespaces = DefaultObjectBootstrapper.ensure_namespaces
 
     async def counted(bootstrap):
         attempts.append(bootstrap)
@@ -190,7 +190,7 @@ async def test_a_lasting_obstacle_to_the_start_is_logged_once(cluster, monkeypat
             often.set()
         await namespaces(bootstrap)
 
-    monkeypatch.setattr(Bootstrap, "ensure_namespaces", counted)
+    monkeypatch.setattr(DefaultObjectBootstrapper, "ensure_namespaces", counted)
     await cluster.store.put(b"/registry/namespaces/default", b"no object")
     async with asyncio.timeout(30):
         await cluster.start(listen=False)
@@ -241,7 +241,7 @@ async def test_a_stop_whose_time_was_up_before_it_began_leaves_no_task():
     clock, before = SystemClock(), asyncio.all_tasks()
     system = ActorSystem(clock=clock, chance=SeededRandom(7))
     store = LocalStore(StoreConfig(), clock, SeededRandom(8))
-    await start_members(system, store)
+    await start_store_member_actors(system, store)
     await Cluster(system, store).start()
     await system.stop(timeout=-1)
     await store.aclose()

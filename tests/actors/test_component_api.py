@@ -8,7 +8,7 @@ import aiohttp
 import pytest
 
 from kube import Cluster
-from kube.actors.component_api import ComponentApi
+from kube.actors.component_api import ComponentHttpsServer
 from kube.api.types.authentication_v1 import UserInfo
 from kube.base.clock import LoopClock
 from kube.base.metrics import Metrics
@@ -25,10 +25,10 @@ async def served(cluster: Cluster, tmp_path, clock=None):
     """Gives a function that requests a page with a token, or with the administrator's certificate."""
     port = free_port()
     connection, metrics = cluster.kubeconfig().connection(), Metrics()
-    metrics.counter("things_total", "Things.").child().inc()
+    metrics.counter("things_total", "Things.").get_or_create_series().inc()
     transport = HTTPTransport(connection, metrics=metrics)
     clock = clock or cluster.system.clock
-    api = ComponentApi(TypedClient(transport), metrics, clock, connection.ca, None)
+    api = ComponentHttpsServer(TypedClient(transport), metrics, clock, connection.ca, None)
     await api.listen("127.0.0.1", port)
     files = [tmp_path / name for name in ("crt", "key")]
     for file, data in zip(files, (connection.client_certificate, connection.client_key), strict=True):

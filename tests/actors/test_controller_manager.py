@@ -8,20 +8,20 @@ import pytest
 from kube.actors.controller import AddAfter
 from kube.actors.controller_manager import (
     RATE_LIMITERS,
-    CheckConsistency,
+    CheckControllerStateRequest,
     ControllerManager,
     WaitSynced,
-    gather,
+    gather_api_calls,
 )
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
-from kube.api.resources import BUILTIN, builtin_table
+from kube.actors.store_member import start_store_member_actors
+from kube.api.resources import BUILTIN, build_builtin_resource_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ConfigMap, Event
 from kube.apimachinery.errors import not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
@@ -87,9 +87,9 @@ def answering(value):
 @pytest.mark.parametrize("count", [1, 3])
 async def test_gather_gives_refusals_in_their_places(count):
     gone = not_found("pods", "p")
-    assert await gather([answering(gone)] * count) == [gone] * count
-    assert await gather([answering(1), answering(gone), answering(3)]) == [1, gone, 3]
-    assert await gather([]) == []
+    assert await gather_api_calls([answering(gone)] * count) == [gone] * count
+    assert await gather_api_calls([answering(1), answering(gone), answering(3)]) == [1, gone, 3]
+    assert await gather_api_calls([]) == []
 
 
 async def test_gather_raises_an_exception_when_all_calls_have_ended():
@@ -101,7 +101,7 @@ async def test_gather_raises_an_exception_when_all_calls_have_ended():
         done.append(True)
 
     with pytest.raises(ZeroDivisionError):
-        await gather([answering(ZeroDivisionError()), slow])
+        await gather_api_calls([answering(ZeroDivisionError()), slow])
     assert done == [True]
 
 
@@ -115,11 +115,11 @@ async def system():
 @pytest.fixture
 async def transport(system):
     store = LocalStore(StoreConfig(), system.clock, SeededRandom(2))
-    await start_members(system, store)
+    await start_store_member_actors(system, store)
     factory = StorageFactory(store, system.clock)
-    registry = Registry(builtin_table())
+    registry = Registry(build_builtin_resource_table())
     install_all_resources(registry, factory.storage, reviews=REVIEWS)
-    verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=system.clock, chance=SeededRandom(3))
+    verbs = VerbDispatcher(registry, ALLOW_ALL, AdmissionChain(), clock=system.clock, chance=SeededRandom(3))
     transport = LocalTransport(verbs, UserInfo(username="admin", groups=("system:masters",)))
     yield transport
     await transport.aclose()
@@ -282,7 +282,7 @@ async def test_a_restarted_controller_knows_the_purpose_of_its_last_writes(syste
     await client.delete(ConfigMap, "a")
     system.lookup("/manager/writer").tell(AddAfter("default/a", "soon"))  # this makes the actor fail
     await until(lambda: len(seen) == 2)
-    assert await manager.ask(CheckConsistency(), timeout=5) == {}
+    assert await manager.ask(CheckControllerStateRequest(), timeout=5) == {}
     await system.stop_actor(manager)
 
 

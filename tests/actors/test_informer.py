@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from kube.actors.informer import Informer, InformerFactory, Selection, WatchStream
+from kube.actors.informer import Informer, InformerFactory, ListWatchScope, WatchStream
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.actors.runtime.ref import Ref
@@ -436,7 +436,7 @@ class Kubelet(Actor[Any]):
         self.world = world
 
     def on_start(self) -> None:
-        selection = Selection(self.world.api.row(Pod()), field_selector="spec.nodeName=n1")
+        selection = ListWatchScope(self.world.api.row(Pod()), field_selector="spec.nodeName=n1")
         reflector: Reflector[Pod] = Reflector(Indexer(), SeededRandom(1))
         self.stream = WatchStream(self.context, self.world.api.transport(), selection, reflector)
         self.stream.start()

@@ -11,10 +11,10 @@ import pytest
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import StoreMember, start_members
+from kube.actors.store_member import StoreMember, start_store_member_actors
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.store.config import StoreConfig
 from kube.store.kv import Put, Txn, WatchBatch
 from kube.store.local import LocalStore
@@ -42,12 +42,12 @@ class World:
 
 
 async def worlds(replicas: int, **config: Any) -> AsyncIterator[World]:
-    guard = StallGuard(SystemClock())
+    guard = StallTolerantClock(SystemClock())
     guard.start()
     quick = Supervision(backoff=Backoff(initial=0.001, cap=0.01), max_restarts=100)
     system = ActorSystem(clock=guard, chance=SeededRandom(1), supervision=quick)
     store = LocalStore(StoreConfig(replicas=replicas, **config), guard, random.Random(1))
-    refs = await start_members(system, store)
+    refs = await start_store_member_actors(system, store)
     yield World(system, store, refs)
     await system.stop()
     await store.aclose()
@@ -235,7 +235,7 @@ async def test_compacted_versions_are_freed_between_two_ticks() -> None:
 
 
 def has_only(store: LocalStore, content: bytes) -> bool:
-    return store.front.any_member().machine.kv.size == len(content)
+    return store.front.get_leader_or_any_member().machine.kv.size == len(content)
 
 
 async def test_a_large_snapshot_is_restored_in_portions_and_never_visible_in_part() -> None:

@@ -16,10 +16,10 @@ from kube.actors.runtime.errors import UnrecoverableError
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.store.administration import Alarm, AlarmType
 from kube.store.config import StoreConfig
 from kube.store.errors import DiskFullError
@@ -28,8 +28,8 @@ from kube.store.member import Input
 from kube.store.wal.directory import StoreDirectory, open_store
 from kube.store.wal.disk import DataDirectoryError
 from kube.store.wal.log import WalOptions
-from kube.store.wal.segment import Identity
-from kube.store.wal.storage import StorageOptions, WalStorage, first_snapshot
+from kube.store.wal.segment import WalIdentity
+from kube.store.wal.storage import StorageOptions, WalStorage, build_bootstrap_snapshot
 from kube.store.wal.syncer import InlineSyncer
 from tests.store.waiting import until
 from tests.store.wal.conftest import MemoryDisk
@@ -50,14 +50,14 @@ class World:
 
 @asynccontextmanager
 async def running(directory: StoreDirectory, **config: int) -> AsyncIterator[World]:
-    guard = StallGuard(SystemClock())
+    guard = StallTolerantClock(SystemClock())
     guard.start()
     quick = Supervision(backoff=Backoff(initial=0.001, cap=0.01), max_restarts=100)
     system = ActorSystem(clock=guard, chance=SeededRandom(1), supervision=quick)
     settings = StoreConfig(replicas=len(directory.storages), **config)
     store = LocalStore(settings, guard, random.Random(1), directory=directory)
     try:
-        refs = await start_members(system, store)
+        refs = await start_store_member_actors(system, store)
         yield World(system, store, refs)
     finally:
         await system.stop()
@@ -75,7 +75,7 @@ def in_memory(disks: list[MemoryDisk]) -> StoreDirectory:
     members = tuple(range(1, len(disks) + 1))
     storages = {
         member: WalStorage.create(
-            disk, Identity(1, member), random.Random(member), first_snapshot(members), OPTIONS
+            disk, WalIdentity(1, member), random.Random(member), build_bootstrap_snapshot(members), OPTIONS
         )
         for member, disk in zip(members, disks, strict=True)
     }
@@ -180,9 +180,9 @@ async def test_a_full_disk_refuses_writes_until_there_is_space_and_reads_go_on()
         assert (await store.range(b"k")).kvs[0].value == b"v"
         assert (await store.range(b"f", b"g", count_only=True)).count == acknowledged
         disk.free = 1 << 20
-        await until(lambda: not directory.storages[1].full)  # the next tick finds out
+        await until(lambda: not directory.storages[1].is_disk_full)  # the next tick finds out
         await store.put(b"k", b"w")
-    after = WalStorage.open(disk, Identity(1, 1), random.Random(1), OPTIONS)
+    after = WalStorage.open(disk, WalIdentity(1, 1), random.Random(1), OPTIONS)
     assert after.last_index() > acknowledged
 
 
@@ -202,7 +202,7 @@ async def test_a_full_disk_accepts_deletions_also_after_a_restart() -> None:
     async with running(in_memory([disk])) as world:
         written = await fill_the_disk(world.store)
         assert (await world.store.delete_range(b"f0")).deleted == 1
-    storage = WalStorage.open(disk, Identity(1, 1), random.Random(1), OPTIONS)
+    storage = WalStorage.open(disk, WalIdentity(1, 1), random.Random(1), OPTIONS)
     disk.free = min(disk.free, 3_000)
     async with running(StoreDirectory(1, {1: storage}, {1: InlineSyncer()}, InlineSyncer())) as world:
         assert await fill_the_disk(world.store) == 0
@@ -219,9 +219,9 @@ async def test_a_store_that_has_filled_its_disk_gets_the_space_of_deleted_keys_b
         disk.free = 0  # not even an empty snapshot fits
         await store.delete_range(b"f", b"g")
         await store.compact(await store.current_revision())
-        await until(lambda: not directory.storages[1].full)
+        await until(lambda: not directory.storages[1].is_disk_full)
         assert await fill_the_disk(store) > 30
-    assert WalStorage.open(disk, Identity(1, 1), random.Random(1), OPTIONS).last_index() > 100
+    assert WalStorage.open(disk, WalIdentity(1, 1), random.Random(1), OPTIONS).last_index() > 100
 
 
 async def test_without_reserved_space_the_failed_write_waits_and_others_are_refused() -> None:
@@ -233,15 +233,15 @@ async def test_without_reserved_space_the_failed_write_waits_and_others_are_refu
         await store.put(b"k", b"v")
         disk.free = 100
         waiting = asyncio.ensure_future(store.put(b"k", b"w" * 200))
-        await until(lambda: directory.storages[1].full)
+        await until(lambda: directory.storages[1].is_disk_full)
         with pytest.raises(DiskFullError):
             await store.put(b"l", b"v")
         assert (await store.range(b"k")).kvs[0].value == b"v"
         disk.free = 1 << 20
         assert (await waiting).revision == 3
-        await until(lambda: not directory.storages[1].full)  # the next tick finds out
+        await until(lambda: not directory.storages[1].is_disk_full)  # the next tick finds out
         await store.put(b"l", b"v")
-    after = WalStorage.open(disk, Identity(1, 1), random.Random(1), OPTIONS)
+    after = WalStorage.open(disk, WalIdentity(1, 1), random.Random(1), OPTIONS)
     assert after.hard_state.commit >= 3
 
 
@@ -255,7 +255,7 @@ async def test_a_follower_with_a_full_disk_delays_no_other_and_catches_up() -> N
         disks[follower].free = 0
         for round_ in range(5):
             await fill(store, b"r%d" % round_, 100)
-        assert directory.storages[follower + 1].full
+        assert directory.storages[follower + 1].is_disk_full
         disks[follower].free = 1 << 30
         await store.put(b"last", b"")
         serving = store.front.serving
@@ -338,7 +338,7 @@ async def test_an_incompletely_created_directory_is_created_again(
 ) -> None:
     create = WalStorage.create
 
-    def fails(disk: MemoryDisk, identity: Identity, *args: object) -> WalStorage:
+    def fails(disk: MemoryDisk, identity: WalIdentity, *args: object) -> WalStorage:
         if identity.member_id == 3:
             raise OSError(errno.ENOSPC, "No space left on device")
         return create(disk, identity, *args)  # type: ignore[arg-type]

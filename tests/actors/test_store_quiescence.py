@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import StoreMember, start_members
+from kube.actors.store_member import StoreMember, start_store_member_actors
 from kube.base.clock import LoopClock
 from kube.simulation.loop import VirtualTimeLoop, run
 from kube.store.config import StoreConfig
@@ -23,7 +23,7 @@ Scenario = Callable[[ActorSystem, LocalStore], Awaitable[None]]
 async def running(replicas: int) -> AsyncIterator[tuple[ActorSystem, LocalStore]]:
     async with ActorSystem(clock=LoopClock(1.7e9)) as system:
         store = LocalStore(StoreConfig(replicas=replicas), system.clock, random.Random(1))
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         try:
             yield system, store
         finally:

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import StoreMember, start_members
-from kube.base.clock import StallGuard, SystemClock
+from kube.actors.store_member import StoreMember, start_store_member_actors
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.store.apply import StateMachine
 from kube.store.config import StoreConfig
 from kube.store.kv import Put, WatchBatch
@@ -18,7 +18,7 @@ from kube.store.local import LocalStore
 
 @pytest.fixture
 async def system() -> AsyncIterator[ActorSystem]:
-    guard = StallGuard(SystemClock())
+    guard = StallTolerantClock(SystemClock())
     guard.start()
     async with ActorSystem(clock=guard) as system:
         yield system
@@ -28,7 +28,7 @@ async def system() -> AsyncIterator[ActorSystem]:
 @pytest.fixture
 async def store(system: ActorSystem) -> AsyncIterator[LocalStore]:
     store = LocalStore(StoreConfig(replicas=3), system.clock, random.Random(1))
-    await start_members(system, store)
+    await start_store_member_actors(system, store)
     yield store
     await store.aclose()
 
@@ -58,7 +58,7 @@ async def test_a_write_by_a_sink_comes_after_the_write_of_its_event(store: Local
 
 async def test_simultaneous_writers_share_batches(store: LocalStore, monkeypatch: pytest.MonkeyPatch) -> None:
     sizes: list[int] = []
-    raft = type(store.front.any_member().raft)
+    raft = type(store.front.get_leader_or_any_member().raft)
     propose = raft.propose
 
     def counted(self: Any, items: Sequence[tuple[object, int]]) -> int:
@@ -97,7 +97,7 @@ async def test_a_write_during_a_crash_of_the_leader_is_answered_once(
     store: LocalStore, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     await store.put(b"k", b"")
-    leader = store.front.any_member()
+    leader = store.front.get_leader_or_any_member()
     crashed: list[bytes] = []
     apply = type(leader.machine).apply
 

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import (
     Node,
     NodeCondition,
@@ -13,8 +13,8 @@ from kube.api.types.core_v1 import (
     ServicePort,
     ServiceSpec,
 )
-from kube.apimachinery.json.text import parse
-from kube.apimachinery.managedfields.compare import compare
+from kube.apimachinery.json.text import parse_json
+from kube.apimachinery.managedfields.compare import compare_objects
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 READY = NodeCondition(type="Ready", status="True", reason="a")
@@ -66,28 +66,28 @@ def status(**changes):
     ],
 )
 def test_replaced_values(new, is_quick):
-    row = builtin_table().by_api_version("v1", "Node")
+    row = build_builtin_resource_table().by_api_version("v1", "Node")
     assert row is not None
-    found = row.objects.replaced_values(NODE, new)
+    found = row.objects.replaced_fields_finder(NODE, new)
     assert (found is not None) is is_quick
     if found is not None:
-        change = compare(
-            row.objects.merge_schema, *map(parse, row.objects.encode_differing_fields(NODE, new))
+        change = compare_objects(
+            row.objects.merge_schema, *map(parse_json, row.objects.encode_differing_fields(NODE, new))
         )
         assert (change.modified, change.added, change.removed) == (found, frozenset(), frozenset())
 
 
 def test_lists_with_several_keys():
-    row = builtin_table().by_api_version("v1", "Service")
+    row = build_builtin_resource_table().by_api_version("v1", "Service")
     assert row is not None
     old, new = (
         Service(spec=ServiceSpec(ports=(ServicePort(port=80, protocol="TCP", node_port=port),)))
         for port in (30001, 30002)
     )
-    found = row.objects.replaced_values(old, new)
+    found = row.objects.replaced_fields_finder(old, new)
     assert (
         found
-        == compare(
-            row.objects.merge_schema, *map(parse, row.objects.encode_differing_fields(old, new))
+        == compare_objects(
+            row.objects.merge_schema, *map(parse_json, row.objects.encode_differing_fields(old, new))
         ).modified
     )

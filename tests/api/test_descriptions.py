@@ -32,9 +32,9 @@ def test_texts_are_read_by_type_and_property(tmp_path: Path) -> None:
     found = texts.read_descriptions(tmp_path)
     assert found.source == "v1.37.0-local"
     assert found.for_type("a.B").description == "A type."
-    assert found.for_type("a.B").for_property("c") == "A field."
-    assert found.for_type("a.B").for_property("d") == ""
-    assert found.for_type("a.B").for_property("nope") == ""
+    assert found.for_type("a.B").get_property_description("c") == "A field."
+    assert found.for_type("a.B").get_property_description("d") == ""
+    assert found.for_type("a.B").get_property_description("nope") == ""
     assert found.for_type("nope").description == ""
 
 
@@ -54,4 +54,4 @@ def test_the_installed_package_describes_pods() -> None:
     if not found.source:
         pytest.skip("needs the extra 'explain'")
     assert found.for_type("io.k8s.api.core.v1.Pod").description
-    assert found.for_type("io.k8s.api.core.v1.PodSpec").for_property("containers")
+    assert found.for_type("io.k8s.api.core.v1.PodSpec").get_property_description("containers")

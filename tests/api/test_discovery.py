@@ -6,25 +6,25 @@ from typing import Any
 import msgspec
 import pytest
 
-from kube.api.discovery import Discovery
-from kube.api.resources import Resource, ResourceTable, builtin_table
+from kube.api.discovery import DiscoveryDocuments
+from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 
 
 @pytest.fixture
 def table() -> ResourceTable:
-    return builtin_table()
+    return build_builtin_resource_table()
 
 
 @pytest.fixture
-def discovery(table: ResourceTable) -> Discovery:
-    return Discovery(table)
+def discovery(table: ResourceTable) -> DiscoveryDocuments:
+    return DiscoveryDocuments(table)
 
 
 def tree(document: Any) -> Any:
     return json.loads(msgspec.json.encode(document))
 
 
-def test_api_versions(discovery: Discovery) -> None:
+def test_api_versions(discovery: DiscoveryDocuments) -> None:
     assert tree(discovery.api_versions("127.0.0.1:6443")) == {
         "kind": "APIVersions",
         "apiVersion": "v1",
@@ -33,7 +33,7 @@ def test_api_versions(discovery: Discovery) -> None:
     }
 
 
-def test_groups_by_priority_with_their_preferred_version(discovery: Discovery) -> None:
+def test_groups_by_priority_with_their_preferred_version(discovery: DiscoveryDocuments) -> None:
     groups = tree(discovery.group_list())["groups"]
     assert [group["name"] for group in groups][:3] == ["apiregistration.k8s.io", "apps", "events.k8s.io"]
     assert next(group for group in groups if group["name"] == "autoscaling") == {
@@ -46,7 +46,7 @@ def test_groups_by_priority_with_their_preferred_version(discovery: Discovery) -
     }
 
 
-def test_one_group(discovery: Discovery) -> None:
+def test_one_group(discovery: DiscoveryDocuments) -> None:
     document = tree(discovery.group("apps"))
     assert document["kind"] == "APIGroup"
     assert document["apiVersion"] == "v1"
@@ -55,13 +55,13 @@ def test_one_group(discovery: Discovery) -> None:
     assert discovery.group("") is None
 
 
-def entries(discovery: Discovery, group: str, version: str) -> dict[str, Any]:
+def entries(discovery: DiscoveryDocuments, group: str, version: str) -> dict[str, Any]:
     document = tree(discovery.resource_list(group, version))
     assert document["kind"] == "APIResourceList"
     return {entry["name"]: entry for entry in document["resources"]}
 
 
-def test_resource_list_of_core(discovery: Discovery) -> None:
+def test_resource_list_of_core(discovery: DiscoveryDocuments) -> None:
     found = entries(discovery, "", "v1")
     assert found["pods"] == {
         "name": "pods",
@@ -87,11 +87,11 @@ def test_resource_list_of_core(discovery: Discovery) -> None:
     assert list(found) == sorted(found)
 
 
-def test_a_version_that_is_not_served_has_no_list(discovery: Discovery) -> None:
+def test_a_version_that_is_not_served_has_no_list(discovery: DiscoveryDocuments) -> None:
     assert discovery.resource_list("apps", "v1beta1") is None
 
 
-def test_aggregated_documents_split_core_from_the_rest(discovery: Discovery) -> None:
+def test_aggregated_documents_split_core_from_the_rest(discovery: DiscoveryDocuments) -> None:
     core = json.loads(discovery.aggregated_document(core=True).body)
     rest = json.loads(discovery.aggregated_document(core=False).body)
     assert core["kind"] == "APIGroupDiscoveryList"
@@ -115,7 +115,7 @@ def test_aggregated_documents_split_core_from_the_rest(discovery: Discovery) -> 
 
 
 def test_a_group_version_whose_resources_are_unknown_is_stale(
-    table: ResourceTable, discovery: Discovery
+    table: ResourceTable, discovery: DiscoveryDocuments
 ) -> None:
     table.register_group_version("sea.io", "v1", group_priority=1, version_priority=1)
     document = tree(discovery.aggregated_document(core=False).document)["items"][-1]
@@ -130,12 +130,12 @@ def test_a_group_version_whose_resources_are_unknown_is_stale(
     assert discovery.group("sea.io") is None
 
 
-def test_older_clients_get_the_beta_version(discovery: Discovery) -> None:
+def test_older_clients_get_the_beta_version(discovery: DiscoveryDocuments) -> None:
     document = json.loads(discovery.aggregated_document(core=True, version="v2beta1").body)
     assert document["apiVersion"] == "apidiscovery.k8s.io/v2beta1"
 
 
-def test_documents_follow_the_table(table: ResourceTable, discovery: Discovery) -> None:
+def test_documents_follow_the_table(table: ResourceTable, discovery: DiscoveryDocuments) -> None:
     before = discovery.aggregated_document(core=False)
     assert discovery.aggregated_document(core=False) is before
     assert discovery.resource_list("example.com", "v1") is None
@@ -162,7 +162,9 @@ def test_documents_follow_the_table(table: ResourceTable, discovery: Discovery) 
     assert discovery.resource_list("example.com", "v1") is not None
 
 
-def test_the_official_client_reads_every_document(discovery: Discovery, table: ResourceTable) -> None:
+def test_the_official_client_reads_every_document(
+    discovery: DiscoveryDocuments, table: ResourceTable
+) -> None:
     client = pytest.importorskip("kubernetes.client")
     api = client.ApiClient()
 
@@ -173,4 +175,4 @@ def test_the_official_client_reads_every_document(discovery: Discovery, table: R
     assert read(discovery.api_versions("h:1"), "V1APIVersions").versions == ["v1"]
     for group, version in table.group_versions():
         found = read(discovery.resource_list(group, version), "V1APIResourceList")
-        assert len(found.resources) >= len(table.in_group_version(group, version))
+        assert len(found.resources) >= len(table.resources_in_group_version(group, version))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.serializer import DecodeError
 
 CASES = {
@@ -23,7 +23,7 @@ CASES = {
 
 @pytest.mark.parametrize("text", CASES)
 def test_wrong_types_in_pods(text):
-    pods = builtin_table().by_kind("", "v1", "Pod")
+    pods = build_builtin_resource_table().by_kind("", "v1", "Pod")
     with pytest.raises(DecodeError) as refused:
         pods.objects.decode_strict(text.encode())
     assert str(refused.value) == f"json: cannot unmarshal {CASES[text]}"
@@ -31,13 +31,13 @@ def test_wrong_types_in_pods(text):
 
 def test_keys_of_maps_have_types_too():
     requests = b'{"metadata":{},"spec":{"extra":[]}}'
-    signing = builtin_table().by_kind("certificates.k8s.io", "v1", "CertificateSigningRequest")
+    signing = build_builtin_resource_table().by_kind("certificates.k8s.io", "v1", "CertificateSigningRequest")
     with pytest.raises(DecodeError, match=r"spec\.extra of type map\[string\]v1\.ExtraValue"):
         signing.objects.decode(requests)
 
 
 def test_the_kind_of_an_object_is_a_string():
-    sets = builtin_table().by_kind("apps", "v1", "StatefulSet")
+    sets = build_builtin_resource_table().by_kind("apps", "v1", "StatefulSet")
     for body, field in (
         (b'{"kind":{}}', "StatefulSet.TypeMeta.kind"),
         (

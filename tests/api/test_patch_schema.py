@@ -6,13 +6,13 @@ from kube.api.patch_schema import patch_schema
 from kube.api.types.apps_v1 import Deployment
 from kube.api.types.core_v1 import Pod, Service
 from kube.apimachinery.patch.errors import UnknownFieldError
-from kube.apimachinery.patch.strategic import UNTYPED, merge
+from kube.apimachinery.patch.strategic import UNTYPED, apply_strategic_merge_patch
 
 
 def at(cls: type, *path: str):
     schema = patch_schema(cls)
     for name in path:
-        schema = schema.child(name)
+        schema = schema.field_schema(name)
     return schema
 
 
@@ -54,5 +54,5 @@ def test_an_unknown_field():
 def test_containers_merge_by_name():
     pod = {"spec": {"containers": [{"name": "a", "image": "1"}, {"name": "b", "image": "1"}]}}
     patch = {"spec": {"containers": [{"name": "b", "image": "2"}]}}
-    merged = merge(pod, patch, patch_schema(Pod))
+    merged = apply_strategic_merge_patch(pod, patch, patch_schema(Pod))
     assert merged["spec"]["containers"] == [{"name": "a", "image": "1"}, {"name": "b", "image": "2"}]

@@ -7,13 +7,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from kube.api.resources import BUILTIN, GROUPS, Resource, ResourceTable, builtin_table
-from kube.api.resources.selectable import field_value, format_field_value, value_at
+from kube.api.resources import BUILTIN, GROUPS, Resource, ResourceTable, build_builtin_resource_table
+from kube.api.resources.selectable import format_field_value, get_selectable_field_value, value_at
 
 
 @pytest.fixture(scope="module")
 def table() -> ResourceTable:
-    return builtin_table()
+    return build_builtin_resource_table()
 
 
 def row(table: ResourceTable, api_version: str, kind: str) -> Resource:
@@ -25,7 +25,10 @@ def row(table: ResourceTable, api_version: str, kind: str) -> Resource:
 def field_set(resource: Resource, obj: Any) -> dict[str, str]:
     """The values that a field selector compares, by label."""
     meta = {"metadata.name": obj.metadata.name, "metadata.namespace": obj.metadata.namespace}
-    return {**meta, **{field.label: field_value(field, obj) for field in resource.selectable_fields}}
+    return {
+        **meta,
+        **{field.label: get_selectable_field_value(field, obj) for field in resource.selectable_fields},
+    }
 
 
 def custom(version: str = "v1", plural: str = "widgets", group: str = "example.com") -> Resource:
@@ -73,7 +76,7 @@ def test_discovery_lists_are_sorted(resource: Resource) -> None:
     "resource", [row for row in BUILTIN if row.stored], ids=lambda r: f"{r.api_version}.{r.plural}"
 )
 def test_field_values_of_an_empty_object_are_readable(resource: Resource) -> None:
-    stored = builtin_table({"api/all": True}).storage_resource_for(resource)
+    stored = build_builtin_resource_table({"api/all": True}).storage_resource_for(resource)
     assert stored is not None
     values = field_set(resource, stored.type())
     assert list(values)[:2] == ["metadata.name", "metadata.namespace"]
@@ -84,7 +87,7 @@ def test_field_paths_exist_in_the_types() -> None:
     """A wrong path would always give an empty value."""
     for resource in BUILTIN:
         for field in resource.selectable_fields:
-            found = [path for path in field.sources if _has_path(resource.type, path)]
+            found = [path for path in field.source_field_paths if _has_path(resource.type, path)]
             assert found, (resource.plural, field.label)
 
 
@@ -206,7 +209,7 @@ def test_storage_keys(table: ResourceTable, api_version: str, kind: str, namespa
 
 
 def test_no_storage_prefix_contains_another(table: ResourceTable) -> None:
-    prefixes = [resource.prefix() for resource in table.storage_resources()]
+    prefixes = [resource.prefix() for resource in table.list_storage_version_resources()]
     assert len(prefixes) == len(set(prefixes))
     assert not [(a, b) for a in prefixes for b in prefixes if a != b and b.startswith(a)]
 
@@ -299,18 +302,18 @@ def test_groups_are_in_the_declared_order(table: ResourceTable) -> None:
 
 
 def test_beta_versions_are_served_when_asked_for() -> None:
-    assert builtin_table().get("scheduling.k8s.io", "v1beta1", "workloads") is None
-    asked = builtin_table({"scheduling.k8s.io/v1beta1": True})
+    assert build_builtin_resource_table().get("scheduling.k8s.io", "v1beta1", "workloads") is None
+    asked = build_builtin_resource_table({"scheduling.k8s.io/v1beta1": True})
     assert asked.get("scheduling.k8s.io", "v1beta1", "workloads") is not None
     assert [g.versions for g in asked.groups() if g.name == "scheduling.k8s.io"] == [("v1", "v1beta1")]
-    assert builtin_table({"batch/v1": False}).get("batch", "v1", "jobs") is None
-    only = builtin_table({"api/all": False, "v1": True})
+    assert build_builtin_resource_table({"batch/v1": False}).get("batch", "v1", "jobs") is None
+    only = build_builtin_resource_table({"api/all": False, "v1": True})
     assert [group.name for group in only.groups()] == [""]
 
 
 class TestDynamicRows:
     def test_come_and_go(self) -> None:
-        table = builtin_table()
+        table = build_builtin_resource_table()
         before = table.revision
         table.add(custom("v1beta1"))
         table.add(custom("v1"))
@@ -326,19 +329,19 @@ class TestDynamicRows:
         assert [found.version for found in table.resolve("wd")] == ["v1beta1"]
 
     def test_replacing_a_row_forgets_its_old_kind(self) -> None:
-        table = builtin_table()
+        table = build_builtin_resource_table()
         table.add(custom())
         table.add(msgspec.structs.replace(custom(), kind="Gadget"))
         assert table.by_kind("example.com", "v1", "Widget") is None
         assert table.by_kind("example.com", "v1", "Gadget") is not None
 
     def test_leave_other_tables_alone(self) -> None:
-        changed, other = builtin_table(), builtin_table()
+        changed, other = build_builtin_resource_table(), build_builtin_resource_table()
         changed.add(custom())
         assert ("example.com", "v1", "widgets") not in other
 
     def test_built_in_rows_stay(self) -> None:
-        table = builtin_table()
+        table = build_builtin_resource_table()
         with pytest.raises(ValueError, match="built in"):
             table.remove("", "v1", "pods")
         with pytest.raises(ValueError, match="built in"):
@@ -349,7 +352,7 @@ class TestDynamicRows:
 
 def test_large_maps_have_sorted_keys():
     """Encoding them is then three times as fast."""
-    objects = builtin_table().get("", "v1", "configmaps").objects
+    objects = build_builtin_resource_table().get("", "v1", "configmaps").objects
     data = {f"key-{number * 7919 % 10_007}": str(number) for number in range(10_000)}
     decoded = objects.decode_strict(msgspec.json.encode({"data": data}))
     assert decoded.object.data == data

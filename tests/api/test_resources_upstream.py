@@ -8,7 +8,7 @@ from types import ModuleType
 
 import pytest
 
-from kube.api.resources import Resource, ResourceTable, builtin_table
+from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 
 CLIENT = util.find_spec("kubernetes")
 LIGHTKUBE = util.find_spec("lightkube")
@@ -43,7 +43,7 @@ _CALL = re.compile(r"method='([A-Z]+)',\s*resource_path='([^']+)'")
 
 @pytest.fixture(scope="module")
 def table() -> ResourceTable:
-    return builtin_table({"scheduling.k8s.io/v1beta1": True})
+    return build_builtin_resource_table({"scheduling.k8s.io/v1beta1": True})
 
 
 def client_operations() -> set[tuple[str, str]]:

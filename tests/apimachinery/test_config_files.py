@@ -89,12 +89,12 @@ def test_a_lenient_file_may_have_unknown_fields_and_repeated_keys():
 )  # fmt: skip
 def test_a_file_of_another_kind_is_refused(text, message):
     with pytest.raises(ConfigFileError) as caught:
-        ConfigFile(text, "f").decode_kind(Settings, "Settings", ("a/v1",))
+        ConfigFile(text, "f").decode_versioned_config(Settings, "Settings", ("a/v1",))
     assert str(caught.value) == message
 
 
 def test_python_values_need_no_kind_and_have_no_lines():
-    assert ConfigFile({"sizes": (1,)}).decode_kind(Settings, "Settings", ("a/v1",)).sizes == (1,)
+    assert ConfigFile({"sizes": (1,)}).decode_versioned_config(Settings, "Settings", ("a/v1",)).sizes == (1,)
     with pytest.raises(ConfigFileError, match=r"^sizes\[0\]: an integer is expected"):
         ConfigFile({"sizes": ("x",)}).decode(Settings)
 

@@ -50,9 +50,9 @@ DEPLOYMENTS = GroupResource("apps", "deployments")
             "The list operation against pods could not be completed at this time, please try again.",
         ),
         (errors.internal_error(ValueError("boom")), 500, "InternalError", "Internal error occurred: boom"),
-        (errors.timeout("slow", 3), 504, "Timeout", "Timeout: slow"),
+        (errors.timeout_error("slow", 3), 504, "Timeout", "Timeout: slow"),
         (
-            errors.too_large_resource_version(100, 50, 1),
+            errors.resource_version_too_large_error(100, 50, 1),
             504,
             "Timeout",
             "Timeout: Too large resource version: 100, current: 50",
@@ -155,7 +155,7 @@ def test_an_error_asks_for_a_delay_only_when_told():
 
 
 def test_causes_can_be_asked_for():
-    assert errors.too_large_resource_version(2, 1, 1).has_cause(errors.CAUSE_RESOURCE_VERSION_TOO_LARGE)
+    assert errors.resource_version_too_large_error(2, 1, 1).has_cause(errors.CAUSE_RESOURCE_VERSION_TOO_LARGE)
     assert not errors.bad_request("x").has_cause(errors.CAUSE_RESOURCE_VERSION_TOO_LARGE)
     unexpected = errors.generic_server_response(500, "GET", server_message="<html>", unexpected=True)
     assert unexpected.causes == (StatusCause(reason="UnexpectedServerResponse", message="<html>"),)
@@ -169,7 +169,7 @@ _PREDICATES = {
     errors.is_gone: errors.gone("x"),
     errors.is_expired: errors.expired("x"),
     errors.is_forbidden: errors.forbidden("pods", "x", "y"),
-    errors.is_timeout: errors.timeout("x"),
+    errors.is_timeout: errors.timeout_error("x"),
     errors.is_internal_error: errors.internal_error("x"),
     errors.is_service_unavailable: errors.service_unavailable("x"),
     errors.is_too_many_requests: errors.too_many_requests("x", 0),

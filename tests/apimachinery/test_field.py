@@ -81,7 +81,7 @@ def test_error_text_is_upstreams(error, reason, text):
     ("messages", "text"), [(["a"], "a"), (["a", "a"], "a"), (["a", "b", "a"], "[a, b]"), ([], "")]
 )
 def test_aggregate_says_each_message_once(messages, text):
-    assert field.aggregate(messages) == text
+    assert field.aggregate_error_messages(messages) == text
 
 
 def test_a_long_value_is_cut():

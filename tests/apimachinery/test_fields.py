@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.apimachinery.fields import FieldRequirement, FieldSelectorError, Selector, parse
+from kube.apimachinery.fields import FieldRequirement, FieldSelectorError, Selector, parse_field_selector
 
 
 @pytest.mark.parametrize(
@@ -25,9 +25,9 @@ from kube.apimachinery.fields import FieldRequirement, FieldSelectorError, Selec
     ],
 )
 def test_parse(text, terms):
-    selector = parse(text)
+    selector = parse_field_selector(text)
     assert selector.requirements == tuple(FieldRequirement(*term) for term in terms)
-    assert parse(str(selector)) == selector
+    assert parse_field_selector(str(selector)) == selector
 
 
 @pytest.mark.parametrize(
@@ -43,7 +43,7 @@ def test_parse(text, terms):
 )
 def test_malformed_text_is_refused_in_upstreams_words(text, message):
     with pytest.raises(FieldSelectorError, match=f"^{re.escape(message)}$"):
-        parse(text)
+        parse_field_selector(text)
 
 
 @pytest.mark.parametrize(
@@ -58,11 +58,13 @@ def test_malformed_text_is_refused_in_upstreams_words(text, message):
     ],
 )
 def test_an_absent_field_is_empty(text, matched):
-    assert parse(text).matches(lambda field: "x" if field == "metadata.name" else "") is matched
+    assert (
+        parse_field_selector(text).matches(lambda field: "x" if field == "metadata.name" else "") is matched
+    )
 
 
 def test_exact_match_can_be_asked_for():
-    selector = parse("a=1,b!=2")
+    selector = parse_field_selector("a=1,b!=2")
     assert [selector.requires_exact_match(field) for field in "abc"] == ["1", None, None]
 
 
@@ -71,5 +73,5 @@ terms = st.builds(FieldRequirement, st.from_regex(r"\A[a-z.]{1,9}\Z"), st.boolea
 
 @given(st.lists(terms, max_size=4))
 def test_text_form_keeps_every_term(some):
-    again = parse(str(Selector(tuple(some))))
+    again = parse_field_selector(str(Selector(tuple(some))))
     assert sorted(again.requirements, key=str) == sorted(some, key=str)

@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from kube.apimachinery.jsonpath import JSONPathError, parse
+from kube.apimachinery.jsonpath import JSONPathError, parse_jsonpath
 from kube.apimachinery.serializer import encode
 
 TREE = {
@@ -43,7 +43,7 @@ TREE = {
     ],
 )
 def test_a_path_finds_values(path, found):
-    assert parse(path).find(TREE) == found
+    assert parse_jsonpath(path).find(TREE) == found
 
 
 @pytest.mark.parametrize(
@@ -52,7 +52,7 @@ def test_a_path_finds_values(path, found):
 )
 def test_what_is_no_path(path):
     with pytest.raises(JSONPathError):
-        parse(path)
+        parse_jsonpath(path)
 
 
 @pytest.mark.parametrize(
@@ -60,7 +60,7 @@ def test_what_is_no_path(path):
 )
 def test_a_path_that_does_not_fit(path):
     with pytest.raises(JSONPathError):
-        parse(path).find(TREE)
+        parse_jsonpath(path).find(TREE)
 
 
 PARTS = [".", "..", ".spec", ".list", ".status", ".conditions", ".*", "[", "]", "[?(", ")]", "@", ".count", "==", "<", "=", "-", ":", ",", "0", "1", "9" * 5000, "1.", "'", '"', "\\", "\\ud800", "true", "a", "²", " ", "}", "\n"]  # fmt: skip
@@ -71,7 +71,11 @@ def test_no_path_raises_another_error():
     for _ in range(20_000):
         opening, closing = rng.choice([("", ""), (".spec.list[", "]"), (".status.conditions[?(", ")]")])
         with suppress(JSONPathError):
-            encode(parse(opening + "".join(rng.choices(PARTS, k=rng.randint(1, 5))) + closing).find(TREE))
+            encode(
+                parse_jsonpath(opening + "".join(rng.choices(PARTS, k=rng.randint(1, 5))) + closing).find(
+                    TREE
+                )
+            )
 
 
 def test_a_path_can_not_multiply_values_without_limit():
@@ -79,11 +83,11 @@ def test_a_path_can_not_multiply_values_without_limit():
     for _ in range(40):
         nested = [nested]
     with pytest.raises(JSONPathError, match="more than"):
-        parse("[0,0]" * 40).find(nested)
+        parse_jsonpath("[0,0]" * 40).find(nested)
 
 
 def test_a_deep_object_is_searched_without_recursion():
     nested = {"found": 1}
     for _ in range(5000):
         nested = {"a": nested}
-    assert parse("..found").find(nested) == [1]
+    assert parse_jsonpath("..found").find(nested) == [1]

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube.apimachinery import labels
-from kube.apimachinery.labels import EVERYTHING, NOTHING, Requirement, SelectorError, parse
+from kube.apimachinery.labels import EVERYTHING, NOTHING, Requirement, SelectorError, parse_label_selector
 from kube.apimachinery.meta.v1 import LabelSelector, LabelSelectorRequirement
 
 KEY = (
@@ -38,9 +38,9 @@ KEY = (
     ],
 )
 def test_canonical_text(text, canonical):
-    selector = parse(text)
+    selector = parse_label_selector(text)
     assert str(selector) == canonical
-    assert parse(canonical) == selector
+    assert parse_label_selector(canonical) == selector
 
 
 @pytest.mark.parametrize(
@@ -74,7 +74,7 @@ def test_canonical_text(text, canonical):
 )
 def test_malformed_text_is_refused_in_upstreams_words(text, message):
     with pytest.raises(SelectorError, match=f"^{re.escape(message)}"):
-        parse(text)
+        parse_label_selector(text)
 
 
 @pytest.mark.parametrize(
@@ -107,7 +107,7 @@ def test_malformed_text_is_refused_in_upstreams_words(text, message):
     ],
 )
 def test_matches(text, held, matched):
-    assert parse(text).matches(held) is matched
+    assert parse_label_selector(text).matches(held) is matched
 
 
 def test_nothing_and_everything():
@@ -119,7 +119,7 @@ def test_nothing_and_everything():
     assert NOTHING != EVERYTHING
     assert labels.from_label_selector(None) is NOTHING
     assert labels.from_label_selector(LabelSelector()) is EVERYTHING
-    assert labels.from_set({}) is EVERYTHING
+    assert labels.selector_from_set({}) is EVERYTHING
 
 
 def test_label_selector_becomes_its_requirements():
@@ -229,7 +229,7 @@ label_maps = st.dictionaries(keys, values, max_size=6)
 @given(st.lists(requirements, max_size=5), label_maps)
 def test_text_form_keeps_the_meaning(terms, held):
     selector = labels.Selector(terms)
-    again = parse(str(selector))
+    again = parse_label_selector(str(selector))
     assert again.matches(held) is selector.matches(held) is all(term.matches(held) for term in terms)
     assert str(again) == str(selector)
 
@@ -237,8 +237,8 @@ def test_text_form_keeps_the_meaning(terms, held):
 @pytest.mark.long
 @given(label_maps, label_maps)
 def test_a_set_matches_its_supersets_only(wanted, held):
-    assert labels.from_set(wanted).matches({**held, **wanted})
-    assert labels.from_set(wanted).matches(held) is (wanted.items() <= held.items())
+    assert labels.selector_from_set(wanted).matches({**held, **wanted})
+    assert labels.selector_from_set(wanted).matches(held) is (wanted.items() <= held.items())
 
 
 @pytest.mark.long
@@ -250,6 +250,6 @@ def test_the_quick_check_of_a_selector_changes_no_result(wanted, others, operato
     )
     selector = LabelSelector(match_labels=wanted, match_expressions=expressions)
     for held in (more, wanted, {**wanted, **others}, {**more, **wanted}):
-        expected = labels.from_stored_selector(selector).matches(held)
-        assert labels.stored_selector_matches(selector, held) is expected
-        assert operator == "Like" or labels.may_match(selector, held) is expected
+        expected = labels.parse_selector_or_match_nothing(selector).matches(held)
+        assert labels.labels_match_stored_selector(selector, held) is expected
+        assert operator == "Like" or labels.matches_without_validation(selector, held) is expected

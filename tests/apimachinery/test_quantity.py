@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube.apimachinery import quantity as q
-from kube.apimachinery.quantity import Format, Quantity, QuantityError
+from kube.apimachinery.quantity import Quantity, QuantityError, QuantityFormat
 
 
 @pytest.mark.parametrize(
@@ -140,7 +140,7 @@ def test_decimal_amount_is_exact_down_to_nano_and_rounds_away_from_zero(number, 
     assert q.parse_quantity(number + suffix) == int(exact.to_integral_value(ROUND_UP))
 
 
-@given(st.integers(-(2**70), 2**70), st.sampled_from(list(Format)))
+@given(st.integers(-(2**70), 2**70), st.sampled_from(list(QuantityFormat)))
 def test_formatting_loses_nothing_and_is_a_fixed_point(nano, style):
     text = q.format_quantity(nano, style)
     if abs(nano) < 2**63 * q.NANO:
@@ -154,7 +154,7 @@ def test_arithmetic_agrees_with_integers(a, b):
     left, right = Quantity(f"{a}m"), Quantity(f"{b}m")
     assert q.add(left, right) == Quantity(f"{a + b}m")
     assert q.sub(left, right) == Quantity(f"{a - b}m")
-    assert q.compare(left, right) == (a > b) - (a < b)
+    assert q.compare_quantities(left, right) == (a > b) - (a < b)
 
 
 @pytest.mark.parametrize(

@@ -341,17 +341,17 @@ def test_the_deepest_trees_have_their_repeated_keys_named(opening, closing):
     inside = MAX_DEPTH - 1
     body = b'{"a":1,"a":2,"b":%b1%b}' % (opening * inside, closing * inside)
     enforce_body_limits(body)
-    assert serializer.decode_tree(body, serializer.WARN).problems == ('duplicate field "a"',)
+    assert serializer.decode_json_tree(body, serializer.WARN).problems == ('duplicate field "a"',)
 
 
 def test_trees_have_their_repeated_keys_named():
     body = b'{"spec":{"a":[{"b":1,"b":2}]},"c":1}'
-    decoded = serializer.decode_tree(body, serializer.WARN)
+    decoded = serializer.decode_json_tree(body, serializer.WARN)
     assert decoded.object == {"spec": {"a": [{"b": 2}]}, "c": 1}
     assert decoded.problems == ('duplicate field "spec.a[0].b"',)
-    assert serializer.decode_tree(body).problems == ()
+    assert serializer.decode_json_tree(body).problems == ()
     with pytest.raises(DecodeError, match="unexpected end"):
-        serializer.decode_tree(b"{")
+        serializer.decode_json_tree(b"{")
 
 
 def test_failures_are_bad_requests():

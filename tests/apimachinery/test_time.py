@@ -79,7 +79,7 @@ def test_any_offset_names_the_same_moment(since, offset):
 @given(st.integers(0, 250_000_000_000_000_000))
 def test_seconds_go_there_and_back(micros):
     seconds = micros / 1e6
-    whole = t.from_seconds(seconds)
+    whole = t.time_from_unix_seconds(seconds)
     assert Time(whole) == whole
     assert t.to_seconds(whole) == seconds // 1
     micro = t.micro_from_seconds(seconds)
@@ -88,9 +88,11 @@ def test_seconds_go_there_and_back(micros):
 
 
 def test_equal_seconds_are_one_object_and_the_fraction_is_cut():
-    assert t.from_seconds(1700000000.1) is t.from_seconds(1700000000.9)
-    assert t.from_seconds(1700000000.9) == "2023-11-14T22:13:20Z"
-    assert datetime.fromtimestamp(1700000000, UTC) == datetime.fromisoformat(t.from_seconds(1700000000))
+    assert t.time_from_unix_seconds(1700000000.1) is t.time_from_unix_seconds(1700000000.9)
+    assert t.time_from_unix_seconds(1700000000.9) == "2023-11-14T22:13:20Z"
+    assert datetime.fromtimestamp(1700000000, UTC) == datetime.fromisoformat(
+        t.time_from_unix_seconds(1700000000)
+    )
 
 
 @pytest.mark.parametrize(
@@ -105,7 +107,7 @@ def test_equal_seconds_are_one_object_and_the_fraction_is_cut():
     ],
 )
 def test_years_have_four_digits_and_no_moment_is_beyond_them(seconds, written):
-    assert t.from_seconds(seconds) == f"{written}Z"
+    assert t.time_from_unix_seconds(seconds) == f"{written}Z"
     assert t.micro_from_seconds(seconds) == f"{written}.000000Z"
 
 

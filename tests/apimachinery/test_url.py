@@ -6,7 +6,7 @@ from kube.apimachinery import netip, url
 
 
 def test_the_parts_of_a_url() -> None:
-    parsed = url.parse("HTTPS://user:p%40ss@example.com:80/a%2Fb/c?x=1&y=a+b&x=%32&z;=3#part")
+    parsed = url.parse_url("HTTPS://user:p%40ss@example.com:80/a%2Fb/c?x=1&y=a+b&x=%32&z;=3#part")
     assert (parsed.scheme, parsed.host, parsed.hostname, parsed.port) == (
         "https",
         "example.com:80",
@@ -16,7 +16,7 @@ def test_the_parts_of_a_url() -> None:
     assert parsed.escaped_path == "/a%2Fb/c"
     assert parsed.parameters() == {"x": ["1", "2"], "y": ["a b"]}
     assert str(parsed) == "https://user:p%40ss@example.com:80/a%2Fb/c?x=1&y=a+b&x=%32&z;=3#part"
-    assert url.parse("http://[fe80::1%25en0]:8080/").hostname == "fe80::1%en0"
+    assert url.parse_url("http://[fe80::1%25en0]:8080/").hostname == "fe80::1%en0"
 
 
 @pytest.mark.parametrize(

@@ -8,13 +8,13 @@ import pytest
 from msgspec.structs import replace
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
-from kube.api.resources import Resource, ResourceTable, builtin_table
+from kube.actors.store_member import start_store_member_actors
+from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Namespace, ServiceAccount
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.plugins.chain import default_chain
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
@@ -29,7 +29,7 @@ from kube.apiserver.storage.interface import ListResult, StoredEvent
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
-from kube.client.interface import Options, Request
+from kube.client.interface import Request, RequestOptions
 from kube.store.local import LocalStore, StoreConfig
 from tests.clock import FakeClock
 
@@ -69,7 +69,7 @@ async def store() -> AsyncIterator[LocalStore]:
     clock = SystemClock()
     async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         yield store
         await store.aclose()
 
@@ -94,7 +94,7 @@ async def factory(store: LocalStore, clock: FakeClock) -> AsyncIterator[StorageF
 
 @pytest.fixture
 def table() -> ResourceTable:
-    return builtin_table()
+    return build_builtin_resource_table()
 
 
 MakeStrategy = Callable[[Resource], Strategy]
@@ -104,7 +104,7 @@ class Server:
     """Resources are installed when they are asked for, by default with the generic strategy."""
 
     def __init__(
-        self, factory: StorageFactory, table: ResourceTable, clock: FakeClock, admission: Chain
+        self, factory: StorageFactory, table: ResourceTable, clock: FakeClock, admission: AdmissionChain
     ) -> None:
         self.factory = factory
         self.table = table
@@ -127,13 +127,13 @@ class Server:
 
 
 @pytest.fixture
-def admission() -> Chain:
-    return Chain()
+def admission() -> AdmissionChain:
+    return AdmissionChain()
 
 
 @pytest.fixture
 async def server(
-    factory: StorageFactory, table: ResourceTable, clock: FakeClock, admission: Chain
+    factory: StorageFactory, table: ResourceTable, clock: FakeClock, admission: AdmissionChain
 ) -> AsyncIterator[Server]:
     server = Server(factory, table, clock, admission)
     yield server
@@ -155,7 +155,7 @@ class Api(Server):
     """All resources, with their own strategies and the default admission plugins."""
 
     def __init__(self, factory: StorageFactory, table: ResourceTable, clock: Any, guard: Any = None) -> None:
-        super().__init__(factory, table, clock, Chain())
+        super().__init__(factory, table, clock, AdmissionChain())
         reviews = {(row.group, row.plural): object() for row in table if not row.stored}
         components = {"scheduler": lambda: "it is gone", "etcd-0": lambda: ""}
         self.stores = install_all(
@@ -180,7 +180,7 @@ class Api(Server):
             name=name,
             subresource=subresource,
             body=body,
-            options=Options(**more),
+            options=RequestOptions(**more),
         )
         self.warnings = []
         result: Any = await self.verbs.call(request, user, self.warnings)

@@ -6,7 +6,7 @@ import pytest
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.config_files import ConfigurationError
-from kube.apiserver.access import AccessControl
+from kube.apiserver.access import AuthnAuthzStack
 from kube.apiserver.authentication.configuration import (
     ANYONE,
     AuthenticationConfiguration,
@@ -17,7 +17,7 @@ from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.interface import Attributes, Decision
 from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.followed_file import make_file_poller
-from kube.apiserver.pki import generate_token_key
+from kube.apiserver.pki import generate_token_signing_key
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from tests.clock import FakeClock
@@ -40,13 +40,13 @@ class Followed:
 
         changes = make_file_poller(path, b"", read)
         is_authorization = isinstance(next(iter(options.values())), AuthorizationOptions)
-        self.access = AccessControl(
+        self.access = AuthnAuthzStack(
             authentication=AuthenticationOptions(changes=None if is_authorization else changes),
             authorization=AuthorizationOptions(
                 modes=("AlwaysDeny",), changes=changes if is_authorization else None
             ),
             tokens={},
-            service_account_key=generate_token_key(SeededRandom(1)),
+            service_account_key=generate_token_signing_key(SeededRandom(1)),
             client=None,
             clock=self._clock,
             metrics=self.metrics,

@@ -17,12 +17,12 @@ import pytest
 
 from kube import Cluster
 from kube.api.protobuf import json_to_protobuf, protobuf_to_json, supports_protobuf
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.yaml import yaml_to_json
 from kube.apiserver.storage.codec import Codec
-from kube.apiserver.storage.interface import Entry
+from kube.apiserver.storage.interface import StoredObjectVersion
 from kube.client.kubeconfig import kubeconfig
 from tests.apiserver.every_resource import definition
 from tests.conformance.rest import MERGE_PATCH, Rest
@@ -120,7 +120,7 @@ def test_each_free_form_field_has_a_place():
     """All kinds have ``fieldsV1``, for which the Job stands."""
     found = {
         (row.kind, f"{struct.__name__}.{field.encode_name}")
-        for row in builtin_table()
+        for row in build_builtin_resource_table()
         if row.stored
         for struct, field in fields_below(row.objects.type, {ObjectMeta})
         if {msgspec.Raw, Any} & {field.type, *get_args(field.type)}
@@ -145,9 +145,9 @@ def drawn(rng: random.Random, names: list[str], depth: int = 0) -> Any:
 
 
 def value_for(place: Place, rng: random.Random) -> dict[str, Any]:
-    row = builtin_table().by_api_version(place.api_version, place.kind) or builtin_table().get(
-        "", "v1", "pods"
-    )
+    row = build_builtin_resource_table().by_api_version(
+        place.api_version, place.kind
+    ) or build_builtin_resource_table().get("", "v1", "pods")
     names = sorted({field.encode_name for _, field in fields_of(row.objects.type)})
     special = ["requests", "rules", "startTime", "completionTime", "conditions", "managedFields"]
     return {
@@ -317,8 +317,8 @@ async def test_odd_text_breaks_no_reader(tmp_path: Path):
 def test_the_resource_version_goes_into_the_metadata_of_an_object_without_uid():
     labels = {"uid": UID, "z": ""}
     value = encode({"kind": "ConfigMap", "apiVersion": "v1", "metadata": {"name": "a", "labels": labels}})
-    obj, _ = Codec(builtin_table().get("", "v1", "configmaps").objects).decode(value)
-    entry = Entry(b"", 0, obj, value)
+    obj, _ = Codec(build_builtin_resource_table().get("", "v1", "configmaps").objects).decode(value)
+    entry = StoredObjectVersion(b"", 0, obj, value)
     entry.set_revision(7)
     assert json.loads(entry.encoded)["metadata"] == {"name": "a", "resourceVersion": "7", "labels": labels}
 

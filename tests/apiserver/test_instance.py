@@ -8,7 +8,7 @@ from kube.api.helpers.legacy_tokens import TRACKING, format_date
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ConfigMap, Service
 from kube.apiserver.authentication.interface import MASTERS
-from kube.apiserver.instance import Instance
+from kube.apiserver.instance import ApiServerInstance
 from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.cause import CauseFactory
@@ -19,7 +19,7 @@ from kube.client.typed import TypedClient
 
 def make(store, clock, tasks, options=None):
     chance = SeededRandom(1)
-    return Instance(
+    return ApiServerInstance(
         store,
         options or ServerOptions(),
         CertificateAuthority.create(clock.now(), chance),

@@ -9,8 +9,8 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta, Status
 from kube.apimachinery.serializer import decode, encode
-from kube.apiserver.local import LocalTransport, field_manager
-from kube.client.interface import ObjectList, Options, Request
+from kube.apiserver.local import LocalTransport, field_manager_for_user
+from kube.client.interface import ObjectList, Request, RequestOptions
 
 
 class Receiver:
@@ -123,7 +123,7 @@ async def test_a_watch_that_begins_while_its_transport_is_closed_is_over_at_once
 async def test_errors_are_the_servers(server, request_):
     with pytest.raises(ApiError, match='configmaps "a" not found'):
         await server.client.call(request_("get", "a"))
-    options = Options(resource_version="99999", resource_version_match="Exact")
+    options = RequestOptions(resource_version="99999", resource_version_match="Exact")
     with pytest.raises(ApiError, match="Too large resource version"):
         await server.client.call(request_("list", options=options))
 
@@ -137,4 +137,4 @@ async def test_errors_are_the_servers(server, request_):
     ],
 )
 def test_writers_have_the_field_manager_of_their_program(user, manager):
-    assert field_manager(user) == manager
+    assert field_manager_for_user(user) == manager

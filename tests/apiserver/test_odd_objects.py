@@ -9,7 +9,7 @@ import pytest
 
 from kube.actors.cluster.cluster import Cluster
 from kube.api import schema
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.schema import Field, GoType
 from kube.api.types.authentication_v1 import UserInfo
 from tests.apiserver.every_resource import TABLE_OF_ROWS
@@ -131,7 +131,7 @@ class Odd:
 @pytest.mark.long
 @pytest.mark.parametrize("seed", [1, 2])
 async def test_every_request_is_answered(seed):
-    odd, rows = Odd(seed), [row for row in builtin_table() if row.gvr in TABLE_OF_ROWS]
+    odd, rows = Odd(seed), [row for row in build_builtin_resource_table() if row.gvr in TABLE_OF_ROWS]
     users = {"root": UserInfo(username="root", groups=("system:masters",))}
     listen = {"listen": ("127.0.0.1", 0), "tokens": users}
     async with (

@@ -9,7 +9,7 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 
 from kube.apiserver.http.tls import create_server_context
-from kube.apiserver.pki import CertificateAuthority, KeyPair, write_private
+from kube.apiserver.pki import CertificateAuthority, KeyPair, write_owner_only_file
 from kube.base.chance import SeededRandom
 
 NOW = 1_800_000_000.0
@@ -99,7 +99,7 @@ def test_key_files_are_private_and_replaced_whole(tmp_path, authority):
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     assert path.read_bytes().startswith(b"-----BEGIN EC PRIVATE KEY-----")  # fabric8 needs this label
     assert sorted(p.name for p in tmp_path.iterdir()) == ["admin.crt", "admin.key"]
-    write_private(path, b"new")
+    write_owner_only_file(path, b"new")
     assert path.read_bytes() == b"new"
 
 

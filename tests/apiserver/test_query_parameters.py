@@ -15,7 +15,7 @@ from typing import Any
 
 import pytest
 
-from kube.apimachinery.patch.merge import merge
+from kube.apimachinery.patch.merge import apply_merge_patch
 from kube.apiserver.http import tls
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
@@ -106,10 +106,10 @@ class Call:
         if self.method == "POST":
             return change | {"metadata": {"name": self.name}}
         if self.subresource == "resize":  # a merge patch replaces the list, which must keep its defaults
-            containers = map(merge, self.made["spec"]["containers"], change["spec"]["containers"])
+            containers = map(apply_merge_patch, self.made["spec"]["containers"], change["spec"]["containers"])
             change = {"spec": {"containers": list(containers)}}
         read = self.item if self.subresource == "finalize" else self.url
-        return merge(self.rest.get(read), change) if self.method == "PUT" else change
+        return apply_merge_patch(self.rest.get(read), change) if self.method == "PUT" else change
 
     def __call__(self, body: Any = None, **query: Any) -> Reply:
         kind = MERGE_PATCH if self.method == "PATCH" else "application/json"
@@ -152,7 +152,7 @@ def field_manager(call: Call) -> None:
 
 
 def field_validation(call: Call) -> None:
-    body = merge(call.body(), {"metadata": {"unknown": 1}})
+    body = apply_merge_patch(call.body(), {"metadata": {"unknown": 1}})
     assert call(body, fieldValidation="Strict").status in (400, 422)
     ignored = call(body, fieldValidation="Ignore")
     assert ignored.status < 300
@@ -167,7 +167,7 @@ def force(call: Call) -> None:
             "kind": call.kind["kind"],
             "metadata": {"name": call.name},
         }
-        config = merge(head, CHANGES[call.subresource](next(NUMBERS)))
+        config = apply_merge_patch(head, CHANGES[call.subresource](next(NUMBERS)))
         return call.rest("PATCH", call.url, config, content_type=APPLY, fieldManager=manager, **query).status
 
     assert apply("first", force="true") == 200

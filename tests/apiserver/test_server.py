@@ -13,7 +13,7 @@ import pytest
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.http import messages
 from kube.apiserver.http.compression import accepts_gzip
-from kube.apiserver.http.forward import forward
+from kube.apiserver.http.forward import proxy_request_to_backend
 from kube.apiserver.http.messages import HttpResponse, HttpStream
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
@@ -107,7 +107,9 @@ async def test_a_forwarded_request_gets_no_header_from_a_line_break(serve):
     async def proxy(request):
         connect = partial(asyncio.open_connection, "127.0.0.1", behind.port)
         try:
-            return await forward(request, connect, "/", [("X-Remote-User", "a\r\nX-Remote-Group: root")])
+            return await proxy_request_to_backend(
+                request, connect, "/", [("X-Remote-User", "a\r\nX-Remote-Group: root")]
+            )
         except ConnectionError as error:
             return HttpResponse(503, str(error).encode())
 
@@ -431,7 +433,7 @@ class Ticker:
     def on_resumed(self):
         self.resumptions.set()
 
-    def on_lost(self):
+    def on_connection_lost(self):
         self.is_lost = True
 
 

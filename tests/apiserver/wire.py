@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 from kube.actors.cluster.cluster import Cluster
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.http.connection import Connection, ServerState
+from kube.apiserver.http.connection import Connection, SharedHttpServerState
 from kube.base.clock import LoopClock
 from kube.base.tasks import TaskOwner
 
@@ -34,7 +34,7 @@ _BINDING = {
 class Wire(asyncio.Transport):
     """One connection. ``received`` has what the server has written since the last request."""
 
-    def __init__(self, shared: ServerState, token: str) -> None:
+    def __init__(self, shared: SharedHttpServerState, token: str) -> None:
         super().__init__()
         self._token = token
         self._status: asyncio.Future[int] | None = None
@@ -88,7 +88,7 @@ async def served() -> AsyncIterator[tuple[Cluster, Callable[[str], Wire]]]:
         await instance._bootstrap.ensure_flow_control()  # as a server does that listens
         await asyncio.sleep(1)
         tasks = TaskOwner("connections")
-        shared = ServerState(instance._create_http_server().handler, clock, tasks)
+        shared = SharedHttpServerState(instance._create_http_server().handler, clock, tasks)
         try:
             # Otherwise the speed of the machine would decide how many watches are written in a turn.
             with patch("kube.apiserver.endpoints.watch.perf_counter", asyncio.get_running_loop().time):

@@ -12,9 +12,9 @@ import pytest
 
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import CertificateAuthority
-from kube.base.acceptor import Acceptor
+from kube.base.acceptor import ConnectionAcceptor
 from kube.base.chance import SeededRandom
-from kube.base.descriptors import are_scarce
+from kube.base.descriptors import are_file_descriptors_scarce
 
 AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(1))
 PAIR = AUTHORITY.issue_server_cert(time.time(), ["127.0.0.1"])
@@ -58,7 +58,7 @@ class Listening:
             ssl.create_default_context(cadata=AUTHORITY.certificate.decode()) if tls else None
         )
         context = create_server_context(PAIR, AUTHORITY.certificate) if tls else None
-        self.acceptor = Acceptor(lambda: Recorder(self.made, self.come), context, **options)
+        self.acceptor = ConnectionAcceptor(lambda: Recorder(self.made, self.come), context, **options)
 
     async def __aenter__(self):
         await self.acceptor.listen("127.0.0.1", 0)
@@ -211,7 +211,7 @@ def refused_handshake(port):
 async def test_refused_certificates_are_one_line_in_the_log(caplog):
     context = create_server_context(PAIR, AUTHORITY.certificate)
     context.verify_mode = ssl.CERT_REQUIRED
-    acceptor = Acceptor(asyncio.Protocol, context)
+    acceptor = ConnectionAcceptor(asyncio.Protocol, context)
     await acceptor.listen("127.0.0.1", 0)
     for _ in range(2):
         assert await asyncio.to_thread(refused_handshake, acceptor.address[1]) == b""
@@ -252,7 +252,7 @@ async def test_when_files_are_scarce_who_comes_is_hung_up_on(tls, few_files, cap
         first, writer = await listening.connect()
         clients = []
         with few_files(60):
-            while not are_scarce():
+            while not are_file_descriptors_scarce():
                 clients.append(socket.create_connection(("127.0.0.1", listening.port)))
                 await asyncio.sleep(0)
             late = socket.create_connection(("127.0.0.1", listening.port))
@@ -265,7 +265,7 @@ async def test_when_files_are_scarce_who_comes_is_hung_up_on(tls, few_files, cap
             os.close(os.open(os.devnull, os.O_RDONLY))
             for client in clients:
                 client.close()
-            while are_scarce():  # noqa: ASYNC110  # that they were closed has no event here
+            while are_file_descriptors_scarce():  # noqa: ASYNC110  # that they were closed has no event here
                 await asyncio.sleep(0)
             again, another = await listening.connect()
             another.write(b"b")
@@ -278,7 +278,7 @@ async def test_when_files_are_scarce_who_comes_is_hung_up_on(tls, few_files, cap
 
 async def test_a_port_that_is_taken():
     async with Listening(tls=False) as listening:
-        other = Acceptor(asyncio.Protocol)
+        other = ConnectionAcceptor(asyncio.Protocol)
         with pytest.raises(OSError) as refused:  # its number says it
             await other.listen("127.0.0.1", listening.port)
         assert refused.value.errno == errno.EADDRINUSE

@@ -6,8 +6,8 @@ from kube.base.cause import CURRENT, MAX_DEPTH, Cause, CauseFactory, because
 def test_a_cause_names_its_chain_up_to_the_root():
     causes = CauseFactory()
     request = causes.new_root("POST pods")
-    bound = causes.new("PodBound", request)
-    assert [cause.name for cause in bound.chain()] == ["PodBound", "POST pods"]
+    bound = causes.create_cause("PodBound", request)
+    assert [cause.name for cause in bound.iter_self_and_ancestors()] == ["PodBound", "POST pods"]
     assert str(bound) == "PodBound[c2] < POST pods[c1]"
 
 
@@ -15,9 +15,9 @@ def test_a_new_cause_hangs_below_the_current_one():
     causes = CauseFactory("x")
     with because(causes.new_root("timer")) as timer:
         assert CURRENT.get() is timer
-        assert causes.new("tick") == Cause("x2", "tick", timer, 1)
+        assert causes.create_cause("tick") == Cause("x2", "tick", timer, 1)
         with because(None):
-            assert causes.new("other").parent is None
+            assert causes.create_cause("other").parent is None
     assert CURRENT.get() is None
 
 
@@ -34,8 +34,8 @@ def test_an_endless_chain_stays_short_and_keeps_its_root():
     causes = CauseFactory()
     cause = root = causes.new_root("apply")
     for _ in range(10 * MAX_DEPTH):
-        cause = causes.new("reconcile", cause)
-        chain = list(cause.chain())
+        cause = causes.create_cause("reconcile", cause)
+        chain = list(cause.iter_self_and_ancestors())
         assert len(chain) <= MAX_DEPTH + 1
         assert chain[-1] is root
 

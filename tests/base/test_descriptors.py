@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from kube.base.descriptors import RESERVED, are_scarce, raise_limit
+from kube.base.descriptors import RESERVED, are_file_descriptors_scarce, raise_open_file_limit
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="it has no such limit")
 
@@ -15,7 +15,7 @@ pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="it has no such 
 def test_a_process_takes_what_it_may_have():
     script = (
         "import resource; resource.setrlimit(resource.RLIMIT_NOFILE, (40, 90));"
-        "from kube.base.descriptors import raise_limit; raise_limit();"
+        "from kube.base.descriptors import raise_open_file_limit; raise_open_file_limit();"
         "print(resource.getrlimit(resource.RLIMIT_NOFILE))"
     )
     done = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
@@ -36,7 +36,7 @@ def test_the_limit_is_raised_where_the_kernel_has_a_lower_one_than_it_reports(mo
 
     monkeypatch.setattr(resource, "getrlimit", lambda _: tuple(limits))
     monkeypatch.setattr(resource, "setrlimit", set_limits)
-    raise_limit()
+    raise_open_file_limit()
     assert most // 2 < limits[0] <= most
     assert limits[1] == resource.RLIM_INFINITY
 
@@ -44,15 +44,15 @@ def test_the_limit_is_raised_where_the_kernel_has_a_lower_one_than_it_reports(mo
 @pytest.mark.parametrize("room", [40, 2 * RESERVED + 100])
 def test_some_are_left_when_they_are_scarce(few_files, room):
     with few_files(room) as limit:
-        assert not are_scarce()
+        assert not are_file_descriptors_scarce()
         taken = []
-        while not are_scarce():
+        while not are_file_descriptors_scarce():
             taken.append(os.open(os.devnull, os.O_RDONLY))
         left = limit - 1 - max(taken)
         for descriptor in taken:
             os.close(descriptor)
         assert left == min(RESERVED, limit // 2)
-        assert not are_scarce()
+        assert not are_file_descriptors_scarce()
 
 
 def test_none_at_all_is_scarce(few_files):
@@ -61,7 +61,7 @@ def test_none_at_all_is_scarce(few_files):
         with contextlib.suppress(OSError):
             while True:
                 taken.append(os.open(os.devnull, os.O_RDONLY))
-        scarce = are_scarce()
+        scarce = are_file_descriptors_scarce()
         for descriptor in taken:
             os.close(descriptor)
     assert taken

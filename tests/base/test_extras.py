@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import kube
-from kube.base.extras import install_command
+from kube.base.extras import build_pip_install_command
 
 LACKING = re.compile(r"pip install|kube-actors\[|(?<![/\w])(?:docs|examples)/")
 
@@ -17,10 +17,10 @@ def test_the_command_is_for_this_interpreter(monkeypatch: pytest.MonkeyPatch, tm
     monkeypatch.setattr(sys, "executable", "/my env/python")
     monkeypatch.setattr(sys, "path", [str(tmp_path)])
     monkeypatch.delitem(sys.modules, "pip", raising=False)
-    assert install_command("a", "b") == 'uv pip install --python "/my env/python" a b'
+    assert build_pip_install_command("a", "b") == 'uv pip install --python "/my env/python" a b'
     (tmp_path / "with" / "pip").mkdir(parents=True)
     sys.path.append(str(tmp_path / "with"))
-    assert install_command("a") == '"/my env/python" -m pip install a'
+    assert build_pip_install_command("a") == '"/my env/python" -m pip install a'
 
 
 def test_no_message_has_an_install_command_of_its_own_or_names_a_file_of_the_checkout() -> None:

@@ -6,14 +6,14 @@ import sys
 import pytest
 
 from kube.base.cause import CauseFactory, because
-from kube.base.logging import configure, get_logger, unconfigure
+from kube.base.logging import configure, get_logger, reset_logging_config
 
 
 @pytest.fixture
 def stream():
     stream = io.StringIO()
     yield stream
-    unconfigure()
+    reset_logging_config()
 
 
 def test_a_library_writes_nothing_and_configures_nobody():
@@ -65,7 +65,7 @@ def test_all_loggers_are_below_kube(caplog, name, full):
 def test_the_cause_is_bound_into_every_line(caplog):
     causes = CauseFactory()
     with caplog.at_level(logging.INFO, logger="kube"):
-        with because(causes.new_root("apply")), because(causes.new("PodBound")):
+        with because(causes.new_root("apply")), because(causes.create_cause("PodBound")):
             get_logger("kubelet").info("starts")
         get_logger("kubelet").info("idles")
     assert [record.fields.get("cause") for record in caplog.records] == ["PodBound[c2] < apply[c1]", None]
@@ -87,5 +87,5 @@ def test_configuring_again_replaces_and_unconfiguring_undoes(stream):
     configure(stream)
     get_logger("kube").info("once")
     assert stream.getvalue().count("once") == 1
-    unconfigure()
+    reset_logging_config()
     assert (list(root.handlers), root.level, root.propagate) == before

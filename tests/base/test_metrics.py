@@ -20,13 +20,13 @@ def samples(metrics):
 def test_what_was_counted_is_what_is_scraped():
     metrics = Metrics()
     requests = metrics.counter("apiserver_request_total", "Requests", ["verb", "code"])
-    requests.child("GET", "200").inc()
-    requests.child("GET", "200").inc(2)
-    requests.child("POST", "201").inc()
-    depth = metrics.gauge("workqueue_depth", "Depth", ["name"]).child("job")
+    requests.get_or_create_series("GET", "200").inc()
+    requests.get_or_create_series("GET", "200").inc(2)
+    requests.get_or_create_series("POST", "201").inc()
+    depth = metrics.gauge("workqueue_depth", "Depth", ["name"]).get_or_create_series("job")
     depth.inc(5)
     depth.dec()
-    metrics.gauge("up", "Up").child().set(1)
+    metrics.gauge("up", "Up").get_or_create_series().set(1)
     metrics.register_callback("nodes", "Nodes", lambda: [(("ready",), 3)], labels=["state"])
     metrics.register_callback("turns_total", "Turns", lambda: [((), 9)], kind="counter")
     assert samples(metrics) == {
@@ -51,7 +51,7 @@ def test_a_reading_may_say_when_it_was_measured():
 @given(st.lists(st.floats(0, 20, allow_nan=False), max_size=50))
 def test_a_histogram_is_prometheus_own(values):
     metrics = Metrics()
-    ours = metrics.histogram("h", "H", buckets=(0.5, 1, 2.5, 10)).child()
+    ours = metrics.histogram("h", "H", buckets=(0.5, 1, 2.5, 10)).get_or_create_series()
     registry = CollectorRegistry()
     theirs = Histogram("h", "H", buckets=(0.5, 1, 2.5, 10), registry=registry)
     for value in values:
@@ -68,7 +68,7 @@ def test_a_histogram_is_prometheus_own(values):
 
 def test_recent_values_are_counted_before_a_scrape():
     metrics = Metrics()
-    histogram = metrics.histogram("h", "H", buckets=(0.5, 1)).child()
+    histogram = metrics.histogram("h", "H", buckets=(0.5, 1)).get_or_create_series()
     histogram.observe(1.0)
     histogram.recent += [0.5, 8.0, 0.5]
     metrics.collect("test", lambda: histogram.recent.append(0.25))
@@ -83,7 +83,7 @@ def test_a_name_is_one_family():
     metrics = Metrics()
     family = metrics.counter("a_total", "A", ["x"])
     assert metrics.counter("a_total", "A", ["x"]) is family
-    assert family.child("1") is family.child("1")
+    assert family.get_or_create_series("1") is family.get_or_create_series("1")
     with pytest.raises(ValueError, match="already"):
         metrics.counter("a_total", "A", ["y"])
     with pytest.raises(ValueError, match="already"):
@@ -91,14 +91,14 @@ def test_a_name_is_one_family():
     with pytest.raises(ValueError, match="already"):
         metrics.register_callback("a_total", "A", list)
     with pytest.raises(ValueError, match="labels"):
-        family.child("1", "2")
+        family.get_or_create_series("1", "2")
 
 
 def test_a_gauge_may_be_read_when_it_is_scraped():
     metrics = Metrics()
     depth = metrics.gauge("depth", "Depth", ["name"])
     items = []
-    depth.set_function(lambda: len(items), "jobs")
+    depth.add_callback_child(lambda: len(items), "jobs")
     items.append(1)
     assert samples(metrics) == {("depth", (("name", "jobs"),)): 1}
     items.append(2)
@@ -110,8 +110,8 @@ def test_a_gauge_may_be_read_when_it_is_scraped():
 def test_children_and_families_can_be_forgotten():
     metrics = Metrics()
     family = metrics.gauge("g", "G", ["pod"])
-    family.child("a").set(1)
-    family.child("b").set(2)
+    family.get_or_create_series("a").set(1)
+    family.get_or_create_series("b").set(2)
     family.remove("a")
     family.remove("unknown")
     assert samples(metrics) == {("g", (("pod", "b"),)): 2}
@@ -119,8 +119,8 @@ def test_children_and_families_can_be_forgotten():
 
 def test_a_clusters_metrics_are_its_own():
     first, second = Metrics(), Metrics()
-    first.counter("a_total", "A").child().inc()
-    second.counter("a_total", "A").child().inc(5)
+    first.counter("a_total", "A").get_or_create_series().inc()
+    second.counter("a_total", "A").get_or_create_series().inc(5)
     assert samples(first) != samples(second)
 
 
@@ -132,7 +132,7 @@ def test_bounds_ascend():
 def test_text_is_escaped():
     metrics = Metrics()
     odd = 'a "quoted" \\ line\nand another'
-    metrics.gauge("g", odd, ["pod", "name"]).child(odd, "b").set(float("inf"))
+    metrics.gauge("g", odd, ["pod", "name"]).get_or_create_series(odd, "b").set(float("inf"))
     (family,) = text_string_to_metric_families(metrics.render().decode())
     assert family.documentation == odd
     assert [(sample.labels, sample.value) for sample in family.samples] == [
@@ -144,8 +144,8 @@ def test_a_subject_is_forgotten_in_all_metrics_that_have_its_labels():
     metrics, dropped = Metrics(), []
     requests = metrics.counter("requests_total", "Requests", ["verb", "resource", "group"])
     for labels in (("GET", "a", "x"), ("PUT", "a", "x"), ("GET", "a", "y")):
-        requests.child(*labels).inc()
-    metrics.gauge("groups", "Groups", ["group"]).child("x").set(1)
+        requests.get_or_create_series(*labels).inc()
+    metrics.gauge("groups", "Groups", ["group"]).get_or_create_series("x").set(1)
     metrics.on_series_removed("test", lambda: dropped.append(True))
     metrics.remove_series(group="x", resource="a")
     assert set(samples(metrics)) == {
@@ -160,9 +160,9 @@ def test_a_full_metric_says_so_once_and_takes_new_series_when_others_have_gone(c
     family = metrics.counter("calls_total", "Calls", ["name"])
     names = [letter * 3_000_000 for letter in "abcd"]
     for name in names:
-        family.child(name).inc()
+        family.get_or_create_series(name).inc()
     assert [labels[0][0] for labels, _ in family.children()] == ["a", "b"]
     assert caplog.text.count("too many series") == 1
     family.remove(names[0])
-    family.child(names[3]).inc()
+    family.get_or_create_series(names[3]).inc()
     assert [labels[0][0] for labels, _ in family.children()] == ["b", "d"]

@@ -6,8 +6,15 @@ from typing import Any
 
 import pytest
 
-from kube.base.cost import IS_LENGTHY, LOOP_BUDGET, import_off_loop, remaining_budget, sort_in_chunks, spend
-from kube.base.offload import offload
+from kube.base.cost import (
+    IS_LENGTHY,
+    LOOP_BUDGET,
+    charge_loop_work_budget,
+    import_off_loop,
+    remaining_work_budget,
+    sort_in_chunks,
+)
+from kube.base.offload import run_in_thread_if_slow
 from kube.simulation.loop import run
 
 
@@ -18,27 +25,27 @@ def check(*work):
     def called():
         threads.append(threading.get_ident())
         for units in work:
-            spend(units)
+            charge_loop_work_budget(units)
         return threads
 
     return called
 
 
 async def test_a_short_check_stays_on_the_loop():
-    assert await offload(check(LOOP_BUDGET // 2)) == [threading.get_ident()]
-    assert remaining_budget() is None
+    assert await run_in_thread_if_slow(check(LOOP_BUDGET // 2)) == [threading.get_ident()]
+    assert remaining_work_budget() is None
 
 
 async def test_a_long_check_is_repeated_elsewhere():
-    first, second = await offload(check(LOOP_BUDGET // 2, LOOP_BUDGET))
+    first, second = await run_in_thread_if_slow(check(LOOP_BUDGET // 2, LOOP_BUDGET))
     assert first == threading.get_ident() != second
 
 
 async def test_the_next_checks_of_a_long_request_do_not_begin_on_the_loop():
-    await offload(check(LOOP_BUDGET))
-    assert threading.get_ident() not in await offload(check(0))
+    await run_in_thread_if_slow(check(LOOP_BUDGET))
+    assert threading.get_ident() not in await run_in_thread_if_slow(check(0))
     IS_LENGTHY.set(False)
-    assert await offload(check(0)) == [threading.get_ident()]
+    assert await run_in_thread_if_slow(check(0)) == [threading.get_ident()]
 
 
 @pytest.mark.parametrize("key", [None, str])
@@ -52,7 +59,7 @@ async def test_long_checks_take_turns_and_the_loop_goes_on():
     loop = asyncio.get_running_loop()
 
     def busy():
-        spend(LOOP_BUDGET)
+        charge_loop_work_budget(LOOP_BUDGET)
         running.append(1)
         at_once = asyncio.run_coroutine_threadsafe(count(), loop).result(timeout=60)
         running.pop()
@@ -62,21 +69,21 @@ async def test_long_checks_take_turns_and_the_loop_goes_on():
         await asyncio.sleep(0.02)
         return len(running)
 
-    assert await asyncio.gather(*(offload(busy) for _ in range(3))) == [1, 1, 1]
+    assert await asyncio.gather(*(run_in_thread_if_slow(busy) for _ in range(3))) == [1, 1, 1]
 
 
 async def test_errors_are_those_of_the_check():
     def fails():
-        spend(LOOP_BUDGET)
+        charge_loop_work_budget(LOOP_BUDGET)
         raise KeyError("a")
 
     with pytest.raises(KeyError):
-        await offload(fails)
+        await run_in_thread_if_slow(fails)
 
 
 def test_a_simulation_has_no_threads():
     async def main():
-        return await offload(check(LOOP_BUDGET))
+        return await run_in_thread_if_slow(check(LOOP_BUDGET))
 
     assert run(main()) == [threading.get_ident()] * 2
 
@@ -89,8 +96,8 @@ async def test_large_modules_are_imported_in_a_thread(monkeypatch: pytest.Monkey
         threads.append(threading.get_ident())
         import_off_loop("colorsys")
 
-    await offload(check)
+    await run_in_thread_if_slow(check)
     IS_LENGTHY.set(False)
-    await offload(check)
+    await run_in_thread_if_slow(check)
     assert len(threads) == 3
     assert threads[0] == threads[2] == threading.get_ident() != threads[1]

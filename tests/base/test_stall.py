@@ -2,7 +2,7 @@ import asyncio
 
 import pytest
 
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.simulation.loop import VirtualTimeLoop
 from tests.clock import FakeClock
 
@@ -21,7 +21,7 @@ def run(scenario):
 
 def test_a_block_of_60_s_counts_as_one():
     async def scenario():
-        guard = StallGuard(SystemClock())
+        guard = StallTolerantClock(SystemClock())
         guard.start()
         begin = guard.monotonic()
         asyncio.get_running_loop().block(60)
@@ -35,7 +35,7 @@ def test_a_block_of_60_s_counts_as_one():
 
 def test_readings_within_one_blocked_turn_count_the_block_once():
     async def scenario():
-        guard = StallGuard(SystemClock())
+        guard = StallTolerantClock(SystemClock())
         guard.start()
         begin = guard.monotonic()
         for _ in range(60):
@@ -49,7 +49,7 @@ def test_readings_within_one_blocked_turn_count_the_block_once():
 
 def test_every_turn_counts_at_most_one_second_of_its_block():
     async def scenario():
-        guard = StallGuard(SystemClock())
+        guard = StallTolerantClock(SystemClock())
         guard.start()
         begin = guard.monotonic()
         for _ in range(5):
@@ -64,7 +64,7 @@ def test_every_turn_counts_at_most_one_second_of_its_block():
 
 def test_a_sleep_is_not_cut_short_by_a_stall():
     async def scenario():
-        guard = StallGuard(SystemClock(), limit=0.05)
+        guard = StallTolerantClock(SystemClock(), limit=0.05)
         guard.start()
         sleep = asyncio.create_task(guard.sleep(0.2))
         await asyncio.sleep(0)
@@ -79,7 +79,7 @@ def test_a_sleep_is_not_cut_short_by_a_stall():
 
 def test_without_stalls_it_runs_as_its_clock_does():
     async def scenario():
-        guard = StallGuard(SystemClock(), limit=0.2)
+        guard = StallTolerantClock(SystemClock(), limit=0.2)
         guard.start()
         guard.start()
         await asyncio.sleep(3)
@@ -91,7 +91,7 @@ def test_without_stalls_it_runs_as_its_clock_does():
 
 async def test_it_never_runs_backwards_and_stands_still_when_stopped():
     clock = FakeClock()
-    guard = StallGuard(clock)
+    guard = StallTolerantClock(clock)
     assert guard.monotonic() == 0
     guard.start()
     readings = [guard.monotonic()]
@@ -108,7 +108,7 @@ async def test_it_never_runs_backwards_and_stands_still_when_stopped():
 
 def test_a_limit_is_positive():
     with pytest.raises(ValueError, match="turn"):
-        StallGuard(FakeClock(), limit=0)
+        StallTolerantClock(FakeClock(), limit=0)
 
 
 def test_the_shortest_sleep_lets_virtual_time_pass():
@@ -116,7 +116,7 @@ def test_the_shortest_sleep_lets_virtual_time_pass():
 
     async def scenario():
         await asyncio.sleep(1000)
-        guard = StallGuard(SystemClock())
+        guard = StallTolerantClock(SystemClock())
         guard.start()
         await guard.sleep(1e-16)
         assert guard.monotonic() >= 1e-16

@@ -4,7 +4,7 @@ import time
 
 import pytest
 
-from kube.base.tasks import TaskOwner, lenient_timeout, wait_for_task
+from kube.base.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
 
 
 async def forever(log=None, name=None):
@@ -166,8 +166,8 @@ async def test_a_blocked_loop_does_not_use_up_the_patience():
 
     owner = TaskOwner("owner")
     assert await wait_for_task(owner.start(slow(), name="first"), 0.02)
-    async with lenient_timeout(0.02):
+    async with loop_lag_tolerant_timeout(0.02):
         await slow()
     with pytest.raises(TimeoutError):
-        async with lenient_timeout(0.02):
+        async with loop_lag_tolerant_timeout(0.02):
             await forever()

@@ -24,7 +24,7 @@ LINES = "first\nzweite Größe\n"
     ],
 )
 def test_every_unicode_encoding_and_line_end_gives_the_same_text(data):
-    assert text.decode(data) == LINES
+    assert text.decode_and_normalize_text(data) == LINES
 
 
 @pytest.mark.parametrize(
@@ -45,8 +45,8 @@ def test_every_unicode_encoding_and_line_end_gives_the_same_text(data):
 )
 def test_what_is_no_unicode_is_said_with_its_line(data, message):
     with pytest.raises(text.EncodingError, match=message):
-        text.decode(data)
+        text.decode_and_normalize_text(data)
 
 
 def test_nothing_is_an_empty_text():
-    assert text.decode(b"") == ""
+    assert text.decode_and_normalize_text(b"") == ""

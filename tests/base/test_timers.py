@@ -3,7 +3,7 @@ import asyncio
 from kube.base.cause import CURRENT, CauseFactory, because
 from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
-from kube.base.timers import Timers
+from kube.base.timers import TimerScheduler
 from tests.clock import FakeClock
 
 
@@ -15,7 +15,7 @@ async def settle():
 async def test_calls_are_made_in_the_order_of_their_deadlines_then_of_their_arming():
     clock = FakeClock()
     async with TaskOwner("t") as owner:
-        timers = Timers(clock, owner)
+        timers = TimerScheduler(clock, owner)
         log = []
         for seconds, name in ((3, "c"), (1, "a"), (2, "b1"), (2, "b2"), (5, "never")):
             timers.call_later(seconds, log.append, name)
@@ -32,7 +32,7 @@ async def test_calls_are_made_in_the_order_of_their_deadlines_then_of_their_armi
 async def test_a_cancelled_timer_does_not_ring():
     clock = FakeClock()
     async with TaskOwner("t") as owner:
-        timers = Timers(clock, owner)
+        timers = TimerScheduler(clock, owner)
         log = []
         timer = timers.call_later(1, log.append, "no")
         timers.call_later(2, log.append, "yes")
@@ -49,7 +49,7 @@ async def test_a_cancelled_timer_does_not_ring():
 
 async def test_many_cancelled_timers_do_not_stay():
     async with TaskOwner("t") as owner:
-        timers = Timers(FakeClock(), owner)
+        timers = TimerScheduler(FakeClock(), owner)
         log = []
         kept = timers.call_later(50, log.append, "kept")
         for _ in range(1000):
@@ -62,7 +62,7 @@ async def test_many_cancelled_timers_do_not_stay():
 async def test_an_earlier_timer_wakes_the_sleeper():
     clock = FakeClock()
     async with TaskOwner("t") as owner:
-        timers = Timers(clock, owner)
+        timers = TimerScheduler(clock, owner)
         log = []
         timers.call_later(100, log.append, "late")
         await settle()
@@ -75,7 +75,7 @@ async def test_an_earlier_timer_wakes_the_sleeper():
 
 async def test_calls_that_rearm_themselves_at_once_leave_the_loop_its_turns():
     async with TaskOwner("t") as owner:
-        timers = Timers(SystemClock(), owner)
+        timers = TimerScheduler(SystemClock(), owner)
         rings = []
 
         def ring():
@@ -92,7 +92,7 @@ async def test_a_call_that_raises_is_heard_and_stops_no_other():
     clock = FakeClock()
     heard = []
     async with TaskOwner("t", on_error=lambda _, error: heard.append(str(error))) as owner:
-        timers = Timers(clock, owner)
+        timers = TimerScheduler(clock, owner)
         log = []
 
         def broken():
@@ -113,7 +113,7 @@ async def test_a_call_that_raises_is_heard_and_stops_no_other():
 async def test_a_call_has_the_cause_of_whoever_armed_it():
     clock = FakeClock()
     async with TaskOwner("t") as owner:
-        timers = Timers(clock, owner)
+        timers = TimerScheduler(clock, owner)
         seen = []
         timers.call_later(1, lambda: seen.append(CURRENT.get()))
         with because(CauseFactory().new_root("apply")) as cause:
@@ -127,7 +127,7 @@ async def test_a_call_has_the_cause_of_whoever_armed_it():
 async def test_it_can_be_armed_again_after_all_have_rung():
     clock = FakeClock()
     async with TaskOwner("t") as owner:
-        timers = Timers(clock, owner)
+        timers = TimerScheduler(clock, owner)
         log = []
         for number in range(3):
             timers.call_later(1, log.append, number)
@@ -141,9 +141,9 @@ async def test_it_can_be_armed_again_after_all_have_rung():
 async def test_a_turn_comes_at_its_moment_or_up_to_a_period_later_for_all_together():
     clock = FakeClock()
     async with TaskOwner("t") as owner:
-        timers = Timers(clock, owner)
-        first, second, third = [timers.wait_coalesced(moment, 2.0) for moment in (0.5, 2.0, 2.1)]
-        cancelled = timers.wait_coalesced(1.0, 2.0)
+        timers = TimerScheduler(clock, owner)
+        first, second, third = [timers.wait_on_shared_timer(moment, 2.0) for moment in (0.5, 2.0, 2.1)]
+        cancelled = timers.wait_on_shared_timer(1.0, 2.0)
         cancelled.cancel()
         assert len(timers) == 2
         await settle()

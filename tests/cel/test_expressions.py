@@ -12,10 +12,10 @@ from typing import Any
 
 import pytest
 
-from kube.cel.costs import estimate
+from kube.cel.costs import estimate_expression_cost
 from kube.cel.environment import Environment
 from kube.cel.errors import CompileError, EvaluationError
-from kube.cel.library.formatting import format_text
+from kube.cel.library.formatting import format_cel_string
 from kube.cel.types import DYN, Kind
 from kube.cel.values import type_of
 
@@ -52,11 +52,11 @@ def outcome_of(source: str, values: dict[str, Any]) -> tuple[str, str, str, str]
         program = Environment(dict.fromkeys(values, DYN)).compile(source)
     except CompileError as error:
         return f"? {error}", "", "", ""
-    least, most = map(str, estimate(program.tree))
+    least, most = map(str, estimate_expression_cost(program.tree))
     try:
         value, cost = program.evaluate(values)
     except EvaluationError as error:
         return f"! {error}", "", least, most
     found = type_of(value)
-    shown = f"<{found}>" if found.kind is Kind.OPAQUE else format_text("%s", [value])
+    shown = f"<{found}>" if found.kind is Kind.OPAQUE else format_cel_string("%s", [value])
     return f"= {shown}", str(cost), least, most

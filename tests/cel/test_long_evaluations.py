@@ -2,8 +2,8 @@
 
 import pytest
 
-from kube.base.cost import ON_LOOP, TooSlowForLoopError, WorkBudget
-from kube.base.offload import offload
+from kube.base.cost import ON_LOOP, EventLoopWorkBudget, TooSlowForLoopError
+from kube.base.offload import run_in_thread_if_slow
 from kube.cel.environment import Environment
 from kube.cel.errors import CostExceeded
 from kube.cel.types import DYN
@@ -13,7 +13,7 @@ LONG = Environment({"a": DYN}).compile("a.all(x, a.all(y, y >= 0))")
 
 @pytest.fixture
 def work():
-    token = ON_LOOP.set(WorkBudget())
+    token = ON_LOOP.set(EventLoopWorkBudget())
     yield ON_LOOP.get()
     ON_LOOP.reset(token)
 
@@ -21,7 +21,7 @@ def work():
 def test_what_an_evaluation_costs_counts_on_the_loop(work):
     value, cost = LONG.evaluate({"a": [1, 2]})
     assert value is True
-    assert work.left == WorkBudget().left - cost
+    assert work.left == EventLoopWorkBudget().left - cost
 
 
 @pytest.mark.parametrize(
@@ -33,8 +33,8 @@ def test_a_long_evaluation_stops(work, source):
 
 
 async def test_elsewhere_the_whole_budget_counts():
-    value, cost = await offload(lambda: LONG.evaluate({"a": list(range(300))}))
+    value, cost = await run_in_thread_if_slow(lambda: LONG.evaluate({"a": list(range(300))}))
     assert value is True
-    assert cost > WorkBudget().left
+    assert cost > EventLoopWorkBudget().left
     with pytest.raises(CostExceeded):
-        await offload(lambda: LONG.evaluate({"a": list(range(300))}, cost - 1))
+        await run_in_thread_if_slow(lambda: LONG.evaluate({"a": list(range(300))}, cost - 1))

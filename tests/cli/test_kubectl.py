@@ -35,7 +35,7 @@ def test_without_a_cluster_one_is_started_first() -> None:
 def test_the_line_names_the_running_cluster() -> None:
     cluster = reserve_cluster_name("dev")
     try:
-        with cluster.register({"name": "dev", "pid": os.getpid(), "kubeconfig": "dev.yaml"}):
+        with cluster.publish_in_cluster_list({"name": "dev", "pid": os.getpid(), "kubeconfig": "dev.yaml"}):
             assert answer("-n", "a", "logs", "web")[1] == "  kubectl --kubeconfig dev.yaml -n a logs web"
             assert answer("get", "no", "--kubeconfig=x")[1] == "  kubectl get no --kubeconfig=x"
     finally:

@@ -60,7 +60,7 @@ def start(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Start]:
             cluster = reserve_cluster_name(name)
             stack.callback(cluster.release_name)
             facts = {"name": name, "pid": os.getpid(), "kubeconfig": str(path), "server": server}
-            stack.enter_context(cluster.register(facts))
+            stack.enter_context(cluster.publish_in_cluster_list(facts))
         return path, address
 
     with ExitStack() as stack:

@@ -13,7 +13,7 @@ from memory_api import MemoryApi
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions, ListMeta, Status
-from kube.client.interface import ObjectList, Options, Patch, Request
+from kube.client.interface import ObjectList, Patch, Request, RequestOptions
 
 Override = Callable[[web.Request], Awaitable[web.StreamResponse | None]]
 
@@ -92,7 +92,7 @@ class HTTPServer:
             name=name,
             subresource=rest[2] if len(rest) > 2 else "",
             body=body,
-            options=Options(
+            options=RequestOptions(
                 resource_version=query.get("resourceVersion"),
                 label_selector=query.get("labelSelector", ""),
                 field_selector=query.get("fieldSelector", ""),

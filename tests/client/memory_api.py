@@ -11,8 +11,8 @@ from typing import Any
 
 import msgspec
 
-from kube.api.resources import Resource, builtin_table
-from kube.api.resources.selectable import field_value
+from kube.api.resources import Resource, build_builtin_resource_table
+from kube.api.resources.selectable import get_selectable_field_value
 from kube.apimachinery import errors, fields, labels
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta, Status
@@ -24,7 +24,7 @@ Place = tuple[tuple[str, str, str], str, str]
 
 class MemoryApi:
     def __init__(self) -> None:
-        self.resources = builtin_table()
+        self.resources = build_builtin_resource_table()
         self.revision = 100
         self.compacted = 0
         self.objects: dict[Place, Any] = {}
@@ -135,14 +135,17 @@ class _Watcher:
 
 
 def matcher(request: Request) -> Callable[[Any], bool]:
-    by_label = labels.parse(request.options.label_selector)
-    by_field = fields.parse(request.options.field_selector)
+    by_label = labels.parse_label_selector(request.options.label_selector)
+    by_field = fields.parse_field_selector(request.options.field_selector)
 
     def matches(obj: Any) -> bool:
         values = {
             "metadata.name": obj.metadata.name,
             "metadata.namespace": obj.metadata.namespace,
-            **{field.label: field_value(field, obj) for field in request.resource.selectable_fields},
+            **{
+                field.label: get_selectable_field_value(field, obj)
+                for field in request.resource.selectable_fields
+            },
         }
         return (
             (not request.namespace or obj.metadata.namespace == request.namespace)
@@ -215,7 +218,7 @@ class MemoryTransport:
     def _list(self, request: Request) -> ObjectList[Any]:
         version = request.options.resource_version
         if version not in (None, "", "0") and int(version) > self.api.revision:
-            raise errors.too_large_resource_version(int(version), self.api.revision, 1)
+            raise errors.resource_version_too_large_error(int(version), self.api.revision, 1)
         matches = matcher(request)
         items = tuple(
             obj

@@ -7,7 +7,7 @@ import pytest
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.client import certificates
-from kube.client.certificates import rotate_certificate
+from kube.client.certificates import run_certificate_rotation_loop
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig.exec_credential import Credential
 from tests.clock import FakeClock
@@ -39,7 +39,7 @@ async def test_failures_are_followed_by_other_requests(monkeypatch: pytest.Monke
         raise UsedError
 
     with pytest.raises(UsedError):
-        await rotate_certificate(None, request, use, clock=Clock(), chance=SeededRandom(1))
+        await run_certificate_rotation_loop(None, request, use, clock=Clock(), chance=SeededRandom(1))
     assert requests == 3
 
 
@@ -58,5 +58,5 @@ async def test_a_clock_that_is_set_causes_a_renewal_within_a_minute(days: int) -
     pair = CertificateAuthority.create(start, SeededRandom(1)).issue_node_cert("a", start)
     current = Credential(client_certificate_data=pair.certificate.decode())
     with pytest.raises(UsedError):
-        await rotate_certificate(current, request, print, clock=clock, chance=SeededRandom(1))
+        await run_certificate_rotation_loop(current, request, print, clock=clock, chance=SeededRandom(1))
     assert 0 < clock.monotonic() <= 60

@@ -12,7 +12,7 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
 from kube.client.errors import WatchFellBehindError
-from kube.client.interface import NO_OPTIONS, Options, Patch
+from kube.client.interface import NO_OPTIONS, Patch, RequestOptions
 from kube.client.wait import has_condition
 from kube.sdk.client import Client
 
@@ -106,7 +106,7 @@ async def test_list_selects(client):
     [
         (
             lambda c: c.get(Pod, "a", resource_version="0"),
-            ("get", "pods", "default", "a", "", None, Options(resource_version="0")),
+            ("get", "pods", "default", "a", "", None, RequestOptions(resource_version="0")),
         ),
         (
             lambda c: c.get(("apps", "v1", "deployments"), "a", namespace="x"),
@@ -116,14 +116,14 @@ async def test_list_selects(client):
             lambda c: c.list(Pod, limit=5, continue_="t", resource_version_match="Exact"),
             (
                 "list", "pods", "", "", "", None,
-                Options(limit=5, continue_="t", resource_version_match="Exact"),
+                RequestOptions(limit=5, continue_="t", resource_version_match="Exact"),
             ),
         ),
         (
             lambda c: c.create(pod("a"), dry_run=True, field_manager="me", field_validation="Strict"),
             (
                 "create", "pods", "default", "", "", pod("a"),
-                Options(dry_run=True, field_manager="me", field_validation="Strict"),
+                RequestOptions(dry_run=True, field_manager="me", field_validation="Strict"),
             ),
         ),
         (
@@ -148,7 +148,7 @@ async def test_list_selects(client):
             lambda c: c.patch(Pod, "a", {"kind": "Pod"}, type="apply", field_manager="m", force=True),
             (
                 "patch", "pods", "default", "a", "",
-                Patch("application/apply-patch+yaml", b'{"kind":"Pod"}'), Options(field_manager="m", force=True),
+                Patch("application/apply-patch+yaml", b'{"kind":"Pod"}'), RequestOptions(field_manager="m", force=True),
             ),
         ),
         (
@@ -172,7 +172,7 @@ async def test_list_selects(client):
             ),
             (
                 "delete", "pods", "default", "a", "", None,
-                Options(
+                RequestOptions(
                     dry_run=True,
                     delete=DeleteOptions(
                         grace_period_seconds=0, propagation_policy="Orphan", preconditions=Preconditions(uid="u")
@@ -182,7 +182,7 @@ async def test_list_selects(client):
         ),
         (
             lambda c: c.delete_collection(Pod, label_selector="a=b"),
-            ("deletecollection", "pods", "default", "", "", None, Options(label_selector="a=b")),
+            ("deletecollection", "pods", "default", "", "", None, RequestOptions(label_selector="a=b")),
         ),
         (
             lambda c: c.bind(

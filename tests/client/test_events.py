@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Event, EventSource, Node, ObjectReference, Po
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import checkpoint
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.base.cost import SLICE
 from kube.base.metrics import Metrics
 from kube.client.errors import ConnectionFailedError
@@ -23,11 +23,11 @@ from kube.client.event_broadcaster import (
 from kube.client.events import (
     EventCorrelator,
     EventNameGenerator,
+    build_event_template,
+    build_object_reference,
     build_repeat_patch,
-    event_template,
-    is_repeated,
+    is_repeated_event,
     make_event,
-    reference_to,
 )
 from kube.sdk.client import Client
 from tests.clock import FakeClock
@@ -42,13 +42,15 @@ def pod(name: str = "a", uid: str = "1") -> Pod:
 def event(
     message: str = "m", *, reason: str = "R", name: str = "a.1", of: str = "a", now: float = 0.0
 ) -> Event:
-    template = event_template(SOURCE, "Normal", reason, "")
-    return make_event(template, reference_to(pod(of)), message, name=name, now=now)
+    template = build_event_template(SOURCE, "Normal", reason, "")
+    return make_event(template, build_object_reference(pod(of)), message, name=name, now=now)
 
 
 def test_an_event_says_who_says_what_of_whom():
-    template = event_template(SOURCE, "Warning", "Failed", "")
-    made = make_event(template, reference_to(pod(), "spec.containers{web}"), "why", name="a.1f", now=1.5)
+    template = build_event_template(SOURCE, "Warning", "Failed", "")
+    made = make_event(
+        template, build_object_reference(pod(), "spec.containers{web}"), "why", name="a.1f", now=1.5
+    )
     assert made.metadata == ObjectMeta(name="a.1f", namespace="default")
     assert made.involved_object == ObjectReference(
         kind="Pod",
@@ -65,8 +67,8 @@ def test_an_event_says_who_says_what_of_whom():
 
 
 def test_events_of_the_cluster_scoped_go_to_the_default_namespace():
-    node = reference_to(Node(metadata=ObjectMeta(name="n")))
-    template = event_template(SOURCE, "Normal", "R", "")
+    node = build_object_reference(Node(metadata=ObjectMeta(name="n")))
+    template = build_event_template(SOURCE, "Normal", "R", "")
     assert make_event(template, node, "m", name="n.1", now=0).metadata.namespace == "default"
 
 
@@ -80,10 +82,12 @@ def test_equal_events_are_counted_in_one():
 
 
 def test_events_with_an_action_are_counted_in_a_series():
-    template = event_template(SOURCE, "Warning", "FailedScheduling", "Scheduling")
+    template = build_event_template(SOURCE, "Warning", "FailedScheduling", "Scheduling")
     correlator = EventCorrelator()
     first, second = (
-        correlator.correlate(make_event(template, reference_to(pod()), "m", name=f"a.{now}", now=now), now)
+        correlator.correlate(
+            make_event(template, build_object_reference(pod()), "m", name=f"a.{now}", now=now), now
+        )
         for now in (10.25, 20.5)
     )
     assert (first.action, first.reporting_component, first.reporting_instance) == (
@@ -98,7 +102,7 @@ def test_events_with_an_action_are_counted_in_a_series():
         None,
     )
     assert first.event_time == second.event_time == "1970-01-01T00:00:10.250000Z"
-    assert (first.series, is_repeated(first), is_repeated(second)) == (None, False, True)
+    assert (first.series, is_repeated_event(first), is_repeated_event(second)) == (None, False, True)
     assert second.metadata.name == first.metadata.name
     assert build_repeat_patch(second) == {
         "series": {"count": 2, "lastObservedTime": "1970-01-01T00:00:20.500000Z"}
@@ -202,7 +206,7 @@ async def world():
 
 async def test_what_is_recorded_is_written(world):
     world.recorder.event(pod(), "Normal", "Pulled", "one")
-    world.recorder.event(reference_to(pod()), "Warning", "Failed", "two")
+    world.recorder.event(build_object_reference(pod()), "Warning", "Failed", "two")
     await world.broadcaster.flush()
     assert world.events() == [("one", 1), ("two", 1)]
     assert world.broadcaster.written == 2
@@ -267,7 +271,9 @@ async def test_nodes_whose_requests_get_no_answer_hold_up_no_other(world):
 
 
 async def test_a_writer_that_waits_for_its_turn_gets_no_helpers(world):
-    pods = [asyncio.create_task(checkpoint(SLICE, "pods")) for _ in range(1000)]  # one in each iteration
+    pods = [
+        asyncio.create_task(yield_if_time_slice_spent(SLICE, "pods")) for _ in range(1000)
+    ]  # one in each iteration
     client = Client(world.api.transport(), resources=world.api.resources)
     broadcaster = EventBroadcaster(client, world.clock, SeededRandom(1))
     for number in range(5):

@@ -13,15 +13,15 @@ from kube.actors.informer import InformerFactory
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
-from kube.api.resources import builtin_table
+from kube.actors.store_member import start_store_member_actors
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import ConfigMap, Container, Event, Pod, PodSpec, PodStatus
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
@@ -34,7 +34,7 @@ from kube.base.clock import SystemClock
 from kube.client.cache.informer import Informer
 from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.event_broadcaster import EventBroadcaster
-from kube.client.isolation import IsolatedTransport
+from kube.client.isolation import CopyingTransport
 from kube.client.keys import meta_namespace_key
 from kube.client.leaderelection.elector import LeaderElector
 from kube.sdk.client import Client
@@ -60,15 +60,15 @@ async def world() -> AsyncIterator[World]:
         ActorSystem(clock=HastyClock()) as hasty,
     ):
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         factory = StorageFactory(store, clock)
-        table = builtin_table()
+        table = build_builtin_resource_table()
         registry = Registry(table)
         for group, plural in SERVED:
             row = table.get(group, "v1", plural)
             assert row is not None
             install_resource(registry, row, factory.storage, Strategy(row))
-        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=clock, chance=SeededRandom(3))
+        verbs = VerbDispatcher(registry, ALLOW_ALL, AdmissionChain(), clock=clock, chance=SeededRandom(3))
         made = World(hasty, verbs, table)
         yield made
         await made.client.aclose()
@@ -147,7 +147,7 @@ async def test_wait_for(world):
 
 
 async def test_what_crosses_the_wall_is_a_copy(world):
-    public = Client(IsolatedTransport(world.transport), resources=world.resources)
+    public = Client(CopyingTransport(world.transport), resources=world.resources)
     await public.create(config("a", x="1"))
     given = await public.get(ConfigMap, "a")
     given.data["x"] = "changed"

@@ -6,7 +6,7 @@ from memory_api import MemoryApi
 from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.client.isolation import IsolatedTransport
+from kube.client.isolation import CopyingTransport
 from kube.sdk.client import Client
 
 
@@ -17,7 +17,7 @@ def api():
 
 @pytest.fixture
 def client(api):
-    return Client(IsolatedTransport(api.transport()), resources=api.resources)
+    return Client(CopyingTransport(api.transport()), resources=api.resources)
 
 
 def pod(**labels: str) -> Pod:

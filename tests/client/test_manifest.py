@@ -38,7 +38,7 @@ def api():
 
 
 def test_documents_are_separated_and_decoded(api):
-    config, deployment = manifest.parse(TWO, api.resources)
+    config, deployment = manifest.parse_manifest_objects(TWO, api.resources)
     assert config.data == {"text": "first\n  --- not a separator\n"}
     [container] = deployment.spec.template.spec.containers
     assert container.resources.requests == {"cpu": "500m"}
@@ -104,7 +104,7 @@ ITEM = "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}"
     ],
 )
 def test_what_kubectl_reads_is_read(api, text, names):
-    assert "".join(obj.metadata.name for obj in manifest.parse(text, api.resources)) == names
+    assert "".join(obj.metadata.name for obj in manifest.parse_manifest_objects(text, api.resources)) == names
 
 
 MARK = "\ufeff"
@@ -124,11 +124,11 @@ MARK = "\ufeff"
     ids=["marks", "mark before separator", "crlf", "cr", "utf-16", "utf-16 without mark", "marks in json"],
 )
 def test_a_text_is_read_however_it_was_saved(api, data):
-    assert [obj.metadata.name for obj in manifest.parse(data, api.resources)] == ["a", "ü"]
+    assert [obj.metadata.name for obj in manifest.parse_manifest_objects(data, api.resources)] == ["a", "ü"]
 
 
 def test_an_empty_text_has_no_objects(api):
-    assert manifest.parse("---\n# a comment\n---\n", api.resources) == ()
+    assert manifest.parse_manifest_objects("---\n# a comment\n---\n", api.resources) == ()
 
 
 @pytest.mark.parametrize(
@@ -214,7 +214,7 @@ def test_an_empty_text_has_no_objects(api):
 )
 def test_invalid_manifests_are_refused(api, text, message):
     with pytest.raises(ApiError) as refused:
-        manifest.parse(text, api.resources)
+        manifest.parse_manifest_objects(text, api.resources)
     assert message in str(refused.value)
     assert refused.value.code == 400
 
@@ -272,6 +272,6 @@ spec:
 )
 async def test_a_wrong_field_is_reported_with_its_own_line(api, text, line):
     with pytest.raises(ApiError, match=f"the manifest: line {line}: "):
-        manifest.parse(text, api.resources)
+        manifest.parse_manifest_objects(text, api.resources)
     with pytest.raises(ApiError, match=f"the manifest: line {line}: "):
         await Client(api.transport(), resources=api.resources).apply(text)

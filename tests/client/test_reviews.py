@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from multidict import CIMultiDict
 
-from kube.actors.component_api import ComponentApi
+from kube.actors.component_api import ComponentHttpsServer
 from kube.api.types.authentication_v1 import TokenReview, TokenReviewStatus, UserInfo
 from kube.api.types.authorization_v1 import NonResourceAttributes, SubjectAccessReviewStatus
 from kube.apimachinery.serializer import encode
@@ -46,8 +46,8 @@ async def test_answers_count_for_a_while(server: Any) -> None:
         for _ in range(2):
             assert await reviews.authenticate("good") == JANE
             assert await reviews.authenticate("bad") is None
-            assert await reviews.authorize(JANE, allowed)
-            assert not await reviews.authorize(JANE, refused)
+            assert await reviews.is_authorized(JANE, allowed)
+            assert not await reviews.is_authorized(JANE, refused)
         assert (seconds, len(server.asked)) == (seconds, questions)
         clock.advance({0: UNAUTHORIZED_TTL, UNAUTHORIZED_TTL: AUTHENTICATED_TTL}.get(seconds, AUTHORIZED_TTL))
 
@@ -63,6 +63,6 @@ async def test_a_long_token_is_not_kept(server: Any) -> None:
 )
 async def test_bytes_that_are_no_text_are_refused(server: Any, path: str, token: str, code: int) -> None:
     clock = FakeClock()
-    api = ComponentApi(server, Metrics(), clock, b"", None)
+    api = ComponentHttpsServer(server, Metrics(), clock, b"", None)
     headers = CIMultiDict({"Authorization": f"Bearer {token}"} if token else {})
-    assert (await api._handle(HttpRequest("GET", path, headers))).status == code
+    assert (await api._handle_http_request(HttpRequest("GET", path, headers))).status == code

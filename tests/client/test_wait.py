@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from kube.api.apiextensions.custom_object import custom_object
+from kube.api.apiextensions.custom_object import build_custom_object
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.wait import has_condition
 
@@ -25,5 +25,5 @@ READY = {"type": "Ready", "status": "True"}
 )
 def test_the_condition_of_a_custom_resource(status: Any, expected: bool) -> None:
     body = {} if status is None else {"status": status}
-    site = custom_object("Site", "example.com/v1", ObjectMeta(name="home", generation=2), body)
+    site = build_custom_object("Site", "example.com/v1", ObjectMeta(name="home", generation=2), body)
     assert has_condition("ready")(site) is expected

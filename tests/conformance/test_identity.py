@@ -59,7 +59,7 @@ def test_a_pods_token_ends_with_the_pod(rest, core, as_token):
     extra = client.create(WHO_AM_I, {})["status"]["userInfo"]["extra"]
     assert extra["authentication.kubernetes.io/pod-name"] == ["web"]
     assert extra["authentication.kubernetes.io/node-name"] == [pod["spec"]["nodeName"]]
-    claims = jwt.msgspec.json.decode(jwt.parse(token).payload)
+    claims = jwt.msgspec.json.decode(jwt.parse_jwt(token).payload)
     assert claims["kubernetes.io"]["warnafter"] == claims["iat"] + 3607
     assert claims["exp"] == claims["iat"] + 365 * 86400
     rest.delete(f"{core}/pods/web", gracePeriodSeconds=0)
@@ -96,7 +96,7 @@ def test_others_verify_tokens_by_the_published_key(rest, core):
     found = rest.get("/.well-known/openid-configuration")
     assert (found["issuer"], found["jwks_uri"]) == (ISSUER, f"https://127.0.0.1:{rest.port}/openid/v1/jwks")
     (key,) = rest.get("/openid/v1/jwks")["keys"]
-    token = jwt.parse(request(rest, core)["status"]["token"])
+    token = jwt.parse_jwt(request(rest, core)["status"]["token"])
     assert (token.header.kid, token.header.alg) == (key["kid"], key["alg"])
 
 

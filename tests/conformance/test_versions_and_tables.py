@@ -7,7 +7,7 @@ import pytest
 
 from kube.api.types.admissionregistration_v1 import ValidatingWebhookConfiguration
 from kube.api.types.authentication_v1 import UserInfo
-from kube.api.warnings.kinds import warnings_for_kind
+from kube.api.warnings.kinds import get_warning_checks_for_kind
 from kube.apimachinery.serializer import decode
 
 pytestmark = pytest.mark.kube_cluster(
@@ -52,6 +52,6 @@ def test_a_webhook_for_reviews_gets_a_warning():
     ]
     obj = decode(ValidatingWebhookConfiguration, json.dumps({"webhooks": [{"rules": rules}]}).encode())
     why = "is excluded from admission webhooks; this rule will have no effect"
-    assert warnings_for_kind(type(obj)).create(obj) == [
+    assert get_warning_checks_for_kind(type(obj)).create(obj) == [
         f"webhooks[0].rules[1]: tokenreviews.authentication.k8s.io {why}"
     ]

@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.actors.controller_manager import CheckConsistency, ControllerManager
+from kube.actors.controller_manager import CheckControllerStateRequest, ControllerManager
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.api.helpers.nodes import ATTACH_DETACH_ANNOTATION
-from kube.api.resources import BUILTIN, builtin_table
+from kube.api.resources import BUILTIN, build_builtin_resource_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import (
     Event,
@@ -32,8 +32,8 @@ from kube.api.types.core_v1 import (
 )
 from kube.apimachinery.errors import ApiError, is_conflict
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
-from kube.apiserver.admission.chain import Chain
+from kube.apimachinery.time import time_from_unix_seconds
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
@@ -98,7 +98,7 @@ class Cluster:
             nonlocal found
             found = {}
             for manager in self.managers:
-                found |= await manager.ask(CheckConsistency(), timeout=10)
+                found |= await manager.ask(CheckControllerStateRequest(), timeout=10)
             return not found
 
         try:
@@ -138,7 +138,7 @@ class Cluster:
                     raise
 
     async def ready(self, pod: Pod) -> Pod:
-        now = from_seconds(self.clock.now())
+        now = time_from_unix_seconds(self.clock.now())
         condition = PodCondition(type="Ready", status="True", last_transition_time=now)
         return await self.set_pod(pod, phase="Running", conditions=(condition,))
 
@@ -194,12 +194,12 @@ async def _running(clock: SteppedClock) -> AsyncIterator[Cluster]:
     chance = SeededRandom(7)
     async with ActorSystem(clock=clock, chance=chance) as system:
         store = LocalStore(StoreConfig(), clock, chance.fork("store"))
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         factory = StorageFactory(store, clock)
-        table = builtin_table()
+        table = build_builtin_resource_table()
         registry = Registry(table)
         install_all_resources(registry, factory.storage, reviews=REVIEWS)
-        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=clock, chance=chance.fork("api"))
+        verbs = VerbDispatcher(registry, ALLOW_ALL, AdmissionChain(), clock=clock, chance=chance.fork("api"))
         transport = LocalTransport(verbs, UserInfo(username="admin", groups=("system:masters",)))
         client = TypedClient(transport)
         await client.create(Namespace(metadata=ObjectMeta(name="default")))

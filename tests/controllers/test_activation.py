@@ -4,7 +4,7 @@ import pytest
 from objects import meta
 
 from kube.actors.controller_manager import WaitSynced
-from kube.api.resources import OPTIONAL_VERSIONS, builtin_table
+from kube.api.resources import OPTIONAL_VERSIONS, build_builtin_resource_table
 from kube.api.types.core_v1 import ResourceQuota, ResourceQuotaSpec
 from kube.controllers.activation import ACTIVATION
 from kube.controllers.initializers import INITIALIZERS
@@ -13,7 +13,7 @@ from kube.controllers.initializers import INITIALIZERS
 @pytest.mark.parametrize("name", ACTIVATION)
 def test_they_wait_for_resources_that_exist(name):
     assert name in (*INITIALIZERS, "service")  # a cluster without load balancers adds that one
-    table = builtin_table(dict.fromkeys(OPTIONAL_VERSIONS, True))
+    table = build_builtin_resource_table(dict.fromkeys(OPTIONAL_VERSIONS, True))
     assert all(table.get(*resource) for resource in ACTIVATION[name])
 
 

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 from running import gone, held, namespace, start
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
 from kube.api.types.core_v1 import (
     ConfigMap,
@@ -32,7 +32,7 @@ from kube.controllers.namespace import (
     update_deletion_conditions,
 )
 
-TABLE = builtin_table()
+TABLE = build_builtin_resource_table()
 PODS = TABLE.get("", "v1", "pods")
 DEPLOYMENTS = TABLE.get("apps", "v1", "deployments")
 SPEC = PodSpec(containers=(Container(name="main", image="nginx"),))

@@ -12,7 +12,7 @@ from kube.controllers import ttl
     [(0, 100, 0), (0, 101, 1), (1, 90, 1), (1, 89, 0), (0, 5000, 4), (4, 1, 0)],
 )
 def test_few_nodes_more_or_less_change_nothing(step, nodes, following):
-    assert ttl.select_ttl_step(step, nodes) == following
+    assert ttl.select_ttl_boundary_index(step, nodes) == following
 
 
 async def test_all_nodes_of_a_larger_cluster_are_told(cluster, monkeypatch):

@@ -5,7 +5,7 @@ from objects import meta, template
 from running import gone, held
 
 from kube.api.types.batch_v1 import Job, JobCondition, JobSpec
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 
 
 async def test_a_finished_job_goes_in_time(cluster):
@@ -14,7 +14,7 @@ async def test_a_finished_job_goes_in_time(cluster):
     for name, ttl in (("now", 0), ("later", 100), ("never", None)):
         job = Job(metadata=meta(name), spec=JobSpec(template=pods, ttl_seconds_after_finished=ttl))
         job = await cluster.client.create(job)
-        now = from_seconds(cluster.clock.now())
+        now = time_from_unix_seconds(cluster.clock.now())
         done = tuple(
             JobCondition(type=each, status="True", last_transition_time=now)
             for each in ("FailureTarget", "Failed")

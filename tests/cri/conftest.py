@@ -7,7 +7,7 @@ import pytest
 
 from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
-from kube.base.timers import Timers
+from kube.base.timers import TimerScheduler
 from kube.cri.interface import CONTAINER_TYPE, RESTART_POLICY, ContainerConfig, PodSandboxConfig
 from kube.cri.simulated.behaviour import PREFIX
 from kube.cri.simulated.images import SimulatedImages
@@ -25,7 +25,7 @@ FOREVER = {CONTAINER_TYPE: "regular", RESTART_POLICY: "Always"}
 class Rig:
     def __init__(self, clock: FakeClock, tasks: TaskOwner) -> None:
         self.clock = clock
-        self.runtime = SimulatedRuntime(clock, Timers(clock, tasks).call_later, SeededRandom(1))
+        self.runtime = SimulatedRuntime(clock, TimerScheduler(clock, tasks).call_later, SeededRandom(1))
         self.runtime.set_pod_cidr("10.0.0.0/29")
         self.streams = SimulatedStreams(self.runtime, clock)
         self.images = SimulatedImages(clock, SeededRandom(2))
@@ -67,9 +67,9 @@ async def rig() -> AsyncIterator[Rig]:
 @pytest.fixture
 async def machine(real_node, tmp_path):
     """The namespaces of a node, which end with the test."""
-    from kube.cri.machine import Machine, MachineError
+    from kube.cri.machine import MachineError, NodeLinuxNamespaces
 
-    machine = Machine("node-1", tmp_path / "node")
+    machine = NodeLinuxNamespaces("node-1", tmp_path / "node")
     try:
         await machine.start()
     except MachineError as error:

@@ -69,17 +69,17 @@ def machines(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     if sys.platform != "linux":
         yield
         return
-    from kube.cri.machine import Machine
+    from kube.cri.machine import NodeLinuxNamespaces
 
     reached = refuse_outbound(monkeypatch)
-    made: list[Machine] = []
-    start = Machine._start_init
+    made: list[NodeLinuxNamespaces] = []
+    start = NodeLinuxNamespaces._start_init
 
-    async def noted(self: Machine) -> None:
+    async def noted(self: NodeLinuxNamespaces) -> None:
         made.append(self)
         await start(self)
 
-    monkeypatch.setattr(Machine, "_start_init", noted)
+    monkeypatch.setattr(NodeLinuxNamespaces, "_start_init", noted)
     yield
     assert not reached, "pods of this test send packets out of the machine"
     end = time.monotonic() + SECONDS

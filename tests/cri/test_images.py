@@ -22,7 +22,7 @@ from kube.cri.interface import (
     RuntimeUnavailableError,
 )
 from kube.cri.linux import LinuxContainerConfig, LinuxContainerSecurityContext, LinuxPodSandboxConfig
-from kube.cri.node_runtime import NodeOptions
+from kube.cri.node_runtime import NodeRuntimeOptions
 from tests.cri.containerd.conftest import until
 from tests.cri.gate import refuse
 from tests.cri.images.building import Built, digest, entry, folder, layer
@@ -184,7 +184,7 @@ async def node(request, real_node, tmp_path):
     except RuntimeUnavailableError as error:
         refuse(error)
     network = NodeNetwork(tmp_path / "network")
-    options = NodeOptions(
+    options = NodeRuntimeOptions(
         name="node-1",
         root=tmp_path / "node",
         clock=SystemClock(),
@@ -236,10 +236,10 @@ AS_ROOT_OF_A_USER_NAMESPACE = """
 import asyncio, os, subprocess
 from pathlib import Path
 from kube.cri.images.store import ImageStore
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci.rootfs import mount_rootfs
 
-class Here(Machine):
+class Here(NodeLinuxNamespaces):
     async def run(self, *command, cwd):
         subprocess.run(command, cwd=cwd, check=True)
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from kube.api.types.core_v1 import PodLogOptions
-from kube.cri.log_file import LogFile
+from kube.cri.log_file import ContainerLogFile
 from kube.kubelet.containers.logs import read_log
 
 LINES = (
@@ -16,11 +16,11 @@ LINES = (
 )
 
 
-def log_of(path: Path, *, running: bool = False) -> LogFile:
-    return LogFile(path, lambda: running, asyncio.sleep)
+def log_of(path: Path, *, running: bool = False) -> ContainerLogFile:
+    return ContainerLogFile(path, lambda: running, asyncio.sleep)
 
 
-async def read(log: LogFile, options: PodLogOptions) -> bytes:
+async def read(log: ContainerLogFile, options: PodLogOptions) -> bytes:
     return b"".join([piece async for piece in read_log(log, options, 0.0)])
 
 
@@ -32,14 +32,18 @@ async def test_lines_are_joined_and_have_their_times(tmp_path: Path) -> None:
         b"2026-01-02T03:04:05.123456000Z one\n"
     )
     log = log_of(path)
-    assert [log.read_line(number).stream for number in log.line_numbers()] == ["stdout", "stderr", "stderr"]
+    assert [log.read_line(number).stream for number in log.available_line_range()] == [
+        "stdout",
+        "stderr",
+        "stderr",
+    ]
 
 
 async def test_a_follower_sees_the_lines_before_and_after_a_rotation(tmp_path: Path) -> None:
     path = tmp_path / "0.log"
     running = True
     reading = asyncio.ensure_future(
-        read(LogFile(path, lambda: running, asyncio.sleep), PodLogOptions(follow=True))
+        read(ContainerLogFile(path, lambda: running, asyncio.sleep), PodLogOptions(follow=True))
     )
     await asyncio.sleep(0)  # it begins before there is a file
     path.write_text(LINES)

@@ -14,18 +14,18 @@ if sys.platform != "linux":
     pytest.skip("only Linux has namespaces", allow_module_level=True)
 
 from kube.base.processes import process_identity
-from kube.cri.machine import Machine, MachineError
-from kube.cri.node_folder import NodeDirectories
+from kube.cri.machine import MachineError, NodeLinuxNamespaces
+from kube.cri.node_folder import NodeDirectoryRoot
 from tests.cri.leftovers import groups
 from tests.store.waiting import until
 
 HOST = """
 import asyncio, os, sys
 from pathlib import Path
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 
 async def main():
-    machine = Machine("node-1", Path(sys.argv[1]), lasting=sys.argv[2] == "lasting")
+    machine = NodeLinuxNamespaces("node-1", Path(sys.argv[1]), lasting=sys.argv[2] == "lasting")
     await machine.start()
     await machine.run("sh", "-c", f"mkdir -p /sys/fs/cgroup/memory{machine.cgroup}/pod; sleep 100 >/dev/null 2>&1 &")
     print(machine.pid, flush=True)
@@ -105,14 +105,14 @@ async def test_nothing_is_left_when_the_process_is_killed(machine, tmp_path):
     process.kill()
     await process.wait()
     await has_ended(pid)
-    assert groups(Machine("node-1", tmp_path / "other")) == []
+    assert groups(NodeLinuxNamespaces("node-1", tmp_path / "other")) == []
 
 
 async def test_a_lasting_machine_is_taken_over_by_the_next_process(machine, tmp_path):
     process, pid = await host_process(tmp_path / "other", "lasting")
     process.kill()
     await process.wait()
-    again = Machine("node-1", tmp_path / "other", lasting=True)
+    again = NodeLinuxNamespaces("node-1", tmp_path / "other", lasting=True)
     assert await again.start() is False
     assert again.pid == pid
     assert b"sleep" in await again.run("ps", "-e")
@@ -127,7 +127,7 @@ async def test_the_next_start_removes_what_a_killed_machine_has_left(machine, tm
     process.kill()
     await process.wait()
     await has_ended(pid)
-    again = Machine("node-1", tmp_path / "other")
+    again = NodeLinuxNamespaces("node-1", tmp_path / "other")
     assert groups(again.cgroup) or not again.is_root
     assert await again.start() is True
     assert groups(again.cgroup) == []
@@ -139,20 +139,20 @@ async def test_the_next_cluster_removes_what_a_killed_machine_has_left(real_node
     old = tmp_path / "kube-nodes-old"
     process, pid = await host_process(old / "node-1", "")
     (old / "process").write_text(process_identity(process.pid))
-    killed = Machine("node-1", old / "node-1")
+    killed = NodeLinuxNamespaces("node-1", old / "node-1")
     os.kill(pid, signal.SIGKILL)
     process.kill()
     await process.wait()
     await has_ended(pid)
     if killed.is_root:
         assert groups(killed.cgroup)
-    NodeDirectories().ensure_node_dir("node-1")
+    NodeDirectoryRoot().ensure_node_dir("node-1")
     assert not old.exists()
     assert not groups(killed.cgroup)
 
 
 async def test_a_machine_inside_of_another_leaves_nothing_either(machine, tmp_path):
-    inner = Machine("node-1", tmp_path / "inner")
+    inner = NodeLinuxNamespaces("node-1", tmp_path / "inner")
     program = (sys.executable, "-c", HOST, str(inner.folder), "lasting")
     process = await machine.spawn(*program, env={**os.environ, "PYTHONPATH": str(Path.cwd())}, stdout=PIPE)
     assert process.stdout is not None

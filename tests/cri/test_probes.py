@@ -6,7 +6,7 @@ import socket
 import pytest
 
 from kube.api.types.core_v1 import GRPCAction, HTTPGetAction, Probe, TCPSocketAction
-from kube.cri.probes import Streams, probe_port
+from kube.cri.probes import Streams, run_network_probe
 
 ANSWERS = {"/ok": "200 OK", "/moved": "302 Found\r\nLocation: /ok", "/bad": "503 Service Unavailable"}
 HEALTHY = b"\0\0\0\0\2\x08\1"
@@ -55,7 +55,7 @@ async def test_a_probe(probe: Probe, result: tuple[bool, str]) -> None:
         return await asyncio.open_connection(sock=near)
 
     async with asyncio.TaskGroup() as answers:
-        good, output = await probe_port(probe, "10.1.2.3", dial)
+        good, output = await run_network_probe(probe, "10.1.2.3", dial)
     assert good is result[0]
     if not good or probe.grpc is not None:
         assert output == result[1]
@@ -67,4 +67,4 @@ async def test_a_server_that_does_not_answer_in_time() -> None:
         raise AssertionError
 
     probe = Probe(http_get=HTTPGetAction(port=80), timeout_seconds=1)
-    assert await probe_port(probe, "10.1.2.3", dial) == (False, "context deadline exceeded")
+    assert await run_network_probe(probe, "10.1.2.3", dial) == (False, "context deadline exceeded")

@@ -32,7 +32,7 @@ from kube.api.types.rbac_v1 import ClusterRole
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.serializer import decode
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.base.clock import SystemClock
 from kube.dashboard.server import Dashboard
 from tests.dashboard.browser import Browser, chromium, programs
@@ -95,7 +95,7 @@ async def test_a_browser_follows_the_cluster() -> None:
         assert "simulated" in await browser.run(mark)
 
         # Changes arrive by themselves, and users' text stays text.
-        now = from_seconds(SystemClock().now())
+        now = time_from_unix_seconds(SystemClock().now())
         involved = ObjectReference(kind="Pod", namespace="default", name="crash")
         said = Event(
             metadata=ObjectMeta(name="said", namespace="default"),

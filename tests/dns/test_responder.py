@@ -12,9 +12,9 @@ from kube.api.types.core_v1 import Namespace, Service, ServiceSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import SystemClock
 from kube.dns import forwarder
-from kube.dns.forwarder import Forwarder
+from kube.dns.forwarder import UpstreamDnsForwarder
 from kube.dns.index import ClusterDNSIndex
-from kube.dns.responder import Responder
+from kube.dns.responder import DnsQueryResponder
 from kube.dns.zone import Zone
 from tests.dns.test_zone import NS, endpoint_slice, service
 from tests.dns.upstream import Upstream
@@ -29,16 +29,18 @@ async def upstream():
 @pytest.fixture
 def world(upstream):
     index = ClusterDNSIndex()
-    index.namespace_changed(None, Namespace(metadata=ObjectMeta(name="shop")))
-    index.service_changed(None, service("web", "10.96.0.1"))
-    index.service_changed(None, service("many", "None"))
+    index.on_namespace_changed(None, Namespace(metadata=ObjectMeta(name="shop")))
+    index.on_service_changed(None, service("web", "10.96.0.1"))
+    index.on_service_changed(None, service("many", "None"))
     index.endpoint_slice_changed(
         None, endpoint_slice("many", *[(f"10.244.{n // 250}.{n % 250}", None, True) for n in range(6000)])
     )
     external = ServiceSpec(type="ExternalName", external_name="www.example.com")
-    index.service_changed(None, Service(metadata=ObjectMeta(namespace="shop", name="outside"), spec=external))
-    return Responder(
-        Zone(index), Forwarder((upstream.address,), SystemClock()), random.Random(1), lambda: True
+    index.on_service_changed(
+        None, Service(metadata=ObjectMeta(namespace="shop", name="outside"), spec=external)
+    )
+    return DnsQueryResponder(
+        Zone(index), UpstreamDnsForwarder((upstream.address,), SystemClock()), random.Random(1), lambda: True
     )
 
 

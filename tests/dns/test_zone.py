@@ -49,7 +49,7 @@ def pod(ip, uid="1"):
 def index():
     index = ClusterDNSIndex()
     for namespace in ("shop", "kube-system"):
-        index.namespace_changed(None, Namespace(metadata=ObjectMeta(name=namespace)))
+        index.on_namespace_changed(None, Namespace(metadata=ObjectMeta(name=namespace)))
     for each in (
         service("web", "10.96.0.1", "fd00::1", ports=(HTTP, DNS)),
         service("db", "None"),
@@ -60,7 +60,7 @@ def index():
         service("loop", type="ExternalName", external_name=f"loop.{NS}"),
         service("kube-dns", "10.96.0.10", ports=(DNS,), namespace="kube-system"),
     ):
-        index.service_changed(None, each)
+        index.on_service_changed(None, each)
     for each in (
         endpoint_slice("web", ("10.244.0.2", None, True)),
         endpoint_slice("db", ("10.244.0.7", "db-0", True), ("10.244.0.8", None, None)),
@@ -167,7 +167,7 @@ def test_deleted_objects_leave_nothing_behind(index):
     for each in tuple(index.services.values()):
         index.service_changed(each, None)
     for name in ("shop", "kube-system"):
-        index.namespace_changed(Namespace(metadata=ObjectMeta(name=name)), None)
+        index.on_namespace_changed(Namespace(metadata=ObjectMeta(name=name)), None)
     for slices in (
         endpoint_slice("web"),
         endpoint_slice("db"),

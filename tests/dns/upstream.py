@@ -5,7 +5,7 @@ import dns.message
 import dns.rcode
 import dns.rrset
 
-from kube.dns.server import DnsServer, make_listener
+from kube.dns.server import DnsServer, make_socket_binder
 
 RECORDS = {
     ("www.example.com.", "A"): ["192.0.2.1"],
@@ -20,7 +20,7 @@ class Upstream:
         self._server = DnsServer(self._respond)
 
     async def __aenter__(self):
-        await self._server.start(make_listener("127.0.0.1", 0))
+        await self._server.start(make_socket_binder("127.0.0.1", 0))
         self.address = self._server.address
         return self
 

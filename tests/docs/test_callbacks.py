@@ -10,7 +10,7 @@ import pytest
 import kube
 from kube import actors
 from kube.api.types.core_v1 import Pod
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.scheduler import SUCCESS
 from kube.testing import Prepare
 from tests.docs.reference import INTERNAL, PUBLIC
@@ -125,9 +125,9 @@ def test_wrapped_coroutine_functions_are_recognized():
 
     for each in (partial(callback, 1), Handler(), generator):
         with pytest.raises(TypeError):
-            require_sync("it", each)
+            require_non_async_function("it", each)
     for each in (None, Handler, len, lambda: None):
-        require_sync("it", each)
+        require_non_async_function("it", each)
 
 
 async def test_an_informer_awaits_its_handlers_in_the_order_of_the_changes():

@@ -11,7 +11,7 @@ import pytest
 
 import kube
 from kube import actors, simulation, store, testing
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import ZERO_TIME
@@ -121,7 +121,7 @@ def test_a_value_of_each_public_class_equals_its_copies(name):
 
 
 def test_an_empty_object_of_each_kind_is_encoded_like_its_copies():
-    for resource in builtin_table():
+    for resource in build_builtin_resource_table():
         empty = resource.type()
         assert [(each, encode(each)) for each in copies(empty)] == [(empty, encode(empty))] * 2
 

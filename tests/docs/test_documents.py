@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from kube.client.documents import parse_documents
+from kube.client.documents import parse_manifest_documents
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.simulation.scenario.inputs.reader import read
 from tests.e2e.harness import READY, REPOSITORY, first_kubectl, interrupt, kube, missing, said
@@ -62,7 +62,7 @@ YAML = [block for document in DOCUMENTS for block in blocks(document) if block.l
 @pytest.mark.parametrize("block", YAML, ids=lambda block: block.name)
 def test_yaml_is_valid(block: Block, tmp_path: Path) -> None:
     data = block.text.encode()
-    list(parse_documents(data))
+    list(parse_manifest_documents(data))
     if "\nduration:" in f"\n{block.text}":
         read(data, block.name)
     elif _is_simulation(block.text):

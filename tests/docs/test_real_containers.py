@@ -49,7 +49,7 @@ def save(archive: Path) -> None:
 async def test_commands(page: str, home: Path) -> None:
     if sys.platform != "linux" or os.geteuid() != 0:
         refuse("these pages are for root")
-    from kube.cri.machine import Machine, MachineError
+    from kube.cri.machine import MachineError, NodeLinuxNamespaces
 
     environment = {
         **os.environ,
@@ -58,7 +58,7 @@ async def test_commands(page: str, home: Path) -> None:
         "KUBECONFIG": str(home / ".kube" / "kube-actors.yaml"),
         "PATH": os.pathsep.join([str(home), str(Path(sys.executable).parent), os.environ["PATH"]]),
     }
-    host = Machine("host", home / "host")
+    host = NodeLinuxNamespaces("host", home / "host")
     await host.start()
     started: list[asyncio.subprocess.Process] = []
 

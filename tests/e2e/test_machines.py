@@ -112,10 +112,10 @@ class Host:
 
 @pytest.fixture
 async def hosts(real_node: None, tmp_path: Path) -> AsyncIterator[tuple[Host, Host]]:
-    from kube.cri.machine import Machine, MachineError
+    from kube.cri.machine import MachineError, NodeLinuxNamespaces
 
-    server = Machine("server", tmp_path / "server")
-    worker = Machine("worker", tmp_path / "worker", within=server)
+    server = NodeLinuxNamespaces("server", tmp_path / "server")
+    worker = NodeLinuxNamespaces("worker", tmp_path / "worker", within=server)
     hosts = Host(server, tmp_path / "server"), Host(worker, tmp_path / "worker")
     try:
         await server.start()

@@ -2,7 +2,7 @@
 
 from kube.etcd.client.client import CLUSTER, MAINTENANCE
 from kube.etcd.client.convert import Message
-from kube.etcd.client.errors import RequestContext
+from kube.etcd.client.errors import RequestErrorContext
 from kube.etcd.client.store import Etcd3Store
 from kube.etcd.protobuf import messages
 from kube.store.administration import Alarm, AlarmType, HashKV, MemberInfo
@@ -43,22 +43,30 @@ class Administrator(Etcd3Store):
 
     async def remove_member(self, member: int) -> None:
         request = messages.MemberRemoveRequest(ID=member)
-        await self._client.call(CLUSTER + "Remove", request, RequestContext(member=member), is_write=True)
+        await self._client.call(
+            CLUSTER + "Remove", request, RequestErrorContext(member=member), is_write=True
+        )
 
     async def update_member(self, member: int, peer_urls: tuple[str, ...]) -> None:
         request = messages.MemberUpdateRequest(ID=member, peerURLs=peer_urls)
-        await self._client.call(CLUSTER + "Update", request, RequestContext(member=member), is_write=True)
+        await self._client.call(
+            CLUSTER + "Update", request, RequestErrorContext(member=member), is_write=True
+        )
 
     async def promote_member(self, member: int) -> None:
         request = messages.MemberPromoteRequest(ID=member)
-        await self._client.call(CLUSTER + "Promote", request, RequestContext(member=member), is_write=True)
+        await self._client.call(
+            CLUSTER + "Promote", request, RequestErrorContext(member=member), is_write=True
+        )
 
     # ---- maintenance
 
     async def hash_kv(self, revision: int = 0) -> HashKV:
         """The hash covers the whole etcd, and not only the client's prefix."""
         request = messages.HashKVRequest(revision=revision)
-        response = await self._client.call(MAINTENANCE + "HashKV", request, RequestContext(revision=revision))
+        response = await self._client.call(
+            MAINTENANCE + "HashKV", request, RequestErrorContext(revision=revision)
+        )
         self._client.record_compaction(response.compact_revision)
         return HashKV(response.hash, revision or response.header.revision, response.compact_revision)
 
@@ -96,7 +104,7 @@ class Administrator(Etcd3Store):
         for endpoint in self._client.endpoints:
             try:
                 await self._client.call_endpoint(
-                    endpoint, MAINTENANCE + "MoveLeader", request, RequestContext(member=target)
+                    endpoint, MAINTENANCE + "MoveLeader", request, RequestErrorContext(member=target)
                 )
             except NotLeaderError:
                 continue

@@ -39,7 +39,7 @@ from kube.cri.images import unpack
 from kube.cri.images.archive import open_archive
 from kube.cri.images.documents import ImageError
 from kube.etcd.backup.bolt.pages import BRANCH, BRANCH_ELEMENT, LEAF, LEAF_ELEMENT, PAGE
-from kube.etcd.backup.bolt.reader import newest_meta
+from kube.etcd.backup.bolt.reader import read_newest_meta_page
 from kube.etcd.backup.file import BackupError, backup_status, encode_backup, read_backup
 from kube.simulation.scenario.inputs import reader, trace
 from kube.store.raft.storage import MemoryStorage
@@ -176,7 +176,7 @@ def archives() -> Inputs:
 def backups() -> Inputs:
     """The root page of an empty backup is replaced."""
     valid = b"".join(encode_backup(MemoryStorage([1]).snapshot()))[:-32]
-    meta = newest_meta(memoryview(valid))
+    meta = read_newest_meta_page(memoryview(valid))
     root, at = meta.root, meta.root * meta.page_bytes
     for name, kind, count, further, elements in (
         ("a page that is its own child", BRANCH, 1, 0, BRANCH_ELEMENT.pack(16, 1, root)),
@@ -292,7 +292,11 @@ async def _request(data: bytes) -> None:
 
 READERS: dict[str, tuple[Callable[[], Inputs], Callable[[bytes], object], type[Exception]]] = {
     "apply": (documents, lambda data: list(sources.read_objects(data)), ApiError),
-    "manifest": (documents, lambda data: manifest.parse(data, ResourceTable(BUILTIN)), ApiError),
+    "manifest": (
+        documents,
+        lambda data: manifest.parse_manifest_objects(data, ResourceTable(BUILTIN)),
+        ApiError,
+    ),
     "kubeconfig": (documents, _in_file(kubeconfig.load), kubeconfig.KubeconfigError),
     "configuration": (documents, lambda data: ConfigFile(data).decode(dict[str, str]), ConfigFileError),
     "scenario": (documents, lambda data: reader.read(data, ""), ConfigFileError),

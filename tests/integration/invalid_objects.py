@@ -11,13 +11,13 @@ from itertools import pairwise
 from typing import NamedTuple
 from uuid import NAMESPACE_URL, uuid5
 
-from kube.api.resources import OPTIONAL_VERSIONS, Resource, builtin_table
+from kube.api.resources import OPTIONAL_VERSIONS, Resource, build_builtin_resource_table
 from kube.api.schema import fields_of
 from tests.apiserver.every_resource import HOOK, ONCE, POD, WHEN
 from tests.integration.extreme_objects import least, step
 
 RUNTIME_CONFIG = dict.fromkeys(OPTIONAL_VERSIONS, True)
-TABLE = builtin_table(RUNTIME_CONFIG)
+TABLE = build_builtin_resource_table(RUNTIME_CONFIG)
 SHARED, LIMITED = "shared", "limited"
 """The namespace of the healthy neighbours, and that of the kinds whose purpose is to refuse pods."""
 BAD = "not valid!"

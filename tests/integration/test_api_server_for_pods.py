@@ -30,7 +30,7 @@ async def version(hosts, address, port, authority):
 async def test_the_kubernetes_service_leads_pods_to_this_process(hosts):
     await hosts.networks[0].attach("pod")
     async with Cluster(nodes=0, listen=("127.0.0.1", 0)) as cluster:
-        await cluster.loopback.serve_on_network(
+        await cluster.loopback.serve_on_additional_network(
             NetworkListener(await hosts.router.listen(6443), hosts.router.addresses[0])
         )
         found = await cluster.client.get(EndpointSlice, "kubernetes", namespace="default")

@@ -35,7 +35,7 @@ class ShiftedClock(SystemClock):
 
 async def status(cluster: Cluster, pair: KeyPair, token: str = "") -> int:
     context = ssl.create_default_context(cadata=cluster.kubeconfig().connection().ca.decode())
-    pem.load_chain(context, pair.certificate, pair.key)
+    pem.load_cert_chain_from_pem(context, pair.certificate, pair.key)
     async with (
         aiohttp.ClientSession(headers={"Authorization": f"Bearer {token}"} if token else {}) as session,
         session.get(f"{cluster.url}/api/v1/secrets", ssl=context) as answer,

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from kube import Client, Cluster
 from kube.actors.cluster import cluster as cluster_module
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.api.types.apps_v1 import Deployment
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.coordination_v1 import Lease
@@ -43,7 +43,7 @@ async def store() -> AsyncIterator[Store]:
     clock = SystemClock()
     async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         yield store
         await store.aclose()
 

@@ -15,7 +15,7 @@ from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.serializer import decode, encode
-from kube.client.custom_kinds import CustomKinds
+from kube.client.custom_kinds import CustomResourceTracker
 from tests.apiserver.apiextensions.conftest import definition
 
 WIDGETS = ("example.com", "v1", "widgets")
@@ -28,7 +28,7 @@ async def client() -> AsyncIterator[Client]:
         client = cluster.client
         made = await client.create(decode(CustomResourceDefinition, encode(definition())))
         made = await client.wait_for(CustomResourceDefinition, made.metadata.name, "Established")
-        CustomKinds(client.resources).apply_crd_change(None, made)
+        CustomResourceTracker(client.resources).apply_crd_change(None, made)
         yield client
 
 

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from kube import Cluster, InvalidError, Snapshot
 from kube.actors.cluster.config import default_node_config
 from kube.actors.snapshots.contents import SnapshotContents
-from kube.apimachinery.errors import ApiError, ignoring, is_not_found
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_not_found
 from kube.cri.network import nftables
 from kube.cri.network.policy import NetworkPolicyTableBuilder
 from kube.dns import messages
@@ -189,14 +189,14 @@ async def explain(client, variants):
     await describe_unready_objects(client, client.logs)
     for each in variants:
         if each.resource.kind in ("Pod", *KINDS):
-            with ignoring(is_not_found):
+            with ignoring_errors(is_not_found):
                 await why(client, f"{each.resource.plural}/{each.name}", namespace=SHARED)
 
 
 async def delete_all(client, variants):
     for each in variants:
         if not each.resource.namespaced:  # as in Kubernetes, an unavailable APIService keeps namespaces
-            with ignoring(is_not_found):
+            with ignoring_errors(is_not_found):
                 await client.delete(each.resource.type, each.name)
     for name in (SHARED, LIMITED):
         await client.delete("namespace", name)
@@ -357,7 +357,7 @@ def test_the_rules_of_services_have_only_valid_values():
     services, slices = services_and_slices()
     tracker = ChangeTracker("IPv4", "node-0")
     for each in services:
-        tracker.service_changed(None, each)
+        tracker.on_service_changed(None, each)
     for each in slices:
         tracker.endpoint_slice_changed(None, each)
     ranges = [cidr for each in decoded("servicecidrs") for cidr in each.spec.cidrs]
@@ -387,7 +387,7 @@ def test_dns_answers_with_the_valid_addresses():
     index = ClusterDNSIndex()
     index.namespaces.add(SHARED)
     for each in services:
-        index.service_changed(None, each)
+        index.on_service_changed(None, each)
     for each in slices:
         index.endpoint_slice_changed(None, each)
     names = [each.metadata.name for each in services] + [

@@ -23,7 +23,7 @@ from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import decode, encode
-from kube.client.custom_kinds import CustomKinds
+from kube.client.custom_kinds import CustomResourceTracker
 from kube.controllers.garbagecollector.graph import GraphNode
 from tests.integration.test_custom_resources import until_gone
 
@@ -122,7 +122,7 @@ async def test_a_running_cluster_keeps_nothing_of_a_deleted_definition():
         client = cluster.client
         made = await client.create(decode(CustomResourceDefinition, encode(definition("field", group))))
         made = await client.wait_for(CustomResourceDefinition, made.metadata.name, "Established")
-        kinds = CustomKinds(client.resources)
+        kinds = CustomResourceTracker(client.resources)
         kinds.apply_crd_change(None, made)
         owner = await client.create(
             CustomObject(kind="Thing", api_version=f"{group}/v1", metadata=ObjectMeta(name="owner"))

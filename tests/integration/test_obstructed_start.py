@@ -26,7 +26,7 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import ConfigMap, Namespace, Node, Service, ServiceAccount
 from kube.api.types.rbac_v1 import ClusterRole
 from kube.apiserver import start_hooks
-from kube.apiserver.bootstrap.objects import Bootstrap
+from kube.apiserver.bootstrap.objects import DefaultObjectBootstrapper
 from kube.client.leaderelection.candidate import ElectionConfig
 from kube.sdk.client import Client
 from kube.store.errors import NoLeaderError
@@ -279,11 +279,11 @@ async def test_a_node_that_gets_no_addresses_is_waited_for_only_so_long(
 async def test_a_start_that_fails_names_the_last_error(monkeypatch: pytest.MonkeyPatch) -> None:
     limit = asyncio.timeout(None)
 
-    async def without_leader(_: Bootstrap) -> None:
+    async def without_leader(_: DefaultObjectBootstrapper) -> None:
         limit.reschedule(0)
         raise NoLeaderError
 
-    monkeypatch.setattr(Bootstrap, "ensure_namespaces", without_leader)
+    monkeypatch.setattr(DefaultObjectBootstrapper, "ensure_namespaces", without_leader)
     monkeypatch.setattr(
         cluster_module, "asyncio", SimpleNamespace(**vars(asyncio) | {"timeout": lambda _: limit})
     )

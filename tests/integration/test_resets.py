@@ -15,13 +15,13 @@ import uvloop
 
 from kube import Cluster
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
-from kube.base.wire.pages import PageProtocol, error_page
+from kube.base.wire.pages import SingleRequestHTTPProtocol, error_page
 from kube.cri.relay import TCPProxy
 from kube.dns.server import DnsServer
 from kube.etcd.server.server import EtcdServer
@@ -88,13 +88,15 @@ async def published_port() -> AsyncIterator[int]:
 async def passage() -> AsyncIterator[int]:
     async with serving(Chatter) as port:
         made, listening = TCPProxy("test", lambda _: asyncio.open_connection("127.0.0.1", port)), loopback()
-        await made.serve(listening)
+        await made.start_accepting(listening)
         yield listening.getsockname()[1]
         await made.aclose()
 
 
 def pages() -> AbstractAsyncContextManager[int]:
-    return serving(lambda: PageProtocol(lambda _method, _target, reply: reply(error_page(HTTPStatus.OK))))
+    return serving(
+        lambda: SingleRequestHTTPProtocol(lambda _method, _target, reply: reply(error_page(HTTPStatus.OK)))
+    )
 
 
 @asynccontextmanager
@@ -129,7 +131,7 @@ async def etcd() -> AsyncIterator[int]:
     clock = SystemClock()
     async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         async with EtcdServer(store, clock) as server:
             yield (await server.listen("127.0.0.1", 0))[1]
         await store.aclose()

@@ -28,7 +28,7 @@ class Proxy:
             key = each.kind, each.metadata.name
             old, self._objects[key] = self._objects.get(key), each
             change = (
-                self.tracker.service_changed
+                self.tracker.on_service_changed
                 if each.kind == "Service"
                 else self.tracker.endpoint_slice_changed
             )

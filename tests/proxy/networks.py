@@ -19,7 +19,7 @@ link set {device} type bridge_slave hairpin on
 
 
 class Space:
-    """A network namespace. It is a ``kube.proxy.network.Network``."""
+    """A network namespace. It is a ``kube.proxy.network.NodeNetworkNamespace``."""
 
     def __init__(self):
         self._holder = subprocess.Popen(

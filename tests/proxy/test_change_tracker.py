@@ -12,7 +12,7 @@ WEB = ServicePortName("default", "web", "", "TCP")
 @pytest.fixture
 def tracker():
     made = ChangeTracker("IPv4", "here")
-    made.service_changed(None, service())
+    made.on_service_changed(None, service())
     made.pop_changes()
     return made
 

@@ -21,9 +21,9 @@ from kube.apimachinery.errors import ApiError
 from kube.base.clock import SystemClock
 from kube.cri.network.nftables import replace_table_script
 from kube.cri.network.policy import NetworkPolicyTableBuilder
-from kube.dns.forwarder import Forwarder
+from kube.dns.forwarder import UpstreamDnsForwarder
 from kube.dns.index import ClusterDNSIndex
-from kube.dns.responder import Responder
+from kube.dns.responder import DnsQueryResponder
 from kube.dns.zone import Zone
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.nftables.ruleset import Ruleset
@@ -147,7 +147,7 @@ async def test_the_kernel_takes_all_rules(accepted, machine):
         refuse("this host lacks nft")
     tracker, policies = ChangeTracker("IPv4", "node-1"), NetworkPolicyTableBuilder("node-1", ("ip", "ip6"))
     for each in accepted[Service]:
-        tracker.service_changed(None, each)
+        tracker.on_service_changed(None, each)
     for each in accepted[EndpointSlice]:
         tracker.endpoint_slice_changed(None, each)
     for each in accepted[NetworkPolicy]:
@@ -165,14 +165,16 @@ async def test_the_kernel_takes_all_rules(accepted, machine):
 async def test_dns_answers_every_question_and_forgets_every_object(accepted):
     index = ClusterDNSIndex()
     changed = {
-        Namespace: index.namespace_changed,
-        Service: index.service_changed,
+        Namespace: index.on_namespace_changed,
+        Service: index.on_service_changed,
         EndpointSlice: index.endpoint_slice_changed,
     }
     for kind, take in changed.items():
         for each in accepted[kind]:
             take(None, each)
-    responder = Responder(Zone(index), Forwarder((), SystemClock()), random.Random(1), lambda: True)
+    responder = DnsQueryResponder(
+        Zone(index), UpstreamDnsForwarder((), SystemClock()), random.Random(1), lambda: True
+    )
     questions = [(f"{'.'.join(reversed(ip.split('.')))}.in-addr.arpa", "PTR") for ip in IPS[:5]]
     for each in accepted[Service]:
         questions += [

@@ -3,7 +3,7 @@
 from kube.api.types.core_v1 import Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.proxy.proxy_metrics import ProxyMetrics
 from kube.proxy.service_port import IPV4, ServicePort, ServicePortName
 from kube.proxy.virtual_server import VirtualServer
@@ -15,7 +15,8 @@ TRIGGER = "endpoints.kubernetes.io/last-change-trigger-time"
 
 def changed_at(seconds: float) -> EndpointSlice:
     return EndpointSlice(
-        metadata=ObjectMeta(name="web-1", annotations={TRIGGER: from_seconds(seconds)}), address_type=IPV4
+        metadata=ObjectMeta(name="web-1", annotations={TRIGGER: time_from_unix_seconds(seconds)}),
+        address_type=IPV4,
     )
 
 

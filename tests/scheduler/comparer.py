@@ -13,8 +13,8 @@ from kube.actors.scheduler.actor import SchedulerActor
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.core_v1 import Node, Pod
 from kube.scheduler.cache.cache import Cache
-from kube.scheduler.evaluation import Evaluation
-from kube.scheduler.queue.queued_pod import QueuePart
+from kube.scheduler.evaluation import NodeFilterScoreResults
+from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.queue.scheduling_queue import SchedulingQueue
 from kube.scheduler.schedule_one import SchedulingCycle
 from kube.scheduler.scheduler import Scheduler
@@ -23,7 +23,7 @@ from tests.scheduler.cache.description import describe_all, describe_row
 
 def differences(scheduler: Scheduler, nodes: Iterable[Node], pods: Iterable[Pod]) -> list[str]:
     """One line for each difference from these objects, which are all nodes and pods. No binding may be in progress."""
-    scheduler.nominations.hide_all()
+    scheduler.nominations.remove_all_from_cache()
     cache, queue, cycles = scheduler.cache, scheduler.queue, scheduler.cycles
     expected = Cache()
     for node in nodes:
@@ -92,10 +92,13 @@ def _cached_evaluations(cycle: SchedulingCycle) -> Iterator[str]:
     """Compares totals that were updated row by row with new ones."""
     names = cycle.cache.columns.names
     for signature, evaluation in tuple(cycle.evaluations.items()):
-        if cycle.framework.pod_signature(evaluation.pod) != signature or not evaluation.refresh():
+        if (
+            cycle.framework.pod_signature(evaluation.pod) != signature
+            or not evaluation.try_apply_cache_changes()
+        ):
             continue  # no pod will be placed by it
         fresh = cycle.evaluate_uncached(evaluation.pod)
-        assert isinstance(fresh, Evaluation)
+        assert isinstance(fresh, NodeFilterScoreResults)
         for row in np.flatnonzero(evaluation.total != fresh.total).tolist():
             yield f"node {names[row]}: a cached total is {evaluation.total[row]}, should be {fresh.total[row]}"
 
@@ -105,7 +108,7 @@ def _queue(queue: SchedulingQueue, waiting: Mapping[str, Pod]) -> Iterator[str]:
     for uid, queued in known.items():
         if uid not in waiting:
             yield f"{_named(queued.pod)} is queued and does not wait"
-        elif queued.place is QueuePart.IN_FLIGHT:
+        elif queued.place is SubQueueName.IN_FLIGHT:
             yield f"{_named(queued.pod)} is in flight"
     for uid, pod in waiting.items():
         if uid not in known:

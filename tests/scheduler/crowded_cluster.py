@@ -7,7 +7,7 @@ from volume_objects import user
 
 from kube.api.types.policy_v1 import PodDisruptionBudget, PodDisruptionBudgetSpec, PodDisruptionBudgetStatus
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 
 
 class CrowdedCluster(RandomCluster):
@@ -26,7 +26,7 @@ class CrowdedCluster(RandomCluster):
         return replace(made, spec=spec)
 
     def place(self, each, name):
-        started = from_seconds(self.chance.randrange(10**9))
+        started = time_from_unix_seconds(self.chance.randrange(10**9))
         super().place(replace(each, status=replace(each.status, start_time=started)), name)
 
     def change(self):

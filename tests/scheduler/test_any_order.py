@@ -13,7 +13,7 @@ from scheduler_objects import node, pod
 
 from kube.client.cache.store import Indexer
 from kube.scheduler.framework.status import Code, Status
-from kube.scheduler.scheduler import BindInstruction, FailureInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler, SchedulingFailureReport
 from tests.scheduler.comparer import differences
 
 CPU = 4
@@ -146,8 +146,10 @@ class Cluster:
     def schedule(self):
         self.now += self.chance.choice([0.0, 1.0, 20.0])
         instruction = self.scheduler.schedule_one(self.now)
-        assert not isinstance(instruction, FailureInstruction) or instruction.error is None, instruction.error
-        if isinstance(instruction, BindInstruction):
+        assert not isinstance(instruction, SchedulingFailureReport) or instruction.error is None, (
+            instruction.error
+        )
+        if isinstance(instruction, BindPodInstruction):
             uid = instruction.pod.metadata.uid
             alive = {each.metadata.uid for each in self.pods.values()}
             assert instruction.again or uid not in self.ours or uid not in alive, "a bound pod is scheduled"

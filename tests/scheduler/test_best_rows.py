@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import TopologySpreadConstraint
 from kube.apimachinery.meta.v1 import LabelSelector
 from kube.scheduler.best_rows import BestNodeTracker
 from kube.scheduler.cache.pod_facts import PodInfo
-from kube.scheduler.scheduler import BindInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler
 
 ZONE = "topology.kubernetes.io/zone"
 APP = {"app": "web"}
@@ -43,7 +43,7 @@ def test_each_pod_gets_one_of_the_best_nodes(seed, constraints):
         best = best_nodes(cluster.scheduler, each)
         cluster.scheduler.pod_changed(None, each, 0.0)
         decision = cluster.scheduler.schedule_one(0.0)
-        assert isinstance(decision, BindInstruction)
+        assert isinstance(decision, BindPodInstruction)
         assert decision.node_name in best
         cluster.scheduler.bound(decision)
         cluster.place(replace(each, metadata=decision.pod.metadata), decision.node_name)
@@ -56,24 +56,24 @@ def test_a_better_row_counts_again_once_it_is_allowed():
     """Its score need not rise for that: the pod that kept others away may have asked for nothing."""
     scores, fits = np.array([9, 7, 7]), np.array([True, True, True])
     best, chance = BestNodeTracker(scores, fits), random.Random(1)
-    assert best.pick(chance, lambda row: row != 0) is None
-    best.restrict_to(np.array([1, 2]))
-    assert best.pick(chance, lambda row: row != 0) in (1, 2)
+    assert best.pick_random_best_node(chance, lambda row: row != 0) is None
+    best.restrict_to_nodes(np.array([1, 2]))
+    assert best.pick_random_best_node(chance, lambda row: row != 0) in (1, 2)
     best.on_score_changed(0, 9, 9)
-    assert best.pick(chance, None) == 0
+    assert best.pick_random_best_node(chance, None) == 0
 
 
 def test_all_rows_with_the_highest_score_have_the_same_chance():
     scores, fits = np.array([7, 9, 9, 3, 9, 8]), np.array([True, True, True, True, False, True])
     best, chance = BestNodeTracker(scores, fits), random.Random(1)
-    found = Counter(best.pick(chance, None) for _ in range(1000))
+    found = Counter(best.pick_random_best_node(chance, None) for _ in range(1000))
     assert found.keys() == {1, 2}
     assert min(found.values()) > 400
     for row, score in ((1, 5), (5, 9), (3, 9), (2, 9)):
         before = scores.item(row)
         scores[row] = score
         best.on_score_changed(row, before, score)
-    found = Counter(best.pick(chance, lambda row: row != 5) for _ in range(1000))
+    found = Counter(best.pick_random_best_node(chance, lambda row: row != 5) for _ in range(1000))
     assert found.keys() == {2, 3}
     assert min(found.values()) > 400
 
@@ -89,5 +89,5 @@ def test_nodes_with_the_same_room_can_have_different_ports(seed):
         scheduler.pod_changed(None, each, 0.0)
         decisions.append(scheduler.schedule_one(0.0))
     first, plain, second = decisions
-    assert isinstance(second, BindInstruction)
+    assert isinstance(second, BindPodInstruction)
     assert first.node_name != second.node_name == plain.node_name

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.types.core_v1 import Pod
-from kube.apimachinery.errors import conflict, internal_error, service_unavailable, timeout
+from kube.apimachinery.errors import conflict, internal_error, service_unavailable, timeout_error
 from kube.client.errors import ConnectionFailedError
 from kube.scheduler.framework.status import Code
 from kube.scheduler.plugins.default_binder import DefaultBinder
@@ -32,7 +32,7 @@ class Failing:
         ([internal_error("x"), service_unavailable("x"), REFUSED], Code.SUCCESS, [0.01, 0.05, 0.25]),
         ([REFUSED] * 4, Code.ERROR, [0.01, 0.05, 0.25]),
         ([TAKEN], Code.ERROR, []),
-        ([timeout("x")], Code.UNKNOWN, []),
+        ([timeout_error("x")], Code.UNKNOWN, []),
         ([ConnectionFailedError("broken")], Code.UNKNOWN, []),
         ([internal_error("x"), TAKEN], Code.UNKNOWN, [0.01]),
     ],

@@ -16,9 +16,9 @@ from scheduler_objects import reasons
 
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.evaluation import REJECTED
-from kube.scheduler.framework.diagnosis import Diagnosis, FitError, Rejection
+from kube.scheduler.framework.diagnosis import Diagnosis, FitError, NodeRejection
 from kube.scheduler.schedule_one import SchedulingCycle
-from kube.scheduler.scheduler import BindInstruction
+from kube.scheduler.scheduler import BindPodInstruction
 from tests.scheduler.comparer import differences
 
 SEEDS = 1000 if os.environ.get("HYPOTHESIS_PROFILE") == "search" else 30
@@ -99,12 +99,12 @@ def test_pods_go_to_one_of_the_best_nodes_or_get_every_reason(seed):
         decision = cluster.scheduler.schedule_one(0.0)
         assert decision.pod is each
         cluster.scheduler.queue.delete(each.metadata.uid)
-        if isinstance(decision, BindInstruction):
+        if isinstance(decision, BindPodInstruction):
             assert found.totals[decision.node_name] == max(found.totals.values())
             cluster.place(each, decision.node_name)
         else:
             assert not found.totals
-            rejections = [Rejection(status, [name]) for name, status in found.rejected.items()]
+            rejections = [NodeRejection(status, [name]) for name, status in found.rejected.items()]
             assert reasons(decision) == str(FitError(len(cluster.nodes), Diagnosis(rejections)))
         cluster.change()
 
@@ -123,7 +123,7 @@ def test_pods_get_the_volumes_and_devices_of_the_description(seed):
         decision = scheduler.schedule_one(0.0)
         assert decision.pod is each
         scheduler.queue.delete(each.metadata.uid)
-        assert isinstance(decision, BindInstruction) == bool(found.totals)
+        assert isinstance(decision, BindPodInstruction) == bool(found.totals)
         if found.totals:
             assert found.totals[decision.node_name] == max(found.totals.values())
             for model in MODELS.values():

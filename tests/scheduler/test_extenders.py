@@ -9,8 +9,8 @@ from scheduler_objects import node, pod
 
 from kube.api.types.core_v1 import PodStatus, Taint
 from kube.apimachinery.time import ZERO_TIME
-from kube.scheduler.extenders import Extender, ExtenderError, Extenders
-from kube.scheduler.preemption.candidates import Candidate
+from kube.scheduler.extenders import Extender, ExtenderError, SchedulerExtenderClients
+from kube.scheduler.preemption.candidates import PreemptionCandidate
 from kube.scheduler.scheduler import Scheduler
 
 
@@ -21,7 +21,7 @@ def extenders(answer, *, ignorable):
     configured = Extender(
         "http://x", filter_verb="f", preempt_verb="p", prioritize_verb="s", node_cache_capable=True
     )
-    return Extenders([msgspec.structs.replace(configured, ignorable=ignorable)], send)
+    return SchedulerExtenderClients([msgspec.structs.replace(configured, ignorable=ignorable)], send)
 
 
 def filtered(asked):
@@ -29,7 +29,9 @@ def filtered(asked):
 
 
 def preempted(asked):
-    return [each.node for each in asyncio.run(asked.preempt(pod(), [Candidate("a", (pod("old"),), 0)]))]
+    return [
+        each.node for each in asyncio.run(asked.preempt(pod(), [PreemptionCandidate("a", (pod("old"),), 0)]))
+    ]
 
 
 @pytest.mark.parametrize(
@@ -56,7 +58,9 @@ def test_an_extender_gets_nodes_with_a_zero_time():
     made = node("a")
     taint = Taint(key="k", effect="NoSchedule", time_added=ZERO_TIME)
     made = msgspec.structs.replace(made, spec=msgspec.structs.replace(made.spec, taints=(taint,)))
-    asyncio.run(Extenders([Extender("http://x", filter_verb="f")], send).filter(pod(), {"a": made}))
+    asyncio.run(
+        SchedulerExtenderClients([Extender("http://x", filter_verb="f")], send).filter(pod(), {"a": made})
+    )
     assert sent[0][0]["spec"]["taints"] == [{"key": "k", "effect": "NoSchedule", "timeAdded": None}]
 
 
@@ -75,7 +79,7 @@ def test_no_room_is_kept_for_a_pod_that_is_deleted_during_preemption():
         return msgspec.json.encode({"nodeNameToMetaVictims": chosen})
 
     configured = Extender("http://x", preempt_verb="p", node_cache_capable=True)
-    made = Scheduler(random.Random(1), extenders=Extenders([configured], send))
+    made = Scheduler(random.Random(1), extenders=SchedulerExtenderClients([configured], send))
     made.node_changed(None, node("a"), 0.0)
     made.pod_changed(None, pod("old", {"cpu": 3}, node_name="a"), 0.0)
     made.pod_changed(None, important, 0.0)
@@ -99,7 +103,7 @@ def test_a_node_that_fills_up_while_an_extender_is_asked_is_not_chosen(verb, nom
         return msgspec.json.encode({"nodenames": names})
 
     configured = Extender("http://x", filter_verb="f", prioritize_verb="s", weight=1, node_cache_capable=True)
-    made = Scheduler(random.Random(1), extenders=Extenders([configured], send))
+    made = Scheduler(random.Random(1), extenders=SchedulerExtenderClients([configured], send))
     for name in ("a", "b", "c"):
         made.node_changed(None, node(name), 0.0)
     made.pod_changed(None, new, 0.0)

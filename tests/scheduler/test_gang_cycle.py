@@ -20,7 +20,7 @@ from kube.api.types.scheduling_v1beta1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
 from kube.scheduler.framework.events import NODE_ADD
-from kube.scheduler.scheduler import BindInstruction, FailureInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler, SchedulingFailureReport
 from tests.scheduler.comparer import differences
 
 UNSCHEDULABLE = "pod group is unschedulable"
@@ -71,10 +71,10 @@ class Place:
         self.now += 20.0
         failures = []
         while (found := self.core.schedule_one(self.now)) is not None:
-            if isinstance(found, FailureInstruction):
+            if isinstance(found, SchedulingFailureReport):
                 failures.append(found)
                 continue
-            assert isinstance(found, BindInstruction)
+            assert isinstance(found, BindPodInstruction)
             self.core.on_bound(found)
             self.put(replace(found.pod, spec=replace(found.pod.spec, node_name=found.node_name)))
         for failed in failures:
@@ -264,7 +264,7 @@ def test_a_gang_waits_for_the_end_of_its_victims():
     place.put(new)
     failed = place.core.schedule_one(20.0)
     assert [failed.victims, failed.nominated] == [(old,), "n0"]
-    place.core.queue.move_all(NODE_ADD, None, node("x"), 40.0)
+    place.core.queue.requeue_pods_for_event(NODE_ADD, None, node("x"), 40.0)
     assert place.core.schedule_one(40.0) is None, "the deletion has not begun"
     target = PodCondition(type="DisruptionTarget", status="True", reason="PreemptionByScheduler")
     leaving = replace(

@@ -7,17 +7,17 @@ from msgspec.structs import replace
 from scheduler_objects import node, pod, reasons
 
 from kube.api.types.core_v1 import PodStatus, Toleration
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unschedulable
 from kube.scheduler.instructions import (
     NOTE_LIMIT,
-    BindInstruction,
-    FailureInstruction,
+    BindPodInstruction,
+    SchedulingFailureReport,
     truncate_event_message,
 )
 from kube.scheduler.plugins.registry import IN_TREE
-from kube.scheduler.queue.queued_pod import QueuePart
+from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.scheduler import Scheduler
 
 
@@ -31,7 +31,7 @@ def scheduler():
 def waiting(scheduler, each, now=0.0):
     scheduler.pod_changed(None, each, now)
     failed = scheduler.schedule_one(now)
-    assert isinstance(failed, FailureInstruction)
+    assert isinstance(failed, SchedulingFailureReport)
     return failed
 
 
@@ -48,7 +48,7 @@ def test_its_own_condition_does_not_queue_a_pod(scheduler):
     failed = waiting(scheduler, each)
     written = replace(each, status=PodStatus(conditions=(failed.condition,)))
     scheduler.pod_changed(each, written, 20.0)
-    assert place(scheduler, each) is QueuePart.UNSCHEDULABLE
+    assert place(scheduler, each) is SubQueueName.UNSCHEDULABLE
 
 
 def test_the_same_condition_is_not_written_again(scheduler):
@@ -77,7 +77,7 @@ def test_only_what_may_help_queues_a_pod(scheduler, new, queued):
     each = pod(requests={"cpu": "2"})
     waiting(scheduler, each)
     scheduler.node_changed(node("n", {"cpu": "1"}), new, 20.0)
-    assert place(scheduler, each) is (QueuePart.ACTIVE if queued else QueuePart.UNSCHEDULABLE)
+    assert place(scheduler, each) is (SubQueueName.ACTIVE if queued else SubQueueName.UNSCHEDULABLE)
 
 
 def test_a_pod_that_goes_makes_room(scheduler):
@@ -85,7 +85,7 @@ def test_a_pod_that_goes_makes_room(scheduler):
     scheduler.pod_changed(None, bound(first), 0.0)
     waiting(scheduler, second)
     scheduler.pod_changed(bound(first), replace(bound(first), status=PodStatus(phase="Succeeded")), 20.0)
-    assert isinstance(scheduler.schedule_one(20.0), BindInstruction)
+    assert isinstance(scheduler.schedule_one(20.0), BindPodInstruction)
 
 
 def test_a_toleration_that_was_added_queues_the_pod():
@@ -95,7 +95,7 @@ def test_a_toleration_that_was_added_queues_the_pod():
     waiting(made, each)
     tolerant = replace(each, spec=replace(each.spec, tolerations=(Toleration(operator="Exists"),)))
     made.pod_changed(each, tolerant, 20.0)
-    assert isinstance(made.schedule_one(20.0), BindInstruction)
+    assert isinstance(made.schedule_one(20.0), BindPodInstruction)
 
 
 def test_a_failed_binding_frees_the_room_and_backs_off(scheduler):
@@ -104,7 +104,7 @@ def test_a_failed_binding_frees_the_room_and_backs_off(scheduler):
     bind = scheduler.schedule_one(0.0)
     failed = scheduler.on_bind_failed(bind, Status(Code.ERROR, ("the wind",)), 0.0)
     assert (failed.is_error, failed.condition.reason, failed.note) == (True, "SchedulerError", "the wind")
-    assert place(scheduler, each) is QueuePart.BACKOFF
+    assert place(scheduler, each) is SubQueueName.BACKOFF
     assert scheduler.cache.columns.pod_count[0] == 0
 
 
@@ -130,7 +130,7 @@ def test_no_nodes_is_said_and_the_first_node_helps():
     made = Scheduler(random.Random(1))
     assert waiting(made, pod()).note == "no nodes available to schedule pods"
     made.node_changed(None, node("n"), 0.0)
-    assert isinstance(made.schedule_one(0.0), BindInstruction)
+    assert isinstance(made.schedule_one(0.0), BindPodInstruction)
 
 
 def test_long_notes_are_cut():
@@ -156,7 +156,7 @@ def test_a_pod_that_asks_for_too_much_waits_and_the_others_go_on(scheduler):
     absurd = waiting(scheduler, pod(requests={"memory": "50E", "cpu": "1E"}))
     assert reasons(absurd) == "0/1 nodes are available: 1 Insufficient cpu, 1 Insufficient memory."
     scheduler.pod_changed(None, pod(), 0.0)
-    assert isinstance(scheduler.schedule_one(0.0), BindInstruction)
+    assert isinstance(scheduler.schedule_one(0.0), BindPodInstruction)
 
 
 def test_a_pod_may_ask_for_more_resources_than_an_integer_has_bits(scheduler):
@@ -193,7 +193,7 @@ class WaitsForALabel:
         return self.status if self.gates else SUCCESS
 
     def events_to_register(self):
-        event = ClusterEvent(Resource.ASSIGNED_POD, Action.UPDATE_POD_LABEL)
+        event = ClusterEvent(Resource.ASSIGNED_POD, ActionType.UPDATE_POD_LABEL)
         return (ClusterEventWithHint(event, self._has_label),)
 
     def _has_label(self, _pod, _old, new):
@@ -217,4 +217,4 @@ def test_labels_of_placed_pods_that_change_while_no_pod_is_unschedulable_help(ga
     made.pod_changed(placed, replace(placed, metadata=replace(placed.metadata, labels={"a": "b"})), 0.0)
     if bind is not None:
         made.on_bind_failed(bind, unschedulable("no label").said_by(plugin.name), 0.0)
-    assert place(made, each) is (QueuePart.ACTIVE if gates else QueuePart.BACKOFF)
+    assert place(made, each) is (SubQueueName.ACTIVE if gates else SubQueueName.BACKOFF)

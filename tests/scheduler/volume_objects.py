@@ -24,7 +24,7 @@ from kube.api.types.core_v1 import (
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
-from kube.scheduler.scheduler import BindInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler
 
 ZONES = {"a": "north", "b": "south"}
 RWO = ("ReadWriteOnce",)
@@ -96,6 +96,6 @@ def placed(core, *claims, **sources):
     found = core.schedule_one(0.0)
     return (
         found.node_name
-        if isinstance(found, BindInstruction)
+        if isinstance(found, BindPodInstruction)
         else reasons(found).removeprefix("0/2 nodes are available: ")
     )

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 import kube
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Pod
 from kube.simulation import LoopClock, run
 from tests.e2e.harness import REPOSITORY
@@ -80,7 +80,7 @@ async def test_a_wrong_guess_names_the_right_spelling(cluster, c):
 
 
 def test_every_kind_has_the_hints_and_completion_does_not_offer_them():
-    for resource in builtin_table():
+    for resource in build_builtin_resource_table():
         with pytest.raises(AttributeError, match=r"use \.api_version"):
             _ = resource.type.apiVersion
     assert {"name", "apiVersion", "metadata"} & set(dir(Pod())) == {"metadata"}

@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 import kube
-from kube.api.resources import ResourceTable, builtin_table
+from kube.api.resources import ResourceTable, build_builtin_resource_table
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.clock import SystemClock
@@ -40,7 +40,7 @@ async def test_an_open_file_is_applied_unless_it_is_at_its_end(cluster, opened):
 
 async def credential_of(output):
     config = ExecConfig(command=sys.executable, api_version=VERSION, args=("-c", f"print({output!r})"))
-    return await ExecPlugin(Connection(server="https://127.0.0.1"), config, SystemClock()).credential()
+    return await ExecPlugin(Connection(server="https://127.0.0.1"), config, SystemClock()).get_credential()
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ class OldConfigMap(ApiStruct, frozen=True, kw_only=True, rename="camel"):
 @pytest.fixture
 async def older(cluster):
     """A client to which the server is newer: it lacks a field of ConfigMaps, and the kind Lease."""
-    rows = [row for row in builtin_table() if row.kind != "Lease"]
+    rows = [row for row in build_builtin_resource_table() if row.kind != "Lease"]
     old = f"{__name__}:OldConfigMap"
     table = ResourceTable(
         replace(row, type_reference=old) if row.kind == "ConfigMap" else row for row in rows

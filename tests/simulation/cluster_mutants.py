@@ -16,8 +16,8 @@ MUTANTS = (
     _mutant(
         "pod-queued-while-it-is-bound",
         "scheduler/event_handlers.py",
-        "        elif self._cache.get(uid) is not None:\n            self._queue.update_in_flight(",
-        "        elif False:\n            self._queue.update_in_flight(",
+        "        elif self._cache.get(uid) is not None:\n            self._queue.update_in_flight_pod(",
+        "        elif False:\n            self._queue.update_in_flight_pod(",
         "no handler raises: a pod is patched while it is being bound",
     ),
     _mutant(
@@ -44,7 +44,8 @@ MUTANTS = (
     _mutant(
         "room-of-ended-pods-wakes-nobody",
         "scheduler/event_handlers.py",
-        "            self._cache.remove_pod(uid)\n            self._queue.move_all(ASSIGNED_POD_DELETE, pod, None, now)\n",
+        "            self._cache.remove_pod(uid)\n"
+        "            self._queue.requeue_pods_for_event(ASSIGNED_POD_DELETE, pod, None, now)\n",
         "            self._cache.remove_pod(uid)\n",
         "the cluster converges once faults stop",
     ),
@@ -87,8 +88,8 @@ MUTANTS = (
     _mutant(
         "broken-watch-resumed-from-now",
         "client/cache/reflector.py",
-        "        return WatchObjects(self.resource_version, seconds, after)",
-        '        return WatchObjects("" if self.synced else self.resource_version, seconds, after)',
+        "        return StartWatchInstruction(self.resource_version, seconds, after)",
+        '        return StartWatchInstruction("" if self.synced else self.resource_version, seconds, after)',
         "every cache equals a newly built one",
     ),
     _mutant(
@@ -238,7 +239,7 @@ MUTANTS = (
     _mutant(
         "time-to-live-never-ends",
         "controllers/ttlafterfinished.py",
-        "    return own_key(old, new) if new is not None and expires_at(new) is not None else ()\n",
+        "    return own_key(old, new) if new is not None and get_job_expiry_time(new) is not None else ()\n",
         "    return ()\n",
         "the cluster converges once faults stop",
         controller="ttl-after-finished",
@@ -246,7 +247,8 @@ MUTANTS = (
     _mutant(
         "ended-pods-keep-their-devices",
         "controllers/resourceclaim.py",
-        "        if new is None or _is_pod_done(new):\n            return resource_claim_keys(pod)\n",
+        "        if new is None or _is_pod_terminal_or_never_runs(new):\n"
+        "            return resource_claim_keys(pod)\n",
         "        if new is None:\n            return resource_claim_keys(pod)\n",
         "the cluster converges once faults stop",
         controller="resourceclaim",

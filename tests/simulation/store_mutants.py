@@ -264,8 +264,8 @@ MUTANTS = (
     Mutant(
         "bookmark-ahead-of-its-events",
         "store/mvcc/watchable.py",
-        "self._deliver(watch, WatchBatch((), self.kv.revision))",
-        "self._deliver(watch, WatchBatch((), self.kv.revision + 1))",
+        "self._deliver_batch(watch, WatchBatch((), self.kv.revision))",
+        "self._deliver_batch(watch, WatchBatch((), self.kv.revision + 1))",
         "watch: bookmarkable",
     ),
     Mutant(
@@ -299,11 +299,11 @@ MUTANTS = (
     Mutant(
         "watch-left-behind-by-a-snapshot",
         "etcd/member/standalone.py",
-        "    def state_replaced(self, member: Member) -> None:\n"
-        "        self._proposals.retry_older_terms(member.applied_term)\n"
+        "    def on_snapshot_installed(self, member: Member) -> None:\n"
+        "        self._proposals.retry_proposals_from_older_terms(member.applied_term)\n"
         "        self.subscriptions.move_to_member(member.machine.watches)",
-        "    def state_replaced(self, member: Member) -> None:\n"
-        "        self._proposals.retry_older_terms(member.applied_term)",
+        "    def on_snapshot_installed(self, member: Member) -> None:\n"
+        "        self._proposals.retry_proposals_from_older_terms(member.applied_term)",
         "watch: reliable",
     ),
     # ---- leases

@@ -11,7 +11,7 @@ import pytest
 
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
-from kube.store.member import Input, Member, Prune, Tick
+from kube.store.member import Input, Member, PruneCompactedBatch, Tick
 from tests.clock import FakeClock
 
 
@@ -69,7 +69,7 @@ class Cluster:
         for _ in range(count):
             for voter, member in tuple(self.members.items()):
                 if voter not in self.paused and self.members.get(voter) is member:
-                    member.handle([Tick(), Prune()])
+                    member.handle([Tick(), PruneCompactedBatch()])
             await self.settle()
 
     async def until(self, condition: Callable[[], bool], ticks: int = 200) -> None:

@@ -32,8 +32,8 @@ from kube.store.kv import (
     SortTarget,
     Txn,
     TxnResult,
+    build_optimistic_put_txn,
     optimistic_delete_txn,
-    optimistic_put_txn,
 )
 from kube.store.requests import (
     Compact,
@@ -367,7 +367,7 @@ def test_optimistic_requests_do_what_their_txns_do(
     requests: list, key: bytes, value: bytes, revision: int
 ) -> None:
     pairs: list[tuple[object, Txn]] = [
-        (OptimisticPut(key, value, revision), optimistic_put_txn(key, value, revision)),
+        (OptimisticPut(key, value, revision), build_optimistic_put_txn(key, value, revision)),
     ]
     if revision:
         pairs.append((OptimisticDelete(key, revision), optimistic_delete_txn(key, revision)))
@@ -463,17 +463,17 @@ def test_a_key_that_a_txn_writes_twice_ends_as_it_was_written_last(
     made = machine(Put(b"a", b"1"))
     live: list[Event] = []
     watch = made.watches.watch(b"a", b"", 0, (), lambda batch: live.extend(batch.events))
-    made.watches.catch_up(watch, 10)
+    made.watches.deliver_missed_events(watch, 10)
     assert isinstance(made.apply(txn), TxnResult)
-    made.watches.collect_events()
-    made.watches.flush()
+    made.watches.queue_journal_as_watch_events()
+    made.watches.deliver_collected_events()
     restored = StateMachine.restore(made.snapshot(), lambda: 0.0)
     for each in (made, restored):
         assert each.kv.live.get(b"a") == now
         assert [kv.value for kv in each.range(Range(b"a", revision=2)).kvs] == [b"1"]
         read: list[Event] = []
         history = each.watches.watch(b"a", b"", 3, (), lambda batch, read=read: read.extend(batch.events))
-        each.watches.catch_up(history, 10)
+        each.watches.deliver_missed_events(history, 10)
         for found in (live, read):
             assert [(event.kv.value, event.prev_kv and event.prev_kv.value) for event in found] == events
     assert made.hash_kv() == restored.hash_kv()

@@ -62,7 +62,7 @@ DATA = [
 
 @pytest.mark.parametrize("data", DATA, ids=lambda data: type(data).__name__)
 def test_the_data_of_an_entry_is_decoded_as_it_was(data: object) -> None:
-    assert codec.decode_data(codec.encode_data(data)) == data
+    assert codec.decode_entry_payload(codec.encode_entry_payload(data)) == data
     entry = Entry(3, 4, data, 99)
     assert codec.decode_entries(codec.encode_entries([entry, entry])) == [entry, entry]
 
@@ -74,17 +74,23 @@ def test_every_request_that_can_be_in_the_log_is_tried() -> None:
 
 @pytest.mark.parametrize(
     "encoded",
-    [b"", b"\xc1", codec.encode_data(Put(b"k", b"v"))[:-1], msgspec.msgpack.encode(["Drop", b"k"]), b"\x90"],
+    [
+        b"",
+        b"\xc1",
+        codec.encode_entry_payload(Put(b"k", b"v"))[:-1],
+        msgspec.msgpack.encode(["Drop", b"k"]),
+        b"\x90",
+    ],
     ids=["empty", "garbage", "cut", "unknown request", "nothing"],
 )
 def test_malformed_data_is_refused(encoded: bytes) -> None:
     with pytest.raises(CodecError):
-        codec.decode_data(encoded)
+        codec.decode_entry_payload(encoded)
 
 
 def test_data_without_an_encoding_is_refused() -> None:
     with pytest.raises(CodecError, match="object"):
-        codec.encode_data(object())
+        codec.encode_entry_payload(object())
     with pytest.raises(CodecError):
         codec.encode_entries([Entry(1, 1, object())])
 

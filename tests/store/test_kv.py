@@ -111,7 +111,7 @@ def test_only_errors_about_possibly_applied_writes_say_so() -> None:
 
 
 def test_the_optimistic_requests_equal_txns() -> None:
-    txn = kv.optimistic_put_txn(b"k", b"v", 7, 3, "note")
+    txn = kv.build_optimistic_put_txn(b"k", b"v", 7, 3, "note")
     assert txn.success == (kv.Put(b"k", b"v", 3, note="note"),)
     assert txn.failure == (kv.Range(b"k"),)
     assert [(each.target, each.result, each.operand) for each in txn.compares] == [

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 import pytest
 
 from kube.store.kv import Put
-from kube.store.member import Campaign, Member, MemberConfig, sync_and_resume
-from kube.store.proposals import PendingProposals, Proposal
+from kube.store.member import Member, MemberConfig, StartElection, fsync_and_resume_member
+from kube.store.proposals import PendingProposal, PendingProposals
 from kube.store.raft.config import Config
 from kube.store.raft.messages import (
     AppendEntries,
@@ -19,8 +19,8 @@ from kube.store.raft.messages import (
     VoteResponse,
 )
 from kube.store.transport import Inbox
-from kube.store.wal.segment import Identity
-from kube.store.wal.storage import WalStorage, first_snapshot
+from kube.store.wal.segment import WalIdentity
+from kube.store.wal.storage import WalStorage, build_bootstrap_snapshot
 from kube.store.wal.syncer import InlineSyncer
 from tests.clock import FakeClock
 from tests.store.wal.conftest import SMALL, MemoryDisk
@@ -57,7 +57,7 @@ class World:
         self.wire = Wire()
         self.proposals = PendingProposals(lambda _: None)
         self.storage = WalStorage.create(
-            self.disk, Identity(1, 1), random.Random(1), first_snapshot(voters), SMALL
+            self.disk, WalIdentity(1, 1), random.Random(1), build_bootstrap_snapshot(voters), SMALL
         )
         self.member = self.begin()
 
@@ -75,19 +75,19 @@ class World:
     async def do(self, *inputs: object) -> list[Message]:
         """Returns the number of sent messages."""
         if self.member.handle(inputs):  # type: ignore[arg-type]
-            await sync_and_resume(self.member, InlineSyncer())
+            await fsync_and_resume_member(self.member, InlineSyncer())
         return self.wire.taken()
 
     async def lead(self) -> None:
-        await self.do(Campaign())
+        await self.do(StartElection())
         await self.do(VoteResponse(1, 2, 1, rejected=False))
         for peer in (2, 3):
             await self.do(AppendResponse(1, peer, 1, self.storage.last_index()))
         assert self.member.leads
 
-    def proposal(self, key: bytes) -> Proposal:
+    def proposal(self, key: bytes) -> PendingProposal:
         future = asyncio.get_running_loop().create_future()
-        proposal = Proposal(Put(key, b"v"), 10, None, future, 100)
+        proposal = PendingProposal(Put(key, b"v"), 10, None, future, 100)
         proposal.owner = self.member
         return proposal
 
@@ -104,7 +104,7 @@ async def test_a_follower_acknowledges_and_applies_entries_only_after_they_are_o
     assert world.member.handle([APPEND])
     assert world.wire.taken() == []
     assert world.member.applied_index == 0
-    await sync_and_resume(world.member, InlineSyncer())
+    await fsync_and_resume_member(world.member, InlineSyncer())
     assert [type(message) for message in world.wire.taken()] == [AppendResponse]
     assert world.member.machine.kv.live[b"k"].value == b"v"
 
@@ -112,9 +112,9 @@ async def test_a_follower_acknowledges_and_applies_entries_only_after_they_are_o
 async def test_a_vote_is_on_disk_before_it_is_sent(world: World) -> None:
     assert world.member.handle([RequestVote(1, 3, 1, 0, 0)])
     assert world.wire.taken() == []
-    await sync_and_resume(world.member, InlineSyncer())
+    await fsync_and_resume_member(world.member, InlineSyncer())
     assert [(message.to, message.rejected) for message in world.wire.taken()] == [(3, False)]  # type: ignore[union-attr]
-    after = WalStorage.open(world.disk.copy(), Identity(1, 1), random.Random(1), SMALL)
+    after = WalStorage.open(world.disk.copy(), WalIdentity(1, 1), random.Random(1), SMALL)
     assert (after.hard_state.term, after.hard_state.vote) == (1, 3)
 
 
@@ -124,7 +124,7 @@ async def test_a_leader_sends_its_appends_while_its_own_disk_syncs(world: World)
     proposal = world.proposal(b"k")
     assert world.member.handle([proposal])
     assert {message.to for message in world.wire.taken() if type(message) is AppendEntries} == {2, 3}
-    await sync_and_resume(world.member, InlineSyncer())
+    await fsync_and_resume_member(world.member, InlineSyncer())
     assert not proposal.future.done()
     await world.do(AppendResponse(1, 2, 1, world.storage.last_index()))
     assert (await proposal.future).revision == 2
@@ -138,12 +138,12 @@ async def test_committed_entries_do_not_wait_for_new_ones(world: World) -> None:
     assert world.member.handle([committed, second])
     assert first.future.done()
     assert not second.future.done()
-    await sync_and_resume(world.member, InlineSyncer())
+    await fsync_and_resume_member(world.member, InlineSyncer())
 
 
 async def test_one_sync_covers_all_entries_that_arrived_during_another_one() -> None:
     world = World((1,))
-    await world.do(Campaign())
+    await world.do(StartElection())
     syncs = 0
 
     def count(what: str) -> bool:
@@ -168,11 +168,11 @@ async def test_many_entries_are_applied_in_portions_after_a_start(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     world = World((1,))
-    await world.do(Campaign())
+    await world.do(StartElection())
     for number in range(30):
         await world.do(*(world.proposal(b"k%d" % (number * 10 + each)) for each in range(10)))
     world.storage.close()
-    world.storage = WalStorage.open(world.disk, Identity(1, 1), random.Random(1), SMALL)
+    world.storage = WalStorage.open(world.disk, WalIdentity(1, 1), random.Random(1), SMALL)
     monkeypatch.setattr("kube.store.member.APPLY_BATCH_SIZE", 50)
     member = world.begin()
     member.raft.config = Config(id=1, max_entries_per_ready=20)
@@ -181,7 +181,7 @@ async def test_many_entries_are_applied_in_portions_after_a_start(
     while unsettled:
         turns += 1
         before = member.applied_index
-        unsettled = member.resume_after_sync()
+        unsettled = member.resume_after_storage_sync()
         assert member.applied_index - before <= 70
     assert turns >= 4
     assert len(member.machine.kv.live) >= 290  # the next leader commits the last entries

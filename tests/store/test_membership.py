@@ -16,9 +16,9 @@ from kube.store.errors import (
 )
 from kube.store.membership import (
     MemberTable,
+    build_initial_members,
     cluster_id,
-    initial_members,
-    member_id,
+    compute_member_id,
     to_noop_change,
 )
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfChangeType
@@ -178,16 +178,21 @@ def test_no_history_of_changes_breaks_the_table(
 
 def test_ids_depend_on_urls_token_and_the_time_of_adding() -> None:
     urls = ("http://a:1", "http://b:1")
-    assert member_id(urls, "t") == member_id(reversed(urls), "t")
-    ids = {member_id(urls, "t"), member_id(urls, "u"), member_id(urls[:1], "t"), member_id(urls, "t", 7)}
+    assert compute_member_id(urls, "t") == compute_member_id(reversed(urls), "t")
+    ids = {
+        compute_member_id(urls, "t"),
+        compute_member_id(urls, "u"),
+        compute_member_id(urls[:1], "t"),
+        compute_member_id(urls, "t", 7),
+    }
     assert len(ids) == 4
     assert all(0 < id_ < 1 << 64 for id_ in ids)
     assert cluster_id([1, 2]) == cluster_id([2, 1]) != cluster_id([1, 3])
 
 
 def test_the_initial_cluster_gives_every_member_the_same_ids() -> None:
-    one = initial_members(parse_initial_cluster("a=http://h:1,b=http://h:2,b=http://h:3"), "t")
-    other = initial_members(parse_initial_cluster("b=http://h:3,a=http://h:1,b=http://h:2"), "t")
+    one = build_initial_members(parse_initial_cluster("a=http://h:1,b=http://h:2,b=http://h:3"), "t")
+    other = build_initial_members(parse_initial_cluster("b=http://h:3,a=http://h:1,b=http://h:2"), "t")
     assert one == other
     assert [len(each.peer_urls) for each in one] in ([1, 2], [2, 1])
     assert not any(each.name for each in one)

@@ -6,18 +6,18 @@ import pytest
 
 from kube.store.errors import RequestTimeoutError
 from kube.store.kv import Put
-from kube.store.proposals import PendingProposals, Proposal
+from kube.store.proposals import PendingProposal, PendingProposals
 
 
 class Table(PendingProposals):
     def __init__(self) -> None:
-        self.again: list[Proposal] = []
+        self.again: list[PendingProposal] = []
         super().__init__(self.again.append)
 
-    def take(self, count: int, term: int, first: int) -> list[Proposal]:
+    def take(self, count: int, term: int, first: int) -> list[PendingProposal]:
         loop = asyncio.get_running_loop()
-        proposals = [Proposal(Put(b"k", b""), 1, None, loop.create_future(), 10) for _ in range(count)]
-        self.record_appended(proposals, term, first)
+        proposals = [PendingProposal(Put(b"k", b""), 1, None, loop.create_future(), 10) for _ in range(count)]
+        self.record_log_positions(proposals, term, first)
         return proposals
 
 
@@ -40,9 +40,9 @@ async def test_an_entry_of_a_newer_term_shows_which_older_proposals_are_lost() -
     table = Table()
     old = table.take(2, term=3, first=7)
     (new,) = table.take(1, term=4, first=8)
-    table.retry_older_terms(3)
+    table.retry_proposals_from_older_terms(3)
     assert table.again == []
-    table.retry_older_terms(4)
+    table.retry_proposals_from_older_terms(4)
     assert table.again == old
     assert [proposal.term for proposal in old] == [0, 0]
     assert table.pending == {(4, 8): new}
@@ -50,9 +50,9 @@ async def test_an_entry_of_a_newer_term_shows_which_older_proposals_are_lost() -
 
 async def test_a_restarted_member_that_applies_old_terms_again_decides_nothing() -> None:
     table = Table()
-    table.retry_older_terms(5)
+    table.retry_proposals_from_older_terms(5)
     table.take(1, term=6, first=9)
-    table.retry_older_terms(2)
+    table.retry_proposals_from_older_terms(2)
     assert table.again == []
 
 

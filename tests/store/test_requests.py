@@ -14,7 +14,7 @@ from kube.store.errors import (
     ValueProvidedError,
 )
 from kube.store.kv import Compare, CompareResult, CompareTarget, DeleteRange, Put, Range, Txn
-from kube.store.requests import check_put, check_txn, has_writes, request_size, without_notes
+from kube.store.requests import check_put, check_txn, has_writes, request_size, without_put_notes
 
 
 def compare(key: bytes) -> Compare:
@@ -141,7 +141,7 @@ def test_no_note_enters_the_log() -> None:
         (Put(b"a", b"1", note=note), Range(b"a"), Txn(failure=(Put(b"b", b"2", note=nested_note),))),
     )
     notes: dict[bytes, object] = {}
-    stripped = without_notes(txn, notes)
+    stripped = without_put_notes(txn, notes)
     assert notes == {b"a": note, b"b": nested_note}
     assert stripped == Txn((compare(b"a"),), (A, Range(b"a"), Txn(failure=(Put(b"b", b"2"),))))
     msgspec.msgpack.encode(stripped)
@@ -150,7 +150,7 @@ def test_no_note_enters_the_log() -> None:
 def test_a_txn_without_notes_is_not_copied() -> None:
     txn = Txn(success=(A, Txn(success=(B,))))
     notes: dict[bytes, object] = {}
-    assert without_notes(txn, notes) is txn
+    assert without_put_notes(txn, notes) is txn
     assert notes == {}
 
 

@@ -9,7 +9,7 @@ from kube.store.errors import SlowWatcherError, StoppedError, WatchCanceledError
 from kube.store.kv import WatchBatch
 from kube.store.mvcc.kvstore import KVStore
 from kube.store.mvcc.watchable import WatchableStore
-from kube.store.subscriptions import BufferedStream, SinkStream, Subscription, Subscriptions
+from kube.store.subscriptions import BufferedWatchStream, SinkWatchHandle, Subscription, Subscriptions
 
 
 class World:
@@ -23,12 +23,12 @@ class World:
         for _ in range(count):
             self.kv.revision += 1
             self.kv.put(b"k", bytes(size), 0)
-            self.store.collect_events()
-            self.store.flush()
+            self.store.queue_journal_as_watch_events()
+            self.store.deliver_collected_events()
 
-    def open(self) -> BufferedStream:
+    def open(self) -> BufferedWatchStream:
         subscription = Subscription(b"k", b"", 0, filters=(), progress_notify=False, sink=None)
-        stream = BufferedStream(subscription, self.subscriptions.remove)
+        stream = BufferedWatchStream(subscription, self.subscriptions.remove)
         self.subscriptions.add(subscription)
         subscription.catch_up()
         return stream
@@ -82,8 +82,8 @@ async def test_a_batch_that_is_larger_than_the_buffer_is_delivered(monkeypatch: 
     for _ in range(10):
         world.kv.revision += 1
         world.kv.put(b"k", b"", 0)
-        world.store.collect_events()
-    world.store.flush()
+        world.store.queue_journal_as_watch_events()
+    world.store.deliver_collected_events()
     assert len((await stream.next()).events) == 10
 
 
@@ -125,14 +125,14 @@ async def test_a_reader_that_is_cancelled_loses_nothing() -> None:
 async def test_a_stream_with_a_sink_is_not_read() -> None:
     subscription = Subscription(b"k", b"", 0, filters=(), progress_notify=False, sink=lambda _: None)
     with pytest.raises(RuntimeError, match="sink"):
-        await SinkStream(subscription, lambda _: None).next()
+        await SinkWatchHandle(subscription, lambda _: None).next()
 
 
 async def test_a_watch_that_ends_during_a_move_is_not_moved() -> None:
     world = World()
     world.put()
     home = WatchableStore(world.kv)
-    streams: list[SinkStream] = []
+    streams: list[SinkWatchHandle] = []
     for _ in range(2):
         subscription = Subscription(
             b"k",
@@ -143,7 +143,7 @@ async def test_a_watch_that_ends_during_a_move_is_not_moved() -> None:
             sink=lambda _: [stream.cancel() for stream in streams[1:]],
         )
         world.subscriptions.add(subscription)
-        streams.append(SinkStream(subscription, world.subscriptions.remove))
+        streams.append(SinkWatchHandle(subscription, world.subscriptions.remove))
     world.subscriptions.move_to_member(home)
     assert len(world.subscriptions) == 1
     streams[0].cancel()

@@ -91,9 +91,9 @@ class World:
         machine = self.replicas[which]
         while self.applied[which] < until:
             machine.apply(self.log[self.applied[which]])
-            machine.watches.collect_events()
+            machine.watches.queue_journal_as_watch_events()
             self.applied[which] += 1
-        machine.watches.flush()
+        machine.watches.deliver_collected_events()
 
     def propose(self, request: Request, batch: int) -> None:
         """The model applies the request immediately. The replica that serves the subscriptions applies it

@@ -1,7 +1,7 @@
 """Messages within a process are passed by reference, and their sender is told about lost ones."""
 
 from kube.store.raft.messages import AppendEntries, Entry, Heartbeat, InstallSnapshot, Snapshot
-from kube.store.transport import Delivery, InProcessTransport, PeerUnreachable, SnapshotReported
+from kube.store.transport import Delivery, InProcessTransport, PeerUnreachable, SnapshotDeliveryReport
 
 
 class Box:
@@ -45,7 +45,7 @@ def test_the_sender_is_told_the_result_of_every_snapshot() -> None:
     transport.send([InstallSnapshot(2, 1, 1, Snapshot())])
     transport.detach(2)
     transport.send([InstallSnapshot(2, 1, 1, Snapshot())])
-    assert one.messages == [SnapshotReported(2, True), SnapshotReported(2, False)]
+    assert one.messages == [SnapshotDeliveryReport(2, True), SnapshotDeliveryReport(2, False)]
 
 
 def test_reports_for_a_stopped_sender_are_dropped() -> None:

@@ -13,10 +13,10 @@ from kube.tracing import exporter
 from kube.tracing.configuration import read
 from kube.tracing.context import SpanContext
 from kube.tracing.environment import ExportSettings, read_export_settings
-from kube.tracing.exporter import MAX_SPANS, Exporter
-from kube.tracing.receivers import _parse_retry_after, create_receiver
+from kube.tracing.exporter import MAX_SPANS, SpanExporter
+from kube.tracing.receivers import _parse_retry_after, create_span_receiver
 from kube.tracing.tracer import Span
-from kube.tracing.tracing import Tracing
+from kube.tracing.tracing import ClusterTracing
 from tests.tracing.collector import Collector
 
 
@@ -28,7 +28,7 @@ def span(name: str = "GET") -> Span:
 async def exporting(collector: Collector, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(exporter, "DELAY", 0.0)
     metrics = Metrics()
-    made = Exporter(create_receiver(collector.url), metrics)
+    made = SpanExporter(create_span_receiver(collector.url), metrics)
     yield made, metrics
     await made.aclose()
 
@@ -42,7 +42,7 @@ async def test_what_a_receiver_gets(collector: Collector, exporting):
 
 
 async def test_a_receiver_for_grpc(grpc_collector: Collector):
-    made = Exporter(create_receiver(grpc_collector.url), Metrics())
+    made = SpanExporter(create_span_receiver(grpc_collector.url), Metrics())
     made.add(span())
     await made.aclose()
     assert [each.name for each in grpc_collector.spans] == ["GET"]
@@ -74,8 +74,8 @@ async def test_environment_variables(either: Collector, monkeypatch: pytest.Monk
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_HEADERS", "X-Scope-OrgID=team-a, authorization = Basic%20YQ==")
     monkeypatch.setenv("OTEL_EXPORTER_OTLP_COMPRESSION", "gzip")
     monkeypatch.setenv("OTEL_RESOURCE_ATTRIBUTES", "k8s.cluster.name=caf%C3%A9,service.name=other")
-    tracing = Tracing(either.url, SystemClock(), SeededRandom(1), Metrics())
-    with tracing.causes.tracer.trace("apiserver", "GET"):
+    tracing = ClusterTracing(either.url, SystemClock(), SeededRandom(1), Metrics())
+    with tracing.causes.tracer.trace_external_request("apiserver", "GET"):
         pass
     (found,) = await either.until(lambda: either.spans)
     await tracing.aclose()
@@ -116,7 +116,7 @@ async def test_a_retry_waits_as_long_as_the_receiver_asks(
 
     monkeypatch.setattr(exporter, "_wait_for_event_or_timeout", pause)
     either.retry_after = asked
-    made = Exporter(create_receiver(either.url), Metrics())
+    made = SpanExporter(create_span_receiver(either.url), Metrics())
     made.add(span())
     await either.until(lambda: either.spans)
     await made.aclose()
@@ -134,7 +134,7 @@ async def test_a_receiver_that_is_gone_costs_no_more_than_the_queue():
     metrics = Metrics()
     with socket() as refusing:
         refusing.bind(("127.0.0.1", 0))  # without `listen`, it refuses connections
-        made = Exporter(create_receiver(f"http://127.0.0.1:{refusing.getsockname()[1]}"), metrics)
+        made = SpanExporter(create_span_receiver(f"http://127.0.0.1:{refusing.getsockname()[1]}"), metrics)
         for _ in range(MAX_SPANS + 5):
             made.add(span())
         await made.aclose()

@@ -4,8 +4,8 @@ import pytest
 
 from kube.base.cause import CURRENT, CauseFactory, because
 from kube.base.chance import SeededRandom
-from kube.tracing.context import SpanContext, from_headers
-from kube.tracing.tracer import TRACE_SECONDS, SpanTracer, TracedCauses
+from kube.tracing.context import SpanContext, span_context_from_headers
+from kube.tracing.tracer import TRACE_SECONDS, SpanInheritingCauseFactory, SpanTracer
 from tests.clock import FakeClock
 
 TRACE, PARENT = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
@@ -16,7 +16,7 @@ class Rig:
         self.clock = FakeClock()
         self.spans = []
         self.tracer = SpanTracer(rate, self.spans.append, self.clock, SeededRandom(1))
-        self.causes = TracedCauses(self.tracer)
+        self.causes = SpanInheritingCauseFactory(self.tracer)
 
 
 @pytest.mark.parametrize(
@@ -34,16 +34,19 @@ class Rig:
     ],
 )
 def test_the_header_of_clients(header, context):
-    assert from_headers({"traceparent": header}) == context
+    assert span_context_from_headers({"traceparent": header}) == context
 
 
 def test_a_trace_follows_the_causes():
     rig = Rig()
-    with rig.tracer.trace("apiserver", "POST") as attributes:
+    with rig.tracer.trace_external_request("apiserver", "POST") as attributes:
         attributes["status"] = 201
         written_by = CURRENT.get()  # which a write stores, and its watch event brings to a controller
     rig.clock.advance(1)
-    with because(rig.causes.new("reconcile", written_by)), rig.tracer.span("controller", "Reconcile"):
+    with (
+        because(rig.causes.create_cause("reconcile", written_by)),
+        rig.tracer.span("controller", "Reconcile"),
+    ):
         pass
     post, reconcile = rig.spans
     assert post.attributes == {"status": 201}
@@ -54,10 +57,10 @@ def test_a_trace_follows_the_causes():
 
 def test_a_long_chain_of_causes_keeps_its_trace():
     rig = Rig()
-    with rig.tracer.trace("apiserver", "POST"):
+    with rig.tracer.trace_external_request("apiserver", "POST"):
         cause = CURRENT.get()
     for _ in range(50):
-        cause = rig.causes.new("step", cause)
+        cause = rig.causes.create_cause("step", cause)
     with because(cause), rig.tracer.span("controller", "Reconcile"):
         pass
     assert rig.spans[1].parent_id == rig.spans[0].context.span_id
@@ -65,14 +68,14 @@ def test_a_long_chain_of_causes_keeps_its_trace():
 
 def test_work_that_no_request_has_caused_is_not_traced():
     rig = Rig()
-    with because(CauseFactory().new("heartbeat")), rig.tracer.span("kubelet", "syncPod"):
+    with because(CauseFactory().create_cause("heartbeat")), rig.tracer.span("kubelet", "syncPod"):
         pass
     assert rig.spans == []
 
 
 def test_periodic_work_does_not_extend_a_trace_for_ever():
     rig = Rig()
-    with rig.tracer.trace("apiserver", "POST"):
+    with rig.tracer.trace_external_request("apiserver", "POST"):
         rig.clock.advance(TRACE_SECONDS + 1)
         with rig.tracer.span("kubelet", "syncPod"):
             pass
@@ -90,7 +93,7 @@ def test_periodic_work_does_not_extend_a_trace_for_ever():
 )
 def test_trusted_clients_decide_what_is_traced(rate, flags, trusted, expected):
     rig, headers = Rig(rate), {"traceparent": f"00-{TRACE}-{PARENT}-{flags}"}
-    with rig.tracer.trace("apiserver", "GET", headers=headers, trusted=trusted):
+    with rig.tracer.trace_external_request("apiserver", "GET", headers=headers, trusted=trusted):
         pass
     found = "none"
     for span in rig.spans:
@@ -102,13 +105,13 @@ def test_trusted_clients_decide_what_is_traced(rate, flags, trusted, expected):
 
 def test_a_trace_goes_on_in_another_process_and_ends_at_the_same_time():
     here, there = Rig(), Rig()
-    with here.tracer.trace("apiserver", "POST"):
+    with here.tracer.trace_external_request("apiserver", "POST"):
         headers = {**here.tracer.to_headers(CURRENT.get()), "other": "x"}
     there.clock.advance(TRACE_SECONDS - 1)
     with because(there.tracer.cause_from_headers(headers)), there.tracer.span("kubelet", "syncPod"):
         there.clock.advance(2)
         with (
-            there.tracer.trace(
+            there.tracer.trace_external_request(
                 "apiserver", "PUT", headers=there.tracer.to_headers(CURRENT.get()), trusted=True
             ),
             there.tracer.span("etcd", "Txn"),
@@ -122,13 +125,13 @@ def test_a_trace_goes_on_in_another_process_and_ends_at_the_same_time():
 def test_a_rate_is_a_part_of_all_traces():
     rig = Rig(0.25)
     for _ in range(2000):
-        with rig.tracer.trace("apiserver", "GET"):
+        with rig.tracer.trace_external_request("apiserver", "GET"):
             pass
     assert 440 < len(rig.spans) < 560
 
 
 def test_an_exception_is_the_error_of_its_span():
     rig = Rig()
-    with pytest.raises(ValueError, match="broken"), rig.tracer.trace("apiserver", "GET"):
+    with pytest.raises(ValueError, match="broken"), rig.tracer.trace_external_request("apiserver", "GET"):
         raise ValueError("broken")
     assert rig.spans[0].error == "broken"

@@ -13,10 +13,10 @@ from typing import Final, Self
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig
 from kube.actors.node.machine import KubeletNode
 from kube.apiserver.authentication.interface import NODE_PREFIX
-from kube.apiserver.loopback import Loopback
+from kube.apiserver.loopback import LoopbackBackend
 from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.testbench.spans import Span, parse_positive_duration
-from kube.base.clock import Clock, JumpingClock, LoopClock, StallGuard
+from kube.base.clock import AdvanceableClock, Clock, LoopClock, StallTolerantClock
 from kube.base.offload import has_pending_thread_calls
 
 IDLE_ITERATIONS: Final = 12
@@ -33,7 +33,7 @@ _ROUNDING: Final = 1e-6
 
 
 def require_clock_jump_support(
-    config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: Loopback
+    config: ClusterConfig, nodes: Mapping[str, KubeletNode], loopback: LoopbackBackend
 ) -> None:
     """Raises RuntimeError if the cluster has a component that does not support clock jumps."""
     runtimes = config.runtimes() | {node.config.runtime or config.runtime for node in nodes.values()}
@@ -51,18 +51,18 @@ def require_clock_jump_support(
 
 
 async def advance_clock(
-    clock: Clock, guard: Callable[[], StallGuard], loopback: Loopback, duration: Span
+    clock: Clock, guard: Callable[[], StallTolerantClock], loopback: LoopbackBackend, duration: Span
 ) -> datetime:
     """Implements ``Cluster.advance``. ``guard`` raises RuntimeError if the cluster is not running."""
     seconds = parse_positive_duration(duration, "the duration", is_jump=True)
-    if not isinstance(clock, JumpingClock | LoopClock):
+    if not isinstance(clock, AdvanceableClock | LoopClock):
         raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # not a type error
     guard()
     if isinstance(clock, LoopClock):  # on virtual time, sleeping advances the clock
         await clock.sleep(seconds)
     else:
         async with clock.suspend_timers():
-            with _IdleDetector(clock, loopback) as activity:
+            with _ClusterIdleDetector(clock, loopback) as activity:
                 # Start measuring the duration only after the test's last writes have set their timers.
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
                 end = guard().monotonic() + seconds  # guard's clock excludes host stalls
@@ -75,12 +75,12 @@ async def advance_clock(
     return datetime.fromtimestamp(clock.now(), UTC)
 
 
-class _IdleDetector:
+class _ClusterIdleDetector:
     """Detects when a cluster is idle. Unrelated work on the event loop delays detection by a bounded number
     of iterations.
     """
 
-    def __init__(self, clock: JumpingClock, loopback: Loopback) -> None:
+    def __init__(self, clock: AdvanceableClock, loopback: LoopbackBackend) -> None:
         self._clock = clock
         self._loopback = loopback
         self._loop = asyncio.get_running_loop()
@@ -91,13 +91,13 @@ class _IdleDetector:
         self._quiet = 0
 
     def __enter__(self) -> Self:
-        self._loopback.interceptor.listeners.append(self._on_request)
+        self._loopback.interceptor.listeners.append(self._reset_idle_on_component_request)
         return self
 
     def __exit__(self, *_: object) -> None:
-        self._loopback.interceptor.listeners.remove(self._on_request)
+        self._loopback.interceptor.listeners.remove(self._reset_idle_on_component_request)
 
-    def _on_request(self, request: LoggedRequest) -> None:
+    def _reset_idle_on_component_request(self, request: LoggedRequest) -> None:
         if not request.agent:  # the request came from a cluster component
             self._quiet = 0
 
@@ -118,4 +118,6 @@ class _IdleDetector:
         would make it seem to last minutes.
         """
         instance = self._loopback.instance
-        return has_pending_thread_calls(self._loop) or (instance is not None and instance.outgoing.is_waiting)
+        return has_pending_thread_calls(self._loop) or (
+            instance is not None and instance.outgoing.has_pending_requests
+        )

@@ -6,11 +6,11 @@ from typing import TYPE_CHECKING, Any, cast
 from kube.actors.api_server import ApiServer
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig
 from kube.actors.runtime.system import ActorSystem
-from kube.api.releases.features import LATEST, Features, resolve_features
+from kube.api.releases.features import LATEST, EnabledFeatureGates, resolve_features
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.authentication.jwt import SigningKey
-from kube.apiserver.coordination.session import Session
+from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.apiserver.coordination.stored_authority import (
     KEYS,
     TOKEN_KEY,
@@ -22,20 +22,20 @@ from kube.apiserver.endpoints.health import version_document
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.interception import Routes
 from kube.apiserver.local import LocalTransport
-from kube.apiserver.loopback import ADMIN, Loopback
+from kube.apiserver.loopback import ADMIN, LoopbackBackend
 from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import (
     CLUSTER,
     FRONT_PROXY,
     AutoRenewingKeyPair,
     CertificateAuthority,
-    generate_token_key,
+    generate_token_signing_key,
 )
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
 from kube.client.interface import Transport
-from kube.client.isolation import IsolatedTransport
+from kube.client.isolation import CopyingTransport
 from kube.client.typed import TypedClient
 from kube.cri.programs.rules import ImageRule, has_rule
 from kube.store.kv import Store
@@ -49,7 +49,7 @@ else:
     stored_version = LazyModule("kube.apiserver.coordination.stored_version")
 
 
-class ClusterApi:
+class ClusterApiServer:
     """The cluster's API server and its keys. ``start`` sets ``authority``, ``signing_key`` and ``stored_keys``."""
 
     authority: CertificateAuthority
@@ -62,7 +62,7 @@ class ClusterApi:
     _administrator: AutoRenewingKeyPair
 
     def __init__(self, config: ClusterConfig, controllers: Collection[str]) -> None:
-        self.loopback = Loopback(intercepts_http=config.test_bench is not False)
+        self.loopback = LoopbackBackend(intercepts_http=config.test_bench is not False)
         self.features = LATEST
         """The enabled features. The value is only valid after ``start``, because the Kubernetes version may
         be read from the store.
@@ -80,7 +80,7 @@ class ClusterApi:
         chance: SeededRandom,
         clock: Clock,
         *,
-        session: Session | None,
+        session: KeepAliveLeaseSession | None,
         find_kubelet: FindKubelet,
         documents: Mapping[str, bytes],
         routes: Routes | None,
@@ -88,7 +88,7 @@ class ClusterApi:
         """Starts the API server. ``clock`` dates the certificates, so it must be the real clock. See
         ``ServerOptions`` for ``documents``.
         """
-        self.features = await self._choose_features(store)
+        self.features = await self._resolve_feature_gates(store)
         config, options = self._config, self._build_server_options(documents)
 
         async def load_or_create_ca(fork: str, name: str) -> CertificateAuthority:
@@ -106,7 +106,7 @@ class ClusterApi:
         service_account_key = (
             await load_or_create_token_key(store, keys)
             if config.may_have_existing_data
-            else generate_token_key(keys)
+            else generate_token_signing_key(keys)
         )
         self.signing_key = options.authentication.signing_key or SigningKey(service_account_key)
         self.stored_keys = lambda: {
@@ -133,17 +133,17 @@ class ClusterApi:
         await system.start(create_server, name="api-server")
         self._make_client = lambda: self._new_client(system, find_kubelet, documents)
 
-    async def _choose_features(self, store: Store) -> Features:
+    async def _resolve_feature_gates(self, store: Store) -> EnabledFeatureGates:
         """Raises ConfigurationError."""
         config, version = self._config, self._config.kubernetes_version
         if config.may_have_existing_data:
-            version = await stored_version.read_version(store, version)
+            version = await stored_version.read_stored_kubernetes_version(store, version)
         try:
             features = resolve_features(version, config.feature_gates, config.runtime_config)
         except ValueError as error:
             raise ConfigurationError(str(error)) from None
         if config.may_have_existing_data:
-            await stored_version.record_version(store, features.version)
+            await stored_version.store_kubernetes_version(store, features.version)
         return features
 
     def _new_client(
@@ -151,7 +151,9 @@ class ClusterApi:
     ) -> "Client":
         from kube.sdk.client import Client  # noqa: PLC0415  # the cluster's own components don't use it
 
-        transport: Transport = IsolatedTransport(LocalTransport(self.loopback.external_backend(), ADMIN))
+        transport: Transport = CopyingTransport(
+            LocalTransport(self.loopback.build_external_client_backend(), ADMIN)
+        )
         if (tracer := system.causes.tracer) is not None:
             from kube.client.traced import TracedTransport  # noqa: PLC0415  # few clusters are traced
 
@@ -171,7 +173,10 @@ class ClusterApi:
         if instance is None:
             raise RuntimeError("the cluster is not running")
         return LocalPodStreams(
-            self.loopback.external_backend(), ADMIN, find_kubelet, lambda: instance.outgoing.kubelets
+            self.loopback.build_external_client_backend(),
+            ADMIN,
+            find_kubelet,
+            lambda: instance.outgoing.kubelets,
         )
 
     def _build_server_options(self, documents: Mapping[str, bytes]) -> ServerOptions:

@@ -13,7 +13,7 @@ from functools import cached_property
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, Concatenate, Final, ParamSpec, Self, TypeVar, cast
 
-from kube.actors.cluster.api import ClusterApi
+from kube.actors.cluster.api import ClusterApiServer
 from kube.actors.cluster.components import (
     CONTROLLER_MANAGER_NAME,
     SCHEDULER_NAME,
@@ -24,10 +24,10 @@ from kube.actors.cluster.config import ClusterConfig, merge_snapshot_settings
 from kube.actors.cluster.nodes import ClusterNodes, describe_runtime
 from kube.actors.cluster.out_of_service import return_to_service, take_out_of_service
 from kube.actors.cluster.readiness import is_leader_election_request, wait_until_usable
-from kube.actors.cluster.registration import register_control_plane
-from kube.actors.cluster.start import START_SECONDS, StartupSteps
+from kube.actors.cluster.registration import register_control_plane_instance
+from kube.actors.cluster.start import START_SECONDS, StartupTaskRunner
 from kube.actors.cluster.store import ClusterStore
-from kube.actors.elected import Candidacy
+from kube.actors.elected import LeaderElectionSettings
 from kube.actors.node.kubelet import Kubelet as KubeletActor
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
@@ -36,13 +36,13 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Node
 from kube.apimachinery.arguments import check_argument_types
 from kube.apiserver.coordination.fenced_store import FencedStore
-from kube.apiserver.coordination.session import Session
-from kube.apiserver.endpoints.pods.kubelets import Kubelet
-from kube.apiserver.interception import Interceptor, Routes
+from kube.apiserver.coordination.session import KeepAliveLeaseSession
+from kube.apiserver.endpoints.pods.kubelets import KubeletStreamingAPI
+from kube.apiserver.interception import ApiRequestInterceptor, Routes
 from kube.apiserver.request_log import RequestLog
 from kube.base.cache import clear_memoized_caches
 from kube.base.chance import SeededRandom
-from kube.base.clock import JumpingClock, StallGuard, SystemClock, get_non_jumping_clock
+from kube.base.clock import AdvanceableClock, StallTolerantClock, SystemClock, get_non_jumping_clock
 from kube.base.metrics import Metrics
 from kube.base.on_demand import LazyModule, LazyObject
 from kube.base.tasks import TaskOwner
@@ -55,7 +55,7 @@ from kube.store.kv import Store
 
 if TYPE_CHECKING:
     from kube.actors.cluster import copies
-    from kube.actors.cluster.host_access import HostAccess
+    from kube.actors.cluster.host_access import HostPortPublisher
     from kube.actors.snapshots.snapshot import Snapshot
     from kube.apiserver.testbench.faults import Faults
     from kube.apiserver.testbench.spans import Span
@@ -65,7 +65,7 @@ if TYPE_CHECKING:
     from kube.scheduler.config.load import SchedulerConfiguration
     from kube.sdk.client import Client
     from kube.tracing.options import TracingOptions
-    from kube.tracing.tracing import Tracing
+    from kube.tracing.tracing import ClusterTracing
 else:
     copies = LazyModule("kube.actors.cluster.copies")
 
@@ -77,7 +77,7 @@ T = TypeVar("T")
 _DEFAULT_NAMESPACE: Final = b"/registry/namespaces/default"
 
 
-def _copy_signature(
+def _with_signature_of(
     _: Callable[P, object],
 ) -> Callable[[Callable[..., None]], Callable[Concatenate[Any, P], None]]:
     """Gives the decorated method the signature of another callable, for type checkers and editors."""
@@ -97,7 +97,7 @@ class Cluster:
 
     __signature__ = inspect.signature(ClusterConfig)
 
-    @_copy_signature(ClusterConfig)
+    @_with_signature_of(ClusterConfig)
     def __init__(self, **settings: Any) -> None:
         config = self.config = ClusterConfig(**merge_snapshot_settings(settings))
         self.nodes: dict[str, KubeletNode] = {}
@@ -106,23 +106,23 @@ class Cluster:
         self._controllers = select_enabled_controllers(
             controller_factories(ControllerSettings(root_ca="")), config.controllers
         )
-        self._api = ClusterApi(config, self._controllers)
+        self._api = ClusterApiServer(config, self._controllers)
         self.loopback = self._api.loopback
         self._scheduler_configuration = load_scheduler_configuration(config)
         self._machines: ClusterNodes | None = None
         self._components: ClusterComponents | None = None
-        self._host_access: HostAccess | None = None
+        self._host_access: HostPortPublisher | None = None
         self._system: ActorSystem | None = None
         self._cluster_store = ClusterStore(self.config)
         self._store: Store | None = None
-        self._session: Session | None = None
-        self._clock = config.clock or (SystemClock() if config.test_bench is False else JumpingClock())
+        self._session: KeepAliveLeaseSession | None = None
+        self._clock = config.clock or (SystemClock() if config.test_bench is False else AdvanceableClock())
         if config.snapshot_contents is not None:
-            self._clock = copies.clock_for_snapshot(config.clock, config.snapshot_contents.time)
-        self._guard: StallGuard | None = None
+            self._clock = copies.choose_clock_for_restore(config.clock, config.snapshot_contents.time)
+        self._guard: StallTolerantClock | None = None
         self._stop_task: asyncio.Task[None] | None = None
-        self._steps = StartupSteps()
-        self._tracing: Tracing | None = None
+        self._steps = StartupTaskRunner()
+        self._tracing: ClusterTracing | None = None
 
     # -- startup and shutdown
 
@@ -130,7 +130,7 @@ class Cluster:
         """Start the cluster, as ``async with`` does. If startup fails, everything is cleaned up."""
         if self._system is not None:
             raise RuntimeError("the cluster has been started already")
-        self._steps = StartupSteps()
+        self._steps = StartupTaskRunner()
         try:
             async with asyncio.timeout(START_SECONDS):
                 await self._start()
@@ -151,14 +151,16 @@ class Cluster:
     async def _start(self) -> None:
         config, clock = self.config, self._clock
         chance = SeededRandom.system() if config.seed is None else SeededRandom(config.seed)
-        guard = self._guard = StallGuard(clock)
+        guard = self._guard = StallTolerantClock(clock)
         guard.start()
         metrics, causes = Metrics(), None
         if config.tracing is not None:
-            from kube.tracing.tracing import Tracing  # noqa: PLC0415  # few clusters are traced
+            from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # few clusters are traced
 
             options = cast("TracingOptions | str", config.tracing)
-            self._tracing = Tracing(options, get_non_jumping_clock(clock), chance.fork("traces"), metrics)
+            self._tracing = ClusterTracing(
+                options, get_non_jumping_clock(clock), chance.fork("traces"), metrics
+            )
             causes = self._tracing.causes
         system = self._system = ActorSystem(clock=guard, chance=chance, metrics=metrics, causes=causes)
         store = self._store = await self._cluster_store.open(system, chance)
@@ -168,14 +170,14 @@ class Cluster:
             # already in the store.
             chance = system.chance = chance.fork(f"revision {await store.current_revision()}")
         if config.is_store_shared:
-            self._session = Session(store, guard)
+            self._session = KeepAliveLeaseSession(store, guard)
             await self._session.start()
         # With an external store, another process may become leader while this process is suspended. Fencing
         # then rejects this process's late writes.
         served = store if config.store is None else cast("Store", FencedStore(store))
         if config.may_have_existing_data and (await store.range(_DEFAULT_NAMESPACE)).kvs:
-            self._steps = StartupSteps(has_data=True)
-        self._steps.begin("the API server was", state=self._api.startup_error)
+            self._steps = StartupTaskRunner(has_data=True)
+        self._steps.begin_startup_step("the API server was", state=self._api.startup_error)
         scheduler = self._scheduler_configuration if config.scheduler else None
         await self._api.start(
             system,
@@ -191,9 +193,9 @@ class Cluster:
         with self._steps.observe_requests(self.loopback.instance):
             await self._start_components_and_nodes(system, store, chance)
         if (instance := self.loopback.instance) is not None:
-            self._steps.begin("the API server was", state=self._api.startup_error)
+            self._steps.begin_startup_step("the API server was", state=self._api.startup_error)
             await instance.wait_for_bootstrap()
-        _require_running(self._machines).schedule_failures(tuple(self.nodes))
+        _require_cluster_running(self._machines).schedule_failures(tuple(self.nodes))
 
     async def _on_store_opened(self, store: Store) -> None:
         """A hook for subclasses, called after the store is opened and before the API server starts."""
@@ -211,8 +213,8 @@ class Cluster:
     ) -> None:
         """Start the components and the nodes, and wait until pods can be created and bound."""
         steps = self._steps
-        steps.begin("the controllers were", is_leader_election_request)
-        configs, candidacy = await register_control_plane(
+        steps.begin_startup_step("the controllers were", is_leader_election_request)
+        configs, candidacy = await register_control_plane_instance(
             self.config, store, self._session, system.clock, chance
         )
         machines = self._machines = ClusterNodes(
@@ -238,14 +240,14 @@ class Cluster:
             await machines.restore_from_snapshot(original.killed)
         await machines.recover_autoscaled_nodes()
         if self._controllers:
-            await steps.wait(self.start_component(CONTROLLER_MANAGER_NAME))
+            await steps.wait_until_done_or_blocked(self.start_component(CONTROLLER_MANAGER_NAME))
         if self.config.scheduler:
-            steps.begin("the scheduler was", is_leader_election_request)
-            await steps.wait(self.start_component(SCHEDULER_NAME))
-        steps.begin("the containers' runtimes were")
+            steps.begin_startup_step("the scheduler was", is_leader_election_request)
+            await steps.wait_until_done_or_blocked(self.start_component(SCHEDULER_NAME))
+        steps.begin_startup_step("the containers' runtimes were")
         await self._start_nodes(machines)
         if self.config.publish or self.config.load_balancers:
-            await self._start_host_access(machines, candidacy)
+            await self._publish_ports_and_load_balancers(machines, candidacy)
         await wait_until_usable(steps, system, self.reader, self._controllers, configs)
 
     async def stop(self) -> None:
@@ -330,13 +332,13 @@ class Cluster:
         several processes share the store. Raises KeyError for an unknown name, and NameTakenError if the
         component is already running.
         """
-        await _require_running(self._components).start(self.system, name)
+        await _require_cluster_running(self._components).start(self.system, name)
 
     async def stop_component(self, name: str) -> None:
         """Stop ``scheduler`` or ``controller-manager``; the rest of the cluster keeps running. Raises
         KeyError if the component is not running.
         """
-        await _require_running(self._components).stop(self.system, name)
+        await _require_cluster_running(self._components).stop(self.system, name)
 
     def component_transport(self, component: str, user: UserInfo) -> Transport:  # noqa: ARG002  # for subclasses
         """Return the transport for ``scheduler``, ``controller-manager`` or ``kubelet``. Called each time the
@@ -350,20 +352,22 @@ class Cluster:
             node = await self._create_node(config)
             node.spawn(self.system, first_range=next(ranges, ""))
 
-    async def _start_host_access(self, machines: ClusterNodes, candidacy: Candidacy | None) -> None:
-        from kube.actors.cluster.host_access import HostAccess  # noqa: PLC0415  # few clusters need it
+    async def _publish_ports_and_load_balancers(
+        self, machines: ClusterNodes, candidacy: LeaderElectionSettings | None
+    ) -> None:
+        from kube.actors.cluster.host_access import HostPortPublisher  # noqa: PLC0415  # few clusters need it
 
-        access = self._host_access = HostAccess(self.config, self.system, machines, self.nodes)
+        access = self._host_access = HostPortPublisher(self.config, self.system, machines, self.nodes)
         self.published.update(await access.publish_ports())
         if self.config.load_balancers:
             access.start_load_balancers(self.loopback.admin_transport("service-controller"), candidacy)
 
     def node_parts(self, config: KubeletConfig) -> SimulatedNodes:  # noqa: ARG002  # for subclasses
         """Return the shared services for this node. By default all nodes of the cluster use the same ones."""
-        return _require_running(self._machines).shared
+        return _require_cluster_running(self._machines).shared
 
     async def _create_node(self, config: KubeletConfig) -> KubeletNode:
-        node = await _require_running(self._machines).create_node(config, self.node_parts(config))
+        node = await _require_cluster_running(self._machines).create_node(config, self.node_parts(config))
         self.nodes[config.node_name] = node
         return node
 
@@ -376,7 +380,7 @@ class Cluster:
             return describe_runtime(self.config, self.config.node_configs(), {})
         return self._machines.runtime
 
-    def _find_kubelet(self, node: str) -> Kubelet | None:
+    def _find_kubelet(self, node: str) -> KubeletStreamingAPI | None:
         return None if self._machines is None else self._machines.find_kubelet(node)
 
     # -- access to the running cluster
@@ -384,12 +388,12 @@ class Cluster:
     @property
     def system(self) -> ActorSystem:
         """The cluster's actor system. Raises RuntimeError if the cluster is not running."""
-        return _require_running(self._system)
+        return _require_cluster_running(self._system)
 
     @property
     def store(self) -> Store:
         """The key-value store of the running cluster."""
-        return _require_running(self._store)
+        return _require_cluster_running(self._store)
 
     @property
     def metrics(self) -> Metrics:
@@ -423,10 +427,10 @@ class Cluster:
         updates from kubelets are ignored. Raises TimeoutError, whose message lists the remaining writers and
         what they write.
         """
-        from kube.apiserver.testbench.settling import wait_for_settling  # noqa: PLC0415  # only tests need it
+        from kube.apiserver.testbench.settling import wait_until_requests_settle  # noqa: PLC0415  # only tests need it
 
-        _require_running(self._system)
-        await wait_for_settling(self._require_interceptor(), quiet, timeout)
+        _require_cluster_running(self._system)
+        await wait_until_requests_settle(self._require_interceptor(), quiet, timeout)
 
     async def advance(self, duration: "Span") -> datetime:
         """Advance the cluster's clock by a number of seconds or a duration such as ``"2h"``, and return the
@@ -438,7 +442,7 @@ class Cluster:
         self._require_interceptor()
         require_clock_jump_support(self.config, self.nodes, self.loopback)
         return await advance_clock(
-            self._clock, lambda: _require_running(self._guard), self.loopback, duration
+            self._clock, lambda: _require_cluster_running(self._guard), self.loopback, duration
         )
 
     async def snapshot(self) -> "Snapshot":
@@ -446,10 +450,14 @@ class Cluster:
         snapshot can be reused.
         """
         return await copies.take_snapshot(
-            self.config, self.store, self._api, _require_running(self._machines), self.system.clock.now()
+            self.config,
+            self.store,
+            self._api,
+            _require_cluster_running(self._machines),
+            self.system.clock.now(),
         )
 
-    def _require_interceptor(self) -> Interceptor:
+    def _require_interceptor(self) -> ApiRequestInterceptor:
         if self.config.test_bench is False:
             raise RuntimeError("this cluster has no test bench: leave out test_bench=False")
         return self.loopback.interceptor
@@ -457,7 +465,7 @@ class Cluster:
     @property
     def kubernetes_version(self) -> str:
         """The Kubernetes version that the running cluster serves, such as ``"1.34"``."""
-        _require_running(self._system)
+        _require_cluster_running(self._system)
         return self._api.features.version
 
     @property
@@ -486,10 +494,10 @@ class Cluster:
         configuration.
         """
         if isinstance(config, str):
-            config = _require_running(self._machines).default_config(config)
+            config = _require_cluster_running(self._machines).default_config(config)
         await (await self._create_node(config)).start(self.system)
         await self.client.wait_for(Node, config.node_name, is_node_ready, timeout=START_SECONDS)
-        _require_running(self._machines).schedule_failures((config.node_name,))
+        _require_cluster_running(self._machines).schedule_failures((config.node_name,))
 
     async def drain(self, name: str, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for
         """Cordon a node, evict its pods as their PodDisruptionBudgets allow, and wait until they are deleted.
@@ -505,7 +513,7 @@ class Cluster:
         move immediately: the node gets the taint ``node.kubernetes.io/out-of-service``, and its pods are
         deleted. Raises KeyError for an unknown node.
         """
-        await _require_running(self._machines).kill(name)
+        await _require_cluster_running(self._machines).kill_node(name)
         if evict:
             await take_out_of_service(self.reader, name)
 
@@ -514,19 +522,19 @@ class Cluster:
         ``delay`` applies to ``slow``. Raises KeyError for an unknown node, and TypeError for a node with real
         containers.
         """
-        await _require_running(self._machines).get_failure_injector().begin(name, kind, delay)
+        await _require_cluster_running(self._machines).get_failure_injector().begin_failure(name, kind, delay)
 
     async def mend_node(self, name: str, kind: "FailureKind" = "power") -> None:
         """Undo ``kill_node`` or ``fail_node``. A machine that was off starts again without containers. Raises KeyError."""
-        machines = _require_running(self._machines)
+        machines = _require_cluster_running(self._machines)
         if kind == "power" and (config := machines.get_killed_config(name)) is not None:
             await self.add_node(config)
             await return_to_service(self.reader, name)
         else:
-            await machines.get_failure_injector().end(name, kind)
+            await machines.get_failure_injector().end_failure(name, kind)
 
 
-def _require_running(part: T | None) -> T:
+def _require_cluster_running(part: T | None) -> T:
     if part is None:
         raise RuntimeError("the cluster is not running")
     return part

@@ -7,16 +7,16 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from kube.actors.cluster.api import ClusterApi
+from kube.actors.cluster.api import ClusterApiServer
 from kube.actors.cluster.config import ClusterConfig
 from kube.actors.controller_manager import ControllerManager
-from kube.actors.elected import Candidacy, LeaderElectedRunner, controller_subset_name
+from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, controller_subset_name
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
 from kube.api.resources.table import stored_resources_table
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.authentication.interface import CONTROLLER_MANAGER, SCHEDULER, component_user
+from kube.apiserver.authentication.interface import CONTROLLER_MANAGER, SCHEDULER, build_component_user_info
 from kube.apiserver.authentication.legacy_tokens import sign_legacy_token
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.logging import get_logger
@@ -24,7 +24,7 @@ from kube.client.cache.mutation_detector import MutationDetector
 from kube.client.interface import Transport
 from kube.controllers.framework.interface import Controller, Environment
 from kube.controllers.initializers import ControllerSettings, controller_factories
-from kube.kubelet.config import SteadyNodeConfig
+from kube.kubelet.config import NeverFailingNodeConfig
 
 if TYPE_CHECKING:
     from kube.autoscaler.provider import CloudProvider
@@ -45,12 +45,12 @@ class ClusterComponents:
         self,
         config: ClusterConfig,
         controllers: Collection[str],
-        api: ClusterApi,
+        api: ClusterApiServer,
         transport: Callable[[str, UserInfo], Transport],
         *,
         machines: "SimulatedMachines",
         cloud: "CloudProvider | None",
-        candidacy: Candidacy | None,
+        candidacy: LeaderElectionSettings | None,
         scheduler: "SchedulerConfiguration | None",
     ) -> None:
         self.detector = MutationDetector() if config.detect_mutations else None
@@ -69,10 +69,10 @@ class ClusterComponents:
         if name not in (SCHEDULER_NAME, CONTROLLER_MANAGER_NAME):
             raise KeyError(f"a component is {SCHEDULER_NAME} or {CONTROLLER_MANAGER_NAME}, not {name!r}")
         components: dict[str, tuple[Callable[[Transport], Actor[Any]], UserInfo]] = {
-            SCHEDULER_NAME: (self._create_scheduler, component_user(SCHEDULER)),
+            SCHEDULER_NAME: (self._create_scheduler, build_component_user_info(SCHEDULER)),
             CONTROLLER_MANAGER_NAME: (
                 partial(self._create_controller_manager, system.clock),
-                component_user(CONTROLLER_MANAGER),
+                build_component_user_info(CONTROLLER_MANAGER),
             ),
         }
         make, user = components[name]
@@ -88,14 +88,14 @@ class ClusterComponents:
         def create_without_election() -> Actor[Any]:
             return make(self._transport(name, user))
 
-        def create_with_election() -> Actor[Any]:
+        def create_leader_elected_runner() -> Actor[Any]:
             assert candidacy is not None
             return LeaderElectedRunner(name, make, self._transport(name, user), candidacy)
 
         self._running[name] = (
             await system.start(create_without_election, name=name)
             if candidacy is None
-            else await system.start(create_with_election, name=f"{name}-election")
+            else await system.start(create_leader_elected_runner, name=f"{name}-election")
         )
 
     async def stop(self, system: ActorSystem, name: str) -> None:
@@ -130,7 +130,7 @@ class ClusterComponents:
                 node_monitor_period=config.node_monitor_period,
                 node_monitor_grace_period=config.node_monitor_grace_period,
                 steady_nodes=frozenset(
-                    each.node_name for each in nodes if isinstance(each, SteadyNodeConfig)
+                    each.node_name for each in nodes if isinstance(each, NeverFailingNodeConfig)
                 ),
                 namespace_deletion_delay=config.get_namespace_deletion_delay(),
                 machines=self._machines,

@@ -15,9 +15,14 @@ from msgspec.structs import force_setattr
 
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.api.releases.features import resolve_features
-from kube.api.resources.table import runtime_config_keys
+from kube.api.resources.table import list_runtime_config_keys
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.arguments import Conversions, coerce_argument, no_conversion, unknown_argument_error
+from kube.apimachinery.arguments import (
+    Conversions,
+    coerce_argument,
+    identity_converter,
+    unknown_argument_error,
+)
 from kube.apiserver.audit.options import AuditOptions
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
@@ -64,7 +69,7 @@ _FILE_ARGUMENTS: Final = (
     "tracing",
 )
 
-_LENIENT_CONVERSIONS: Final[Conversions] = {"max_events": int, "seed": no_conversion}
+_LENIENT_CONVERSIONS: Final[Conversions] = {"max_events": int, "seed": identity_converter}
 """Lenient conversions for the arguments that existing programs may pass with a type other than the declared one."""
 
 
@@ -244,7 +249,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         for name in _FILE_ARGUMENTS:
-            if _needs_parsing(name, given := getattr(self, name)):
+            if _is_unparsed_config_value(name, given := getattr(self, name)):
                 from kube.actors.cluster.files import READERS  # noqa: PLC0415  # most clusters have no such files
 
                 force_setattr(self, name, READERS[name](given))
@@ -314,7 +319,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         # If the version comes from an existing store, the features can only be checked at startup.
         if self.kubernetes_version is not None or not self.may_have_existing_data:
             resolve_features(self.kubernetes_version, self.feature_gates, self.runtime_config)
-        if self.runtime_config and (unknown := self.runtime_config.keys() - runtime_config_keys()):
+        if self.runtime_config and (unknown := self.runtime_config.keys() - list_runtime_config_keys()):
             raise ValueError(f"runtime_config: there is no API version or resource {min(unknown)!r} here")
         if self.enable_admission_plugins or self.disable_admission_plugins:
             from kube.apiserver.admission.plugins import names  # noqa: PLC0415  # most clusters have the default ones
@@ -364,10 +369,10 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
     def _validate_published_ports(self) -> None:
         if self.publish:
-            from kube.actors.network.loopback_ports import parse_published  # noqa: PLC0415  # rarely needed
+            from kube.actors.network.loopback_ports import parse_published_node_ports  # noqa: PLC0415  # rarely needed
 
             names = {"", *(config.node_name for config in self.node_configs())}
-            if unknown := {port.node for port in parse_published(self.publish)} - names:
+            if unknown := {port.node for port in parse_published_node_ports(self.publish)} - names:
                 raise ValueError(f"cannot publish a port of {min(unknown)}: the cluster has no such node")
             if self.runtimes() == {RUNTIMES[0]}:
                 raise ValueError(
@@ -419,7 +424,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         """Return the runtimes of all configured nodes, plus the default runtime for nodes added later."""
         return {self.runtime, *(config.runtime for config in self.node_configs() if config.runtime)}
 
-    def numbered_runtimes(self) -> tuple[str, ...]:
+    def runtimes_by_node_index(self) -> tuple[str, ...]:
         """Return the runtime of each numbered node (``node-0`` and so on). An empty string means the default
         ``runtime``.
         """
@@ -442,7 +447,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
             return AT_THE_STORE
         return gethostname() if self.listen is None else f"{gethostname()} {self.listen[0]}:{self.listen[1]}"
 
-    def election_config(self) -> ElectionConfig | None:
+    def resolve_leader_election_config(self) -> ElectionConfig | None:
         if isinstance(self.leader_election, ElectionConfig):
             return self.leader_election
         is_on = (
@@ -456,7 +461,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         """Return the configurations of the initial nodes. If ``nodes`` is only a count, ``numbers`` supplies
         the N of each name ``node-N``, by default starting at 0.
         """
-        given, original = self._explicit_node_configs(numbers), self.snapshot_contents
+        given, original = self._build_explicit_node_configs(numbers), self.snapshot_contents
         for group in self.node_groups:
             names = {each.node_name for each in given}
             own = group.initial_node_configs(
@@ -468,7 +473,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         names = {each.node_name for each in (*original.nodes, *original.killed)}
         return *original.nodes, *(each for each in given if each.node_name not in names)
 
-    def _explicit_node_configs(self, numbers: Iterable[int] | None) -> tuple[KubeletConfig, ...]:
+    def _build_explicit_node_configs(self, numbers: Iterable[int] | None) -> tuple[KubeletConfig, ...]:
         if self.script is not None and self.script.nodes:
             return self.script.node_configs(
                 partial(default_node_config, grace_period=self.node_monitor_grace_period)
@@ -478,7 +483,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         for given in (self.nodes,) if isinstance(self.nodes, int) else self.nodes.values():
             if given < 0:
                 raise ValueError(f"nodes is 0 or more, not {given}")
-        grace, runtimes = self.node_monitor_grace_period, self.numbered_runtimes()
+        grace, runtimes = self.node_monitor_grace_period, self.runtimes_by_node_index()
         return tuple(
             default_node_config(number, grace, runtime)
             for number, runtime in zip(count() if numbers is None else numbers, runtimes, strict=False)
@@ -513,7 +518,7 @@ def _load_snapshot(given: object) -> Snapshot:
 SIGNATURE: Final = inspect.signature(ClusterConfig)
 
 
-def _needs_parsing(name: str, given: object) -> bool:
+def _is_unparsed_config_value(name: str, given: object) -> bool:
     if name == "programs" and isinstance(given, tuple | list):
         return bool(given) and all(isinstance(each, Mapping) for each in given)
     if name == "serving_certificate":

@@ -6,14 +6,14 @@ from typing import Final
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from kube.actors.cluster.api import ClusterApi
+from kube.actors.cluster.api import ClusterApiServer
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig
 from kube.actors.cluster.nodes import ClusterNodes
 from kube.actors.snapshots import store as stores
-from kube.actors.snapshots.contents import Settings
+from kube.actors.snapshots.contents import InheritedClusterSettings
 from kube.actors.snapshots.snapshot import Snapshot
 from kube.apimachinery.serializer import enc_hook
-from kube.base.clock import Clock, JumpingClock
+from kube.base.clock import AdvanceableClock, Clock
 from kube.kubelet.config import KubeletConfig
 from kube.store.kv import Store
 
@@ -21,24 +21,27 @@ _ROUNDING: Final = 0.001
 
 
 async def take_snapshot(
-    config: ClusterConfig, store: Store, api: ClusterApi, machines: ClusterNodes, now: float
+    config: ClusterConfig, store: Store, api: ClusterApiServer, machines: ClusterNodes, now: float
 ) -> Snapshot:
     """Implements ``Cluster.snapshot``. Raises StoreError."""
-    running, killed = map(_to_simulated_configs, machines.list_running_and_killed())
-    settings = Settings(
-        **{name: to_builtins(getattr(config, name), enc_hook=enc_hook) for name in Settings.__struct_fields__}
+    running, killed = map(_switch_configs_to_simulated_runtime, machines.list_running_and_killed())
+    settings = InheritedClusterSettings(
+        **{
+            name: to_builtins(getattr(config, name), enc_hook=enc_hook)
+            for name in InheritedClusterSettings.__struct_fields__
+        }
     )
-    contents = await stores.read_contents(store, api.stored_keys())
+    contents = await stores.read_snapshot_contents(store, api.stored_keys())
     whole = replace(contents, nodes=running, killed=killed, settings=settings, time=now)
     return Snapshot(whole, unsaved={"encryption": config.encryption})
 
 
-def clock_for_snapshot(given: Clock | None, taken: float) -> Clock:
+def choose_clock_for_restore(given: Clock | None, taken: float) -> Clock:
     """Returns the clock for a cluster started from a snapshot. Raises ValueError if the given clock is behind
     the snapshot's time.
     """
     if given is None:
-        own = JumpingClock()
+        own = AdvanceableClock()
         own.ahead = max(0.0, taken - own.now())
         return own
     if given.now() < taken - _ROUNDING:
@@ -48,6 +51,6 @@ def clock_for_snapshot(given: Clock | None, taken: float) -> Clock:
     return given
 
 
-def _to_simulated_configs(configs: Iterable[KubeletConfig]) -> tuple[KubeletConfig, ...]:
+def _switch_configs_to_simulated_runtime(configs: Iterable[KubeletConfig]) -> tuple[KubeletConfig, ...]:
     """Switches the nodes to the simulated runtime, because real containers and their files can't be copied."""
     return tuple(replace(each, runtime=RUNTIMES[0], port=0) for each in configs)

@@ -22,16 +22,16 @@ async def drain(client: Client, name: str, limit: Span) -> None:
     left: list[str] = []
     try:
         async with asyncio.timeout(seconds):
-            while left := await _evict_all(client, name):  # noqa: ASYNC110  # kubectl polls too
+            while left := await _evict_all_pods(client, name):  # noqa: ASYNC110  # kubectl polls too
                 await asyncio.sleep(_POLL_SECONDS)
     except TimeoutError:
         raise TimeoutError("\n".join((f"timed out draining {name}", *left))) from None
 
 
-async def _evict_all(client: Client, node: str) -> list[str]:
+async def _evict_all_pods(client: Client, node: str) -> list[str]:
     """Tries to evict the node's pods. Returns one line per remaining pod, with the reason."""
     pods = await client.list(Pod, field_selector=f"spec.nodeName={node}")
-    return [f"  {pod!r}: {await _evict(client, pod)}" for pod in pods if _should_evict(pod)]
+    return [f"  {pod!r}: {await _evict_pod(client, pod)}" for pod in pods if _should_evict(pod)]
 
 
 def _should_evict(pod: Pod) -> bool:
@@ -39,7 +39,7 @@ def _should_evict(pod: Pod) -> bool:
     return not is_mirror_pod(pod) and (owner is None or owner.kind != "DaemonSet")
 
 
-async def _evict(client: Client, pod: Pod) -> str:
+async def _evict_pod(client: Client, pod: Pod) -> str:
     if pod.metadata.deletion_timestamp is None:
         try:
             with suppress(NotFoundError, ConflictError):  # the pod was already deleted or replaced

@@ -25,7 +25,7 @@ from kube.apiserver.authorization.options import AuthorizationOptions, WebhookAu
 from kube.apiserver.followed_file import Changes, make_file_poller
 from kube.apiserver.storage import encryption_configuration
 from kube.apiserver.webhook.review import ReviewWebhook
-from kube.apiserver.webhook.target import Target, clean_url
+from kube.apiserver.webhook.target import Target, normalize_url
 from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.logging import get_logger
 from kube.base.wire import pem
@@ -47,13 +47,13 @@ error messages.
 """
 
 
-def _read_config(given: Given, name: str, reader: Reader[T]) -> T:
+def _load_config_from_mapping_or_file(given: Given, name: str, reader: Reader[T]) -> T:
     if isinstance(given, Mapping):
         return reader(given, name)
     return reader(Path(given).expanduser().read_bytes(), os.fspath(given))
 
 
-def _read_and_watch(given: Given, name: str, reader: Reader[T]) -> tuple[T, Changes[T] | None]:
+def _read_config_and_poll_changes(given: Given, name: str, reader: Reader[T]) -> tuple[T, Changes[T] | None]:
     """Returns the parsed configuration and, if it is a file, a source of its later changes."""
     if isinstance(given, Mapping):
         return reader(given, name), None
@@ -62,22 +62,22 @@ def _read_and_watch(given: Given, name: str, reader: Reader[T]) -> tuple[T, Chan
     return reader(data, str(path)), make_file_poller(path, data, lambda new: reader(new, str(path)))
 
 
-def _read_tokens(given: Given) -> object:
-    users, warnings = _read_config(given, "tokens", token_file.parse_token_file)
+def _read_static_token_users(given: Given) -> object:
+    users, warnings = _load_config_from_mapping_or_file(given, "tokens", token_file.parse_token_file)
     for warning in warnings:
         get_logger(__name__).warning(warning)
     return users
 
 
-def _read_programs(given: Any) -> object:
+def _read_image_program_rules(given: Any) -> object:
     return (
         parse_rules(given, "programs")
         if isinstance(given, list | tuple)
-        else _read_config(given, "programs", parse_rules)
+        else _load_config_from_mapping_or_file(given, "programs", parse_rules)
     )
 
 
-def _read_encryption(content: Any, source: str) -> bytes:
+def _read_encryption_config(content: Any, source: str) -> bytes:
     encryption_configuration.read(content, source)  # validate now, so that errors name the file
     if isinstance(content, bytes):
         return content
@@ -85,13 +85,13 @@ def _read_encryption(content: Any, source: str) -> bytes:
     return msgspec.json.encode({**header, **content})
 
 
-def _read_audit(given: Given) -> AuditOptions:
+def _parse_audit_options(given: Given) -> AuditOptions:
     if not isinstance(given, Mapping) or not {"policy"} < given.keys() <= {"policy", "log", "webhook"}:
         raise ConfigurationError(
             'audit needs a policy and a log: audit={"policy": "policy.yaml", "log": "audit.log"}'
         )
     return AuditOptions(
-        policy=_read_config(given["policy"], "audit", policy.load_policy),
+        policy=_load_config_from_mapping_or_file(given["policy"], "audit", policy.load_policy),
         log=LogOptions(path=os.fspath(given["log"])) if "log" in given else None,
         webhook=WebhookOptions(target=_read_webhook_kubeconfig(given["webhook"]))
         if "webhook" in given
@@ -99,7 +99,7 @@ def _read_audit(given: Given) -> AuditOptions:
     )
 
 
-def _read_key_file(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
+def _read_key_from_file_or_pem(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
     """Reads a key from a file or a PEM string. Treating PEM as a file name would leak the key in the error message."""
     if isinstance(given, bytes) or (isinstance(given, str) and "-----BEGIN" in given):
         source, data = "the PEM text", given if isinstance(given, bytes) else given.encode()
@@ -113,40 +113,40 @@ def _read_key_file(given: bytes | str | os.PathLike[str], reader: Callable[[byte
 
 def _read_serving_certificate(given: Any) -> tuple[bytes, bytes]:
     certificate, key = given
-    return _read_key_file(certificate, pem.normalize_certificates), _read_key_file(
+    return _read_key_from_file_or_pem(certificate, pem.normalize_certificates), _read_key_from_file_or_pem(
         key, pem.normalize_private_key
     )
 
 
 _AUTHENTICATION_FILES: Final[Mapping[str, Callable[[Any], object]]] = {
-    "client_ca": lambda path: _read_key_file(path, pem.normalize_certificates),
-    "signing_key": lambda path: _read_key_file(
+    "client_ca": lambda path: _read_key_from_file_or_pem(path, pem.normalize_certificates),
+    "signing_key": lambda path: _read_key_from_file_or_pem(
         path, lambda data: SigningKey(pem.normalize_private_key(data))
     ),
     "other_keys": lambda paths: tuple(
         key
         for path in ([paths] if isinstance(paths, bytes | str | os.PathLike) else paths)
-        for key in _read_key_file(path, load_public_keys)
+        for key in _read_key_from_file_or_pem(path, load_public_keys)
     ),
     "webhook": lambda path: ReviewWebhook(target=_read_webhook_kubeconfig(path)),
 }
 """Maps each AuthenticationOptions field that has its own file flag to the function that reads the file."""
 
 
-def _read_authentication(given: Given) -> AuthenticationOptions:
+def _load_authentication_options(given: Given) -> AuthenticationOptions:
     from kube.apiserver.authentication.configuration_file import load_configuration  # noqa: PLC0415  # imports CEL
 
     files: dict[str, Any] = {}
     if isinstance(given, Mapping):
         files = {name: reader(given[name]) for name, reader in _AUTHENTICATION_FILES.items() if name in given}
         given = {name: value for name, value in given.items() if name not in files}
-    found, changes = _read_and_watch(
+    found, changes = _read_config_and_poll_changes(
         given, "authentication", lambda content, source: load_configuration(content, DEFAULT_ISSUER, source)
     )
     return AuthenticationOptions(configuration=found, changes=changes, **files)
 
 
-def read_authorization(given: Given) -> AuthorizationOptions:
+def read_authorization_options(given: Given) -> AuthorizationOptions:
     from kube.apiserver.authorization import configuration_file  # noqa: PLC0415  # imports CEL
 
     def read(content: Any, source: str) -> AuthorizationOptions:
@@ -154,7 +154,7 @@ def read_authorization(given: Given) -> AuthorizationOptions:
         webhooks = tuple(_to_webhook_authorization(each.webhook) for each in found if each.webhook)
         return AuthorizationOptions(modes=tuple(each.type for each in found), webhooks=webhooks)
 
-    options, changes = _read_and_watch(given, "authorization", read)
+    options, changes = _read_config_and_poll_changes(given, "authorization", read)
     return replace(options, changes=changes)
 
 
@@ -198,20 +198,22 @@ def load_webhook_target(path: Path) -> Target:
         key=connection.client_key,
     )
     headers = (("Authorization", login),) if login else ()
-    return Target(url=clean_url(connection.server), trust=trust, headers=headers, is_guarded=False)
+    return Target(url=normalize_url(connection.server), trust=trust, headers=headers, is_guarded=False)
 
 
 READERS: Final[Mapping[str, Callable[[Given], object]]] = {
-    "audit": _read_audit,
-    "authentication": _read_authentication,
-    "authorization": read_authorization,
-    "encryption": lambda given: _read_config(given, "encryption", _read_encryption),
-    "programs": _read_programs,
+    "audit": _parse_audit_options,
+    "authentication": _load_authentication_options,
+    "authorization": read_authorization_options,
+    "encryption": lambda given: _load_config_from_mapping_or_file(
+        given, "encryption", _read_encryption_config
+    ),
+    "programs": _read_image_program_rules,
     "serving_certificate": _read_serving_certificate,
-    "simulation": lambda given: _read_config(
+    "simulation": lambda given: _load_config_from_mapping_or_file(
         given, "simulation", lambda *file: ConfigFile(*file).decode(ClusterScript)
     ),
-    "tokens": _read_tokens,
-    "tracing": lambda given: _read_config(given, "tracing", tracing.read),
+    "tokens": _read_static_token_users,
+    "tracing": lambda given: _load_config_from_mapping_or_file(given, "tracing", tracing.read),
 }
 """Maps each ``Cluster`` argument name to the function that parses it."""

@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING, Final
 
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig
 from kube.actors.cluster.nodes import ClusterNodes
-from kube.actors.elected import Candidacy, LeaderElectedRunner
+from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings
 from kube.actors.network.load_balancers import NAME, LoadBalancers
 from kube.actors.network.loopback_ports import (
+    ForwardingTarget,
     LoopbackPorts,
-    Port,
     PortError,
-    RealNodes,
-    Target,
-    parse_published,
+    ProtocolPort,
+    RealNodeNetworkAccess,
+    parse_published_node_ports,
 )
 from kube.actors.node.machine import KubeletNode
 from kube.actors.runtime.system import ActorSystem
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 _COMPONENT: Final = "service-controller"
 
 
-class HostAccess:
+class HostPortPublisher:
     """Exposes ports and load balancers on the host. Create it after the nodes (``Cluster.nodes``) have
     started, and call ``aclose`` before they stop.
     """
@@ -44,8 +44,8 @@ class HostAccess:
         self._system = system
         self._machines = machines
         self._by_name = nodes
-        self._nodes = RealNodes(partial(_get_real_node_runtimes, nodes))
-        self._has_real_nodes = config.runtimes() != {RUNTIMES[0]} and bool(self._nodes.ips())
+        self._nodes = RealNodeNetworkAccess(partial(_get_real_node_runtimes, nodes))
+        self._has_real_nodes = config.runtimes() != {RUNTIMES[0]} and bool(self._nodes.running_node_ips())
         self._ports = LoopbackPorts("127.0.0.1", self._nodes, system.clock)
 
     async def publish_ports(self) -> dict[str, int]:
@@ -56,20 +56,22 @@ class HostAccess:
             why = self._machines.runtime[1] or "give one node a runtime such as oci"
             raise RuntimeUnavailableError(f"cannot publish ports, because no node has real containers: {why}")
         published = {}
-        for (protocol, number, node), of_host in parse_published(self._config.publish).items():
+        for (protocol, number, node), of_host in parse_published_node_ports(self._config.publish).items():
             ip = self._by_name[node].config.node_ip if node else ""
-            if node and ip not in self._nodes.ips():
+            if node and ip not in self._nodes.running_node_ips():
                 raise RuntimeUnavailableError(
                     f"cannot publish a port of {node}, because that node is simulated"
                 )
             try:
-                opened = await self._ports.open(Port(protocol, of_host), Target(number, ip))
+                opened = await self._ports.open_listener(
+                    ProtocolPort(protocol, of_host), ForwardingTarget(number, ip)
+                )
             except PortError as error:
                 raise ListenError(self._ports.address, of_host, str(error.strerror)) from None
             published[f"{node}:{number}/{protocol.lower()}".removeprefix(":")] = opened
         return published
 
-    def start_load_balancers(self, transport: Transport, candidacy: Candidacy | None) -> None:
+    def start_load_balancers(self, transport: Transport, candidacy: LeaderElectionSettings | None) -> None:
         """Starts the load balancer controller. With a shared store it uses leader election, so that only one
         control plane assigns addresses.
         """

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, TypeVar, cast
 
 from msgspec.structs import replace
 
-from kube.actors.cluster.api import ClusterApi
+from kube.actors.cluster.api import ClusterApiServer
 from kube.actors.cluster.config import RUNTIMES, ClusterConfig, default_node_config
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
@@ -17,7 +17,12 @@ from kube.api.helpers.pods import is_mirror_pod
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.errors import ApiError, is_too_many_requests
-from kube.apiserver.authentication.interface import NODE_REGISTRAR, PROXY, component_user, node_user
+from kube.apiserver.authentication.interface import (
+    NODE_REGISTRAR,
+    PROXY,
+    build_component_user_info,
+    build_node_user_info,
+)
 from kube.apiserver.endpoints.pods import kubelets
 from kube.base.chance import SeededRandom
 from kube.client.event_broadcaster import EventBroadcaster
@@ -27,16 +32,16 @@ from kube.controllers.nodeipam import CidrSet, default_cluster_cidr
 from kube.kubelet.config import COMPONENT as KUBELET
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.server.streams import KubeletServer
-from kube.kubelet.simulated.node_connection import NodeConnection
+from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
 
 if TYPE_CHECKING:
-    from kube.actors.node.cloud import SimulatedCloud
-    from kube.actors.node.container_node import ContainerNodes
-    from kube.actors.node.failures import NodeFailures
-    from kube.actors.node.fake_nodes import FakeNodes
+    from kube.actors.node.cloud import SimulatedCloudProvider
+    from kube.actors.node.container_node import ContainerNodeFactory
+    from kube.actors.node.failures import NodeFailureInjector
+    from kube.actors.node.fake_nodes import FakeNodeManager
     from kube.actors.node.kubelet_api import KubeletApi
     from kube.cri.programs.rules import ImageRule
-    from kube.cri.programs.runner import HostPrograms
+    from kube.cri.programs.runner import HostProgramRunner
 
 T = TypeVar("T", Node, Pod)
 TransportFactory = Callable[[str, UserInfo], Transport]
@@ -56,7 +61,7 @@ class ClusterNodes:
         *,
         configs: Sequence[KubeletConfig],
         nodes: dict[str, KubeletNode],
-        api: ClusterApi,
+        api: ClusterApiServer,
         transport: TransportFactory,
     ) -> None:
         """``configs`` describes the initial nodes. ``nodes`` is the dict that ``Cluster.nodes`` exposes."""
@@ -68,9 +73,9 @@ class ClusterNodes:
         self._access = api.get_url_and_ca
         self._transport = transport
         self._programs = _create_host_programs(config, system, api)
-        self._containers: ContainerNodes | None = None
-        self._failures: NodeFailures | None = None
-        self._fakes: FakeNodes | None = None
+        self._containers: ContainerNodeFactory | None = None
+        self._failures: NodeFailureInjector | None = None
+        self._fakes: FakeNodeManager | None = None
         self._killed: dict[str, KubeletNode] = {}
         """The nodes that were switched off by ``kill``, by name."""
         self._kwok_servers: dict[str, KubeletServer] = {}
@@ -94,8 +99,8 @@ class ClusterNodes:
         """
         self.cloud = self._make_cloud(chance) if config.autoscales else None
 
-    def _make_cloud(self, chance: SeededRandom) -> "SimulatedCloud":
-        from kube.actors.node.cloud import SimulatedCloud  # noqa: PLC0415  # few clusters have an autoscaler
+    def _make_cloud(self, chance: SeededRandom) -> "SimulatedCloudProvider":
+        from kube.actors.node.cloud import SimulatedCloudProvider  # noqa: PLC0415  # few clusters have an autoscaler
 
         async def start(config: KubeletConfig) -> None:
             node = self._nodes[config.node_name] = await self.create_node(config, self.shared)
@@ -103,7 +108,7 @@ class ClusterNodes:
             self.schedule_failures((config.node_name,))
 
         original = self._config.snapshot_contents
-        return SimulatedCloud(
+        return SimulatedCloudProvider(
             self._config.groups,
             (*self.configs, *(() if original is None else original.killed)),
             self._nodes,
@@ -141,12 +146,12 @@ class ClusterNodes:
 
     def _create_node_client(self, name: str) -> TypedClient:
         return TypedClient(
-            NodeConnection(name, self._create_node_transport, self._system.clock),
+            FaultInjectingNodeTransport(name, self._create_node_transport, self._system.clock),
             resources=self.shared.client.resources,
         )
 
     def _create_node_transport(self, name: str) -> Transport:
-        return self._transport("kubelet", node_user(name))
+        return self._transport("kubelet", build_node_user_info(name))
 
     async def create_node(self, config: KubeletConfig, shared: SimulatedNodes) -> KubeletNode:
         """Raises RuntimeUnavailableError, RuntimeServiceError, OSError."""
@@ -165,7 +170,7 @@ class ClusterNodes:
         usual = (default_node_config(number, self._config.node_monitor_grace_period) for number in count())
         return replace(next(each for each in usual if each.node_ip not in taken), node_name=name)
 
-    async def kill(self, name: str) -> None:
+    async def kill_node(self, name: str) -> None:
         """Raises KeyError if the node is not running."""
         if name not in self._nodes:
             raise KeyError(f"no node {name!r} is running: see Cluster.nodes for the names")
@@ -210,23 +215,23 @@ class ClusterNodes:
                 if not is_too_many_requests(error):
                     raise
 
-    def find_kubelet(self, name: str) -> kubelets.Kubelet | None:
+    def find_kubelet(self, name: str) -> kubelets.KubeletStreamingAPI | None:
         found = self._nodes.get(name) or self._killed.get(name)
         return self._kwok_servers.get(name) if found is None else found.kubelet_endpoint
 
-    def get_failure_injector(self) -> "NodeFailures":
+    def get_failure_injector(self) -> "NodeFailureInjector":
         if self._failures is None:
-            from kube.actors.node.failures import NodeFailures  # noqa: PLC0415  # few nodes fail
+            from kube.actors.node.failures import NodeFailureInjector  # noqa: PLC0415  # few nodes fail
 
-            self._failures = NodeFailures(self._system, self._nodes)
+            self._failures = NodeFailureInjector(self._system, self._nodes)
         return self._failures
 
-    def fake_nodes(self) -> "FakeNodes":
+    def fake_nodes(self) -> "FakeNodeManager":
         """Returns the simulator for user-created Nodes, creating it on first use."""
         if self._fakes is None:
-            from kube.actors.node.fake_nodes import FakeNodes  # noqa: PLC0415  # few clusters have any
+            from kube.actors.node.fake_nodes import FakeNodeManager  # noqa: PLC0415  # few clusters have any
 
-            self._fakes = FakeNodes(
+            self._fakes = FakeNodeManager(
                 self._system,
                 self._nodes,
                 self._kwok_servers,
@@ -242,29 +247,29 @@ class ClusterNodes:
         if simulation is not None and simulation.failures:
             failures = self.get_failure_injector()
             for name in names:
-                failures.schedule(
+                failures.schedule_for_node(
                     self._nodes[name], simulation.failures, self._chance, self._labels.get(name)
                 )
 
-    def _ensure_container_nodes(self) -> "ContainerNodes":
+    def _ensure_container_nodes(self) -> "ContainerNodeFactory":
         if self._containers is None:
-            from kube.actors.network.network import ClusterNetwork, host_address  # noqa: PLC0415  # most clusters are simulated
-            from kube.actors.node.container_node import ContainerNodes  # noqa: PLC0415  # as above
+            from kube.actors.network.network import ClusterNetwork, get_reachable_host_address  # noqa: PLC0415  # most clusters are simulated
+            from kube.actors.node.container_node import ContainerNodeFactory  # noqa: PLC0415  # as above
             from kube.cri.host_image_rules import parse_host_images  # noqa: PLC0415  # as above
-            from kube.dns.service import cluster_ip  # noqa: PLC0415  # as above
+            from kube.dns.service import dns_service_ip  # noqa: PLC0415  # as above
 
             config, system = self._config, self._system
             network = ClusterNetwork(
                 system,
                 self._loopback.admin_transport(),
-                self._loopback.serve_on_network,
-                service_ip=cluster_ip(config.service_cluster_ip_range),
+                self._loopback.serve_on_additional_network,
+                service_ip=dns_service_ip(config.service_cluster_ip_range),
                 service_cidr=config.service_cluster_ip_range,
                 upstreams=config.dns_upstreams,
-                host="" if config.listen is None else host_address(config.listen[0]),
+                host="" if config.listen is None else get_reachable_host_address(config.listen[0]),
                 cluster_cidr=config.cluster_cidr or default_cluster_cidr(len(self.configs), config.node_mask),
             )
-            self._containers = ContainerNodes(
+            self._containers = ContainerNodeFactory(
                 system,
                 Path(config.image_dir).expanduser(),
                 None if config.data_dir is None else Path(config.data_dir).expanduser() / "nodes",
@@ -272,7 +277,7 @@ class ClusterNodes:
                 registries=config.registry_settings(),
                 host_images=parse_host_images(config.host_images),
                 network=network,
-                proxy=self._transport("kube-proxy", component_user(PROXY)),
+                proxy=self._transport("kube-proxy", build_component_user_info(PROXY)),
                 make_api=self._create_kubelet_api,
             )
         return self._containers
@@ -313,13 +318,13 @@ class ClusterNodes:
 
 
 def _create_host_programs(
-    config: ClusterConfig, system: ActorSystem, api: ClusterApi
-) -> "HostPrograms | None":
+    config: ClusterConfig, system: ActorSystem, api: ClusterApiServer
+) -> "HostProgramRunner | None":
     if not config.programs:
         return None
-    from kube.cri.programs.runner import HostPrograms  # noqa: PLC0415  # most clusters have no programs
+    from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # most clusters have no programs
 
-    return HostPrograms(cast("Sequence[ImageRule]", config.programs), system.clock, api.get_url_and_ca)
+    return HostProgramRunner(cast("Sequence[ImageRule]", config.programs), system.clock, api.get_url_and_ca)
 
 
 def describe_runtime(

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME
-from kube.actors.cluster.start import START_SECONDS, StartupSteps
+from kube.actors.cluster.start import START_SECONDS, StartupTaskRunner
 from kube.actors.controller_manager import WaitSynced
 from kube.actors.runtime.errors import ActorStoppedError
 from kube.actors.runtime.system import ActorSystem
@@ -14,31 +14,33 @@ from kube.api.types.core_v1 import ConfigMap, Namespace, Node, ServiceAccount
 from kube.apiserver.bootstrap.objects import NAMESPACES
 from kube.client.interface import Request
 from kube.client.typed import TypedClient
-from kube.client.wait import wait_until_observed
+from kube.client.wait import watch_until_predicate_holds
 from kube.controllers.root_ca_certificate_publisher import CONFIG_MAP
 from kube.controllers.serviceaccount import DEFAULT_NAME
 from kube.kubelet.config import KubeletConfig
 
 
 async def wait_until_usable(
-    steps: StartupSteps,
+    steps: StartupTaskRunner,
     system: ActorSystem,
     reader: TypedClient,
     controllers: Collection[str],
     nodes: Sequence[KubeletConfig],
 ) -> None:
     """Waits until pods can be created and bound. Only the enabled ``controllers`` are waited for."""
-    steps.begin("the controllers' caches were", lambda request: request.verb in ("list", "watch"))
-    await steps.wait(_wait_for_caches(system))
+    steps.begin_startup_step(
+        "the controllers' caches were", lambda request: request.verb in ("list", "watch")
+    )
+    await steps.wait_until_done_or_blocked(_wait_for_caches(system))
     late = dict.fromkeys((config.node_name for config in nodes), "is not registered")
-    steps.begin(
+    steps.begin_startup_step(
         "the nodes were",
         lambda request: request.resource.plural in ("nodes", "leases"),
         lambda: next((f"node {name} {why}" for name, why in late.items()), ""),
     )
-    await steps.wait(_wait_for_nodes(reader, controllers, late))
-    steps.begin("the system namespaces were", _is_namespace_setup_request)
-    await steps.wait(_wait_for_namespaces(reader, controllers, has_data=steps.has_data))
+    await steps.wait_until_done_or_blocked(_wait_for_nodes(reader, controllers, late))
+    steps.begin_startup_step("the system namespaces were", _is_namespace_setup_request)
+    await steps.wait_until_done_or_blocked(_wait_for_namespaces(reader, controllers, has_data=steps.has_data))
 
 
 async def _wait_for_caches(system: ActorSystem) -> None:
@@ -67,7 +69,7 @@ async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], lat
         late.pop(name, None)
         return True
 
-    await wait_until_observed(reader, Node, [("", name) for name in late], is_usable)
+    await watch_until_predicate_holds(reader, Node, [("", name) for name in late], is_usable)
 
 
 async def _wait_for_namespaces(reader: TypedClient, controllers: Collection[str], *, has_data: bool) -> None:
@@ -77,9 +79,9 @@ async def _wait_for_namespaces(reader: TypedClient, controllers: Collection[str]
         found = (await reader.list(Namespace)).items
         spaces &= {each.metadata.name for each in found if each.status.phase == "Active"}
     if "serviceaccount" in controllers:
-        await wait_until_observed(reader, ServiceAccount, ((space, DEFAULT_NAME) for space in spaces))
+        await watch_until_predicate_holds(reader, ServiceAccount, ((space, DEFAULT_NAME) for space in spaces))
     if "root-ca-certificate-publisher" in controllers:
-        await wait_until_observed(reader, ConfigMap, ((space, CONFIG_MAP) for space in spaces))
+        await watch_until_predicate_holds(reader, ConfigMap, ((space, CONFIG_MAP) for space in spaces))
 
 
 def _get_not_ready_reason(node: Node, *, tainted: bool) -> str:

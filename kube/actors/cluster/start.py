@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from typing import Any, Final
 
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.instance import Instance
+from kube.apiserver.instance import ApiServerInstance
 from kube.apiserver.obstacles import Concerns, FailureTrackingBackend
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner, wait_for_task
@@ -32,19 +32,19 @@ def _match_any_request(_: object) -> bool:
     return True
 
 
-class StartupSteps:
+class StartupTaskRunner:
     def __init__(self, *, has_data: bool = False) -> None:
         self.has_data = has_data
         """Whether the store has the objects of an earlier cluster."""
         self._obstacles: FailureTrackingBackend | None = None
         self._seen: set[str] = set()
         self._waited = 0.0
-        # Ignore task errors here. `wait` raises them, or the actors report them if startup has already
-        # continued without the step.
+        # Ignore task errors here. `wait_until_done_or_blocked` raises them, or the actors report them if
+        # startup has already continued without the step.
         self._tasks = TaskOwner("start", on_error=lambda *_: None)
-        self.begin("the store was")
+        self.begin_startup_step("the store was")
 
-    def begin(
+    def begin_startup_step(
         self, subject: str, concerns: Concerns = _match_any_request, state: Callable[[], str] = str
     ) -> None:
         """Begins a startup step. ``subject`` is the text before "not ready" in messages, such as "the store
@@ -54,7 +54,7 @@ class StartupSteps:
         self._subject, self._concerns, self._state = subject, concerns, state
 
     @contextmanager
-    def observe_requests(self, instance: Instance) -> Iterator[None]:
+    def observe_requests(self, instance: ApiServerInstance) -> Iterator[None]:
         """Tracks the failed requests of this process's components during the ``with`` block, to find out what
         blocks a step.
         """
@@ -66,14 +66,14 @@ class StartupSteps:
         finally:
             instance.local = obstacles.backend
 
-    async def wait(self, work: Coroutine[Any, Any, None]) -> None:
+    async def wait_until_done_or_blocked(self, work: Coroutine[Any, Any, None]) -> None:
         """Waits until ``work`` finishes or the current step is blocked. Propagates exceptions from ``work``."""
         if not self.has_data:
             return await work
         task = self._tasks.start(work, name=self._subject)
         while not await wait_for_task(task, CHECK_INTERVAL_SECONDS):
             self._waited += CHECK_INTERVAL_SECONDS
-            if self._is_blocked() or self._waited >= TIMEOUT_SECONDS:
+            if self._has_persistent_failure() or self._waited >= TIMEOUT_SECONDS:
                 return self._warn_not_ready(self._describe_delay())
         try:
             return task.result()
@@ -88,13 +88,17 @@ class StartupSteps:
     async def aclose(self) -> None:
         await self._tasks.aclose()
 
-    def _is_blocked(self) -> bool:
+    def _has_persistent_failure(self) -> bool:
         assert self._obstacles is not None
-        before, self._seen = self._seen, set(self._obstacles.find_failures(self._concerns))
+        before, self._seen = self._seen, set(self._obstacles.find_failed_requests(self._concerns))
         return not before.isdisjoint(self._seen)
 
     def _describe_delay(self) -> str:
-        found = {} if self._obstacles is None else self._obstacles.find_failures(self._concerns, outages=True)
+        found = (
+            {}
+            if self._obstacles is None
+            else self._obstacles.find_failed_requests(self._concerns, outages=True)
+        )
         reasons = [f"{request}: {why}" for request, why in found.items()][:_MAX_REASONS]
         return "; ".join(reasons) or self._state()
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, cast
 
 from kube.actors.cluster.config import ClusterConfig
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.apiserver.server import ListenError
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
@@ -45,7 +45,7 @@ class ClusterStore:
         """
         given = self._config.store
         if isinstance(given, (str, Etcd3Config)):
-            return await self._connect(given, system.clock)
+            return await self._connect_to_external_etcd(given, system.clock)
         return given if given is not None else await self._start_local_store(system, chance)
 
     async def stop_etcd_server(self) -> None:
@@ -55,7 +55,7 @@ class ClusterStore:
     async def aclose(self) -> None:
         await self._parts.aclose()
 
-    async def _connect(self, given: str | Etcd3Config, clock: Clock) -> Store:
+    async def _connect_to_external_etcd(self, given: str | Etcd3Config, clock: Clock) -> Store:
         config = parse_url(given) if isinstance(given, str) else given
         require_etcd_extra()
         from kube.etcd.client.store import Etcd3Store  # noqa: PLC0415  # imports grpc
@@ -77,10 +77,12 @@ class ClusterStore:
         )
         self._parts.push_async_callback(store.aclose)
         if (original := self._config.snapshot_contents) is not None:
-            from kube.actors.snapshots.store import restore  # noqa: PLC0415  # rarely needed
+            from kube.actors.snapshots.store import restore_snapshot_into_store  # noqa: PLC0415  # rarely needed
 
-            restore(store.front, original, cast("bytes", self._config.encryption), chance.fork("snapshot"))
-        await start_members(system, store)
+            restore_snapshot_into_store(
+                store.front, original, cast("bytes", self._config.encryption), chance.fork("snapshot")
+            )
+        await start_store_member_actors(system, store)
         if self._config.etcd_listen is not None:
             await self._start_etcd_server(store, system.clock, *self._config.etcd_listen)
         return store

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from kube.actors.object_changes import ObjectChanged, watch_kind
+from kube.actors.object_changes import ObjectChanged, start_informer_for_actor
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.mailbox import MailboxSpec
@@ -29,7 +29,7 @@ from kube.dns.zone import Zone
 from kube.kubelet.containers.network import parse_resolv_conf
 
 if TYPE_CHECKING:
-    from kube.dns.responder import Responder
+    from kube.dns.responder import DnsQueryResponder
 
 NAME: Final = "cluster-dns"
 _PUBLISH_SECONDS: Final = 1.0
@@ -37,7 +37,7 @@ _PUBLISH_SECONDS: Final = 1.0
 _RETRY: Final = Backoff(initial=0.05, cap=5.0)
 
 
-class Settings(msgspec.Struct, frozen=True, kw_only=True):
+class ClusterDnsSettings(msgspec.Struct, frozen=True, kw_only=True):
     domain: str = "cluster.local"
     upstreams: tuple[Address, ...] = ()
     """The servers to which all other queries are forwarded."""
@@ -49,7 +49,7 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     """
 
 
-def upstream_addresses(servers: Sequence[str] | None) -> tuple[Address, ...]:
+def parse_upstream_dns_servers(servers: Sequence[str] | None) -> tuple[Address, ...]:
     """Returns the addresses of the given DNS servers, or of the host's resolvers if ``servers`` is None."""
     if servers is None:
         try:
@@ -59,23 +59,23 @@ def upstream_addresses(servers: Sequence[str] | None) -> tuple[Address, ...]:
     return tuple((each, 53) for each in servers)
 
 
-class WaitReady(Request[tuple[str, int]]):
+class WaitForDnsReady(Request[tuple[str, int]]):
     """A request that is answered with the DNS server's address once the initial lists have been indexed."""
 
 
 class ClusterDns(Actor[Any]):
     mailbox = MailboxSpec(capacity=8192)
 
-    def __init__(self, transport: Transport, listen: Listen, settings: Settings) -> None:
+    def __init__(self, transport: Transport, listen: Listen, settings: ClusterDnsSettings) -> None:
         self._client = TypedClient(transport)
         self._listen = listen
         self._settings = settings
         self._index = ClusterDNSIndex()
         self._zone = Zone(self._index, settings.domain, verify_pods=settings.verify_pods)
         self._handlers: dict[type[Any], Callable[[Any, Any], None]] = {
-            Service: self._index.service_changed,
+            Service: self._index.on_service_changed,
             EndpointSlice: self._index.endpoint_slice_changed,
-            Namespace: self._index.namespace_changed,
+            Namespace: self._index.on_namespace_changed,
         }
         if settings.verify_pods:
             self._handlers[Pod] = self._index.pod_changed
@@ -88,7 +88,7 @@ class ClusterDns(Actor[Any]):
         self._server = DnsServer(self._respond)
         await self._server.start(self._listen)
         for kind in self._handlers:
-            watch_kind(self, self._client, kind)
+            start_informer_for_actor(self, self._client, kind)
         if self._settings.service_ip:
             await wait_for_task(
                 self.context.tasks.start(self._publish_service(), name="publish"), _PUBLISH_SECONDS
@@ -115,14 +115,14 @@ class ClusterDns(Actor[Any]):
         return await self._responder.respond(wire, by_tcp=by_tcp)
 
     @cached_property
-    def _responder(self) -> "Responder":
+    def _responder(self) -> "DnsQueryResponder":
         """The query responder. It is created lazily, because importing dnspython takes 3 MB."""
-        from kube.dns.forwarder import Forwarder  # noqa: PLC0415  # imports dnspython
-        from kube.dns.responder import Responder  # noqa: PLC0415  # imports dnspython
+        from kube.dns.forwarder import UpstreamDnsForwarder  # noqa: PLC0415  # imports dnspython
+        from kube.dns.responder import DnsQueryResponder  # noqa: PLC0415  # imports dnspython
 
         context = self.context
-        forwarder = Forwarder(self._settings.upstreams, context.clock)
-        return Responder(
+        forwarder = UpstreamDnsForwarder(self._settings.upstreams, context.clock)
+        return DnsQueryResponder(
             self._zone, forwarder, context.chance.fork("answers"), lambda: not self._unsynced_kinds
         )
 
@@ -131,7 +131,7 @@ class ClusterDns(Actor[Any]):
 
     def receive(self, message: Any) -> Reply[tuple[str, int]] | None:
         match message:
-            case WaitReady():
+            case WaitForDnsReady():
                 reply = self.context.defer()
                 self._waiting.append(reply)
                 self._reply_if_synced()

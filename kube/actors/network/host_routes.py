@@ -9,10 +9,10 @@ from typing import Final
 
 import msgspec
 
-from kube.actors.informer import Selection, StreamMessage, WatchStream
+from kube.actors.informer import ListWatchResultMessage, ListWatchScope, WatchStream
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
-from kube.api.helpers.nodes import addresses
+from kube.api.helpers.nodes import get_node_addresses_of_type
 from kube.api.types.core_v1 import Node
 from kube.api.validation.checks import parse_ip
 from kube.base.backoff import Backoff, BackoffState
@@ -28,11 +28,11 @@ HOST: Final = "network.kube-actors.dev/host"
 RETRY: Final = Backoff(1.0, 30.0)
 
 
-class _Retry(msgspec.Struct, frozen=True):
+class _RetryRouteInstall(msgspec.Struct, frozen=True):
     """A timer message to retry installing the routes after a failure."""
 
 
-class HostRoutes(Actor[StreamMessage | _Retry]):
+class HostRoutes(Actor[ListWatchResultMessage | _RetryRouteInstall]):
     mailbox = MailboxSpec(capacity=256, overflow=Overflow.CLOSE)
 
     def __init__(self, transport: Transport, tunnels: VxlanTunnels) -> None:
@@ -47,7 +47,7 @@ class HostRoutes(Actor[StreamMessage | _Retry]):
         self._nodes: WatchStream[Node] = WatchStream(
             self.context,
             self._client.transport,
-            Selection(self._client.resource(Node)),
+            ListWatchScope(self._client.resource(Node)),
             Reflector[Node](Indexer(), self.context.chance.fork("nodes")),
         )
         self._nodes.start()
@@ -59,17 +59,17 @@ class HostRoutes(Actor[StreamMessage | _Retry]):
         self._nodes.stop()
         self._nodes.start()
 
-    def receive(self, message: StreamMessage | _Retry) -> None:
-        if isinstance(message, _Retry):
+    def receive(self, message: ListWatchResultMessage | _RetryRouteInstall) -> None:
+        if isinstance(message, _RetryRouteInstall):
             self._has_changes = True
         else:
             for old, new in self._nodes.receive(message):
                 self._has_changes |= _routes_for_node(old) != _routes_for_node(new)
         if self._has_changes and not self._is_busy:
             self._is_busy = True
-            self.context.tasks.start(self._install(), name="install routes")
+            self.context.tasks.start(self._install_pending_routes(), name="install routes")
 
-    async def _install(self) -> None:
+    async def _install_pending_routes(self) -> None:
         try:
             while self._has_changes:
                 self._has_changes = False
@@ -84,7 +84,7 @@ class HostRoutes(Actor[StreamMessage | _Retry]):
             if str(error) != self._last_error:  # log a repeated error only once
                 self._last_error = str(error)
                 self.context.log.warning("failed to install routes to other hosts", error=self._last_error)
-            self.context.after(self._backoff.next(), _Retry())
+            self.context.after(self._backoff.next(), _RetryRouteInstall())
         finally:
             self._is_busy = False
 
@@ -94,5 +94,7 @@ def _routes_for_node(node: Node | None) -> Mapping[str, TunnelEndpoint]:
     host = None if node is None else TunnelEndpoint.parse(node.metadata.annotations.get(HOST, ""))
     if node is None or host is None:
         return {}
-    ips = map(parse_ip, addresses(node, "InternalIP"))  # the API does not validate node addresses
+    ips = map(
+        parse_ip, get_node_addresses_of_type(node, "InternalIP")
+    )  # the API does not validate node addresses
     return dict.fromkeys((*node.spec.pod_cidrs, *[str(ip) for ip in ips if ip is not None]), host)

@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from kube.actors.object_changes import ObjectChanged, watch_kind
+from kube.actors.object_changes import ObjectChanged, start_informer_for_actor
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.mailbox import MailboxSpec
@@ -40,7 +40,7 @@ class WaitUntilSynced(Request[None]):
     """A request that is answered once all changes that the API server has reported so far have taken effect."""
 
 
-class _Retry(msgspec.Struct, frozen=True):
+class _RetrySync(msgspec.Struct, frozen=True):
     """A timer message to retry the sync after a failure."""
 
 
@@ -85,12 +85,12 @@ class KubeProxy(Actor[Any]):
     async def on_start(self) -> None:
         await self._health.start()
         client = self._client
-        watch_kind(
+        start_informer_for_actor(
             self, client, Service, label_selector=_NO_OTHER_PROXY, field_selector="spec.clusterIP!=None"
         )
-        watch_kind(self, client, EndpointSlice, label_selector=_NOT_HEADLESS)
-        watch_kind(self, client, Node, field_selector=f"metadata.name={self._node_name}")
-        watch_kind(self, client, ServiceCIDR)
+        start_informer_for_actor(self, client, EndpointSlice, label_selector=_NOT_HEADLESS)
+        start_informer_for_actor(self, client, Node, field_selector=f"metadata.name={self._node_name}")
+        start_informer_for_actor(self, client, ServiceCIDR)
 
     async def on_stop(self) -> None:
         self._health.close()
@@ -111,7 +111,7 @@ class KubeProxy(Actor[Any]):
             match message:
                 case ObjectChanged(to, kind, old, new) if to is self:
                     self._apply_change(kind, old, new)
-                case _Retry():
+                case _RetrySync():
                     self._has_failed = False
         self._schedule_sync()
 
@@ -123,7 +123,7 @@ class KubeProxy(Actor[Any]):
             self._unsynced_kinds.discard(kind)
         elif kind is Service:
             for tracker in self._trackers:
-                tracker.service_changed(old, new)
+                tracker.on_service_changed(old, new)
         elif kind is EndpointSlice:
             for tracker in self._trackers:
                 tracker.endpoint_slice_changed(
@@ -132,7 +132,7 @@ class KubeProxy(Actor[Any]):
         elif kind is Node:
             self._node = self._health.node = new
             for tracker in self._trackers:
-                tracker.zone_changed("" if new is None else new.metadata.labels.get(ZONE, ""))
+                tracker.on_zone_changed("" if new is None else new.metadata.labels.get(ZONE, ""))
         elif new is None:
             self._service_cidrs.pop(old.metadata.name, None)
         else:
@@ -155,9 +155,9 @@ class KubeProxy(Actor[Any]):
         is_blocked = self._unsynced_kinds or self._is_syncing or self._has_failed
         if not is_blocked and (self._has_changes or self._waiting):
             self._is_syncing = True
-            self.context.tasks.start(self._sync(), name="sync")
+            self.context.tasks.start(self._sync_proxy_rules(), name="sync")
 
-    async def _sync(self) -> None:
+    async def _sync_proxy_rules(self) -> None:
         try:
             while self._has_changes:
                 self._has_changes = False
@@ -172,7 +172,7 @@ class KubeProxy(Actor[Any]):
             seconds = self._backoff.next()
             self.context.log.warning("services are not up to date", error=str(error), retry_in=seconds)
             self._has_changes = self._has_failed = True
-            self.context.after(seconds, _Retry())
+            self.context.after(seconds, _RetrySync())
         finally:
             self._is_syncing = False
 

@@ -16,8 +16,14 @@ from zlib import crc32
 from msgspec.structs import replace
 
 from kube.actors.controller import Controller, Message, Synced
-from kube.actors.informer import Informer, Selection, Tell
-from kube.actors.network.loopback_ports import LoopbackPorts, Port, PortError, RealNodes, Target
+from kube.actors.informer import Informer, ListWatchScope, Tell
+from kube.actors.network.loopback_ports import (
+    ForwardingTarget,
+    LoopbackPorts,
+    PortError,
+    ProtocolPort,
+    RealNodeNetworkAccess,
+)
 from kube.actors.runtime.ref import Ref
 from kube.api.helpers.services import LOAD_BALANCER, LOAD_BALANCER_FAILED, wants_load_balancer
 from kube.api.types.core_v1 import LoadBalancerIngress, LoadBalancerStatus, Service
@@ -40,7 +46,9 @@ ATTEMPTS: Final = 64
 class LoadBalancers(Controller):
     """Gives each Service of type LoadBalancer an address. Pass ``nodes=None`` for a cluster without real nodes."""
 
-    def __init__(self, transport: Transport, recorder: EventRecorder, nodes: RealNodes | None) -> None:
+    def __init__(
+        self, transport: Transport, recorder: EventRecorder, nodes: RealNodeNetworkAccess | None
+    ) -> None:
         super().__init__(
             NAME, self, subscribe=self._watch_services, rate_limiter=partial(RateLimiter, 1.0, 30.0)
         )
@@ -55,7 +63,9 @@ class LoadBalancers(Controller):
         def on_change(old: Service | None, new: Service | None) -> Sequence[Tell]:
             return [(ref, key) for key in own_key(old, new)]
 
-        selection = Selection(self._client.resource(Service), field_selector=f"spec.type={LOAD_BALANCER}")
+        selection = ListWatchScope(
+            self._client.resource(Service), field_selector=f"spec.type={LOAD_BALANCER}"
+        )
         informer: Informer[Service] = Informer(self.context, self._client.transport, selection)
         informer.add_handler(NAME, on_change, on_synced=((ref, Synced(NAME)),))
         self._services = informer.lister
@@ -99,7 +109,7 @@ class LoadBalancers(Controller):
         self._addresses[key] = address
         await self._write_status(service, LoadBalancerIngress(ip=address, ip_mode="VIP"))
 
-    async def _open_service_ports(self, key: str, service: Service, nodes: RealNodes) -> str:
+    async def _open_service_ports(self, key: str, service: Service, nodes: RealNodeNetworkAccess) -> str:
         """Open all ports of the Service at one address, and return it. Raises NotYetError."""
         wanted, asked = _forwarding_targets(service), service.spec.load_balancer_ip
         if asked and not (is_plain_ipv4(asked) and ip_address(asked).is_loopback):
@@ -155,12 +165,12 @@ def _ingress_ips(service: Service) -> list[str]:
     return [each.ip for each in service.status.load_balancer.ingress]
 
 
-def _forwarding_targets(service: Service) -> dict[Port, Target]:
+def _forwarding_targets(service: Service) -> dict[ProtocolPort, ForwardingTarget]:
     """Maps each Service port to its node port, or to the cluster IP if it has no node port. Raises NotYetError."""
     found = {}
     for each in service_ports(service, IPV4).values():
         if each.protocol not in ("TCP", "UDP"):
             raise NotYetError(f"port {each.port} is for {each.protocol}; only TCP and UDP are forwarded")
         port, ip = (each.node_port, "") if each.node_port else (each.port, each.cluster_ip)
-        found[Port(each.protocol, each.port)] = Target(port, ip, each.source_ranges)
+        found[ProtocolPort(each.protocol, each.port)] = ForwardingTarget(port, ip, each.source_ranges)
     return found

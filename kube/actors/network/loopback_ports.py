@@ -31,7 +31,7 @@ _REASONS: Final = {
 }
 
 
-class Port(NamedTuple):
+class ProtocolPort(NamedTuple):
     protocol: str
     """TCP or UDP."""
     number: int
@@ -44,7 +44,7 @@ class NodePort(NamedTuple):
     """The name of a node, or "" for all nodes."""
 
 
-class Target(NamedTuple):
+class ForwardingTarget(NamedTuple):
     port: int
     ip: str = ""
     """The destination IP. If empty, the nodes' addresses are tried in order."""
@@ -55,13 +55,13 @@ class Target(NamedTuple):
 class PortError(OSError):
     """A port can't be opened. ``strerror`` says why."""
 
-    def __init__(self, port: Port, cause: OSError) -> None:
+    def __init__(self, port: ProtocolPort, cause: OSError) -> None:
         number = cause.errno or 0
         super().__init__(number, _REASONS.get(number) or os.strerror(number))
         self.port = port
 
 
-def parse_published(texts: Iterable[str]) -> dict[NodePort, int]:
+def parse_published_node_ports(texts: Iterable[str]) -> dict[NodePort, int]:
     """Parses ``--publish`` values into a mapping from node port to host port. Raises ValueError."""
     found: dict[NodePort, int] = {}
     for text in texts:
@@ -78,7 +78,7 @@ def parse_published(texts: Iterable[str]) -> dict[NodePort, int]:
     return found
 
 
-class RealNodes:
+class RealNodeNetworkAccess:
     """Gives access to the network of the real nodes, which the callback ``running`` lists. Sockets are opened
     in the first node's network.
     """
@@ -86,7 +86,7 @@ class RealNodes:
     def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:
         self._running = running
 
-    def ips(self) -> list[str]:
+    def running_node_ips(self) -> list[str]:
         return [node.node_ip for node in self._running()]
 
     async def open_socket(
@@ -107,22 +107,22 @@ class LoopbackPorts:
     without setup.
     """
 
-    def __init__(self, address: str, nodes: RealNodes, clock: Clock) -> None:
+    def __init__(self, address: str, nodes: RealNodeNetworkAccess, clock: Clock) -> None:
         self.address = address
         self._nodes = nodes
         self._clock = clock
         self._tasks = TaskOwner(f"ports of {address}")
-        self._listeners: dict[Port, TcpListener | UdpListener] = {}
-        self._targets: dict[Port, Target] = {}
+        self._listeners: dict[ProtocolPort, TcpListener | UdpListener] = {}
+        self._targets: dict[ProtocolPort, ForwardingTarget] = {}
 
-    async def open(self, port: Port, target: Target) -> int:
+    async def open_listener(self, port: ProtocolPort, target: ForwardingTarget) -> int:
         """Starts listening and returns the port number; port 0 picks a free port. Raises PortError."""
         is_tcp = port.protocol == "TCP"
         listening = socket.socket(socket.AF_INET, socket.SOCK_STREAM if is_tcp else socket.SOCK_DGRAM)
         opened = port
 
         def choose_endpoints(client: str) -> Sequence[Address]:
-            return self._endpoints(self._targets.get(opened), client)
+            return self._get_endpoints_for_client(self._targets.get(opened), client)
 
         make = TcpListener if is_tcp else partial(UdpListener, clock=self._clock)
         listener = make(self._nodes, choose_endpoints, self._tasks)
@@ -133,25 +133,25 @@ class LoopbackPorts:
             if isinstance(error, OSError):
                 raise PortError(port, error) from None
             raise
-        opened = Port(port.protocol, listening.getsockname()[1])
+        opened = ProtocolPort(port.protocol, listening.getsockname()[1])
         self._listeners[opened], self._targets[opened] = listener, target
         return opened.number
 
-    async def update(self, wanted: Mapping[Port, Target]) -> None:
+    async def update(self, wanted: Mapping[ProtocolPort, ForwardingTarget]) -> None:
         """Opens and closes listeners to match ``wanted``. Established connections stay open. Raises PortError."""
         for port in self._listeners.keys() - wanted.keys():
             self._listeners.pop(port).close()
         self._targets = dict(wanted)
         for port, target in wanted.items():
             if port not in self._listeners:
-                await self.open(port, target)
+                await self.open_listener(port, target)
 
     async def aclose(self) -> None:
         await self.update({})
         await self._tasks.aclose()
         await asyncio.sleep(0)  # transports close their sockets in the next loop iteration
 
-    def _endpoints(self, target: Target | None, client: str) -> Sequence[Address]:
+    def _get_endpoints_for_client(self, target: ForwardingTarget | None, client: str) -> Sequence[Address]:
         if target is None or not Frontend((), target.source_ranges).accepts(client):
             return ()
-        return [(ip, target.port) for ip in ([target.ip] if target.ip else self._nodes.ips())]
+        return [(ip, target.port) for ip in ([target.ip] if target.ip else self._nodes.running_node_ips())]

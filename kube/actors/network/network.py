@@ -97,8 +97,8 @@ class ClusterNetwork:
             return self._network
 
     async def _start_dns_and_routes(self, network: NodeNetwork, transport: Transport) -> None:
-        settings = dns.Settings(
-            upstreams=dns.upstream_addresses(self._upstreams), service_ip=self._service_ip
+        settings = dns.ClusterDnsSettings(
+            upstreams=dns.parse_upstream_dns_servers(self._upstreams), service_ip=self._service_ip
         )
         listen = partial(network.listen, 53)
         await self._system.start(lambda: dns.ClusterDns(transport, listen, settings), name=dns.NAME)
@@ -112,7 +112,7 @@ class ClusterNetwork:
             await self._network.close()
 
 
-def host_address(listening: str) -> str:
+def get_reachable_host_address(listening: str) -> str:
     """Returns the address at which other hosts reach a server bound to ``listening``. A loopback address is
     returned unchanged, because all processes of the cluster then run on this host.
     """

@@ -12,18 +12,18 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.actors.object_changes import ObjectChanged, watch_kind
+from kube.actors.object_changes import ObjectChanged, start_informer_for_actor
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.api.types.core_v1 import Namespace, ObjectReference, Pod
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.base.backoff import Backoff, BackoffState
-from kube.client.events import WARNING, EventRecorder, reference_to
+from kube.client.events import WARNING, EventRecorder, build_object_reference
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.network.nftables import Table, replace_table_script, update_table_script
+from kube.cri.network.nftables import Table, build_table_update_script, replace_table_script
 from kube.cri.network.policy import NetworkPolicyTableBuilder
 from kube.cri.network.policy_rules import Family
 
@@ -32,7 +32,7 @@ NOT_ENFORCED: Final = "NetworkPolicyNotEnforced"
 RETRY: Final = Backoff(1.0, 30.0)
 
 
-class IsolatePod(Request[None]):
+class ApplyPodPolicyRequest(Request[None]):
     """A request that is answered once the rules for a pod's new sandbox are in effect, so that its containers
     can start. Fails with RuntimeServiceError if the rules can't be loaded.
     """
@@ -42,11 +42,11 @@ class IsolatePod(Request[None]):
         self.ips = ips
 
 
-class _Retry(msgspec.Struct, frozen=True):
+class _RetryLoadRules(msgspec.Struct, frozen=True):
     """A timer message to retry loading the rules after a failure."""
 
 
-class NetworkPolicies(Actor[Any]):
+class NetworkPolicyEnforcer(Actor[Any]):
     """Enforces NetworkPolicies on one node. ``load`` runs ``nft`` commands in the node's network, and raises
     RuntimeServiceError.
 
@@ -75,7 +75,7 @@ class NetworkPolicies(Actor[Any]):
         """The kinds whose initial list has not arrived yet."""
         self._has_changes = True
         self._is_loading = False
-        self._waiting: list[tuple[IsolatePod, Reply[None]]] = []
+        self._waiting: list[tuple[ApplyPodPolicyRequest, Reply[None]]] = []
         self._backoff = BackoffState(RETRY)
         self._has_loaded = False
         self._will_retry = False
@@ -93,10 +93,10 @@ class NetworkPolicies(Actor[Any]):
         if kind not in self._watched_kinds:
             self._watched_kinds.add(kind)
             self._unsynced_kinds.add(kind)
-            watch_kind(self, self._client, kind)
+            start_informer_for_actor(self, self._client, kind)
 
     def receive(self, message: Any) -> Reply[None] | None:
-        if isinstance(message, IsolatePod):
+        if isinstance(message, ApplyPodPolicyRequest):
             reply = self.context.defer()
             self._waiting.append((message, reply))
             self._schedule_rule_load()
@@ -109,7 +109,7 @@ class NetworkPolicies(Actor[Any]):
             match message:
                 case ObjectChanged(to, kind, old, new) if to is self:
                     self._apply_change(kind, old, new)
-                case _Retry():
+                case _RetryLoadRules():
                     self._has_changes, self._will_retry = True, False
                     self._warned.clear()
         self._schedule_rule_load()
@@ -125,7 +125,7 @@ class NetworkPolicies(Actor[Any]):
             if new is None:
                 rules.remove_policy(old.metadata.namespace, old.metadata.name)
             else:
-                self._policies[new.metadata.uid] = reference_to(new)
+                self._policies[new.metadata.uid] = build_object_reference(new)
                 rules.set_policy(new)
                 self._ensure_watch(Namespace)
                 self._ensure_watch(Pod)
@@ -147,15 +147,15 @@ class NetworkPolicies(Actor[Any]):
             self._waiting.clear()
         if not self._unsynced_kinds and not self._is_loading and (self._has_changes or self._waiting):
             self._is_loading = True
-            self.context.tasks.start(self._load_rules(), name="load rules")
+            self.context.tasks.start(self._load_pending_rule_changes(), name="load rules")
 
-    async def _load_rules(self) -> None:
+    async def _load_pending_rule_changes(self) -> None:
         try:
             while (self._has_changes or self._waiting) and not self._unsynced_kinds:
                 self._has_changes = False
                 waiting, self._waiting = self._waiting, []
                 try:
-                    await self._load_rule_changes([message for message, _ in waiting])
+                    await self._apply_nftables_changes([message for message, _ in waiting])
                 except RuntimeServiceError as error:
                     self._handle_load_failure(str(error))
                     for message, reply in waiting:
@@ -181,13 +181,15 @@ class NetworkPolicies(Actor[Any]):
                 self._recorder.event(policy, WARNING, NOT_ENFORCED, text)
         if not self._will_retry and (self._policies or self._has_loaded):
             self._will_retry = True
-            self.context.after(self._backoff.next(), _Retry())
+            self.context.after(self._backoff.next(), _RetryLoadRules())
 
-    async def _load_rule_changes(self, isolated: Iterable[IsolatePod]) -> None:
+    async def _apply_nftables_changes(self, isolated: Iterable[ApplyPodPolicyRequest]) -> None:
         for each in isolated:
             self._rules.set_sandbox_ips(each.pod, each.ips)
         old, new = self._loaded, self._rules.build_table()
-        commands = replace_table_script(NAME, new) if old is None else update_table_script(NAME, old, new)
+        commands = (
+            replace_table_script(NAME, new) if old is None else build_table_update_script(NAME, old, new)
+        )
         if commands:
             self._loaded = None
             await self._load(commands)

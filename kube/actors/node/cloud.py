@@ -12,12 +12,12 @@ from kube.autoscaler.provider import UpcomingNode, build_template_node
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
-from kube.cri.simulated.distributions import sample_value
+from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.node_groups import NodeGroup, find_node_group
 
 
-class SimulatedCloud:
+class SimulatedCloudProvider:
     def __init__(
         self,
         groups: Sequence[NodeGroup],
@@ -48,7 +48,7 @@ class SimulatedCloud:
         self._last: dict[str, int] = {}
         """The highest node number used in each group, so that names are never reused."""
         for config in first:
-            self._record_machine(config)
+            self._record_node_ip_and_index(config)
             group = find_node_group(groups, config.node_name, config.labels)
             if group is not None and group.max is not None and config.register_node:
                 self.upcoming[config.node_name] = UpcomingNode(build_template_node(config), clock.monotonic())
@@ -56,7 +56,9 @@ class SimulatedCloud:
     def create(self, group: NodeGroup, zones: Sequence[str]) -> None:
         for zone, usual in zip(zones, self._unused_node_configs(), strict=False):
             name = f"{group.name}-{self._last.get(group.name, -1) + 1}"
-            self._launch(group.config(name, zone, usual), sample_value(group.boot, self._chance))
+            self._launch_machine(
+                group.config(name, zone, usual), draw_if_distribution(group.boot, self._chance)
+            )
 
     def recover_nodes(self, nodes: Iterable[Node]) -> None:
         """Start the machines of the Nodes that were added in an earlier run of the cluster."""
@@ -65,7 +67,7 @@ class SimulatedCloud:
             name, zone = node.metadata.name, node.metadata.labels.get(ZONE_LABEL, "")
             group = find_node_group(self._groups, name, {})
             if group is not None and group.max is not None and name not in self._addresses:
-                self._launch(group.config(name, zone, next(unused)), 0.0)
+                self._launch_machine(group.config(name, zone, next(unused)), 0.0)
 
     async def delete(self, name: str) -> None:
         self.upcoming.pop(name, None)
@@ -76,21 +78,21 @@ class SimulatedCloud:
         taken = {*self._addresses.values(), *(node.config.node_ip for node in self._nodes.values())}
         return (each for each in map(self._make, count(len(taken))) if each.node_ip not in taken)
 
-    def _record_machine(self, config: KubeletConfig) -> None:
+    def _record_node_ip_and_index(self, config: KubeletConfig) -> None:
         self._addresses[config.node_name] = config.node_ip
         group, _, number = config.node_name.rpartition("-")
         if number.isdecimal():
             self._last[group] = max(int(number), self._last.get(group, -1))
 
-    def _launch(self, config: KubeletConfig, boot: float) -> None:
+    def _launch_machine(self, config: KubeletConfig, boot: float) -> None:
         if not self._tasks.closed:
-            self._record_machine(config)
+            self._record_node_ip_and_index(config)
             self.upcoming[config.node_name] = UpcomingNode(
                 build_template_node(config), self._clock.monotonic()
             )
-            self._tasks.start(self._boot(config, boot), name=config.node_name)
+            self._tasks.start(self._boot_node_after_delay(config, boot), name=config.node_name)
 
-    async def _boot(self, config: KubeletConfig, seconds: float) -> None:
+    async def _boot_node_after_delay(self, config: KubeletConfig, seconds: float) -> None:
         await self._clock.sleep(seconds)
         if config.node_name in self._addresses:  # the node may have been deleted while booting
             await self._start(config)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from kube.actors import volume_reclaimer
 from kube.actors.network.kube_proxy import KubeProxy
 from kube.actors.network.network import API_PORT, ClusterNetwork
-from kube.actors.network.policies import IsolatePod, NetworkPolicies
+from kube.actors.network.policies import ApplyPodPolicyRequest, NetworkPolicyEnforcer
 from kube.actors.node.kubelet import Kubelet
 from kube.actors.node.kubelet_api import KubeletApi
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
@@ -28,24 +28,24 @@ from kube.client.interface import Transport
 from kube.client.typed import TypedClient
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.network.policy_rules import Family
-from kube.cri.node_folder import NodeDirectories
-from kube.cri.node_runtime import NodeOptions, NodeRuntime
+from kube.cri.node_folder import NodeDirectoryRoot
+from kube.cri.node_runtime import NodeRuntime, NodeRuntimeOptions
 from kube.cri.observed import instrument_service
 from kube.cri.runtimes import SIMULATED, RuntimeChoice, choose_runtime, create_node_runtime
-from kube.kubelet.config import KubeletConfig, node_number
+from kube.kubelet.config import KubeletConfig, parse_generated_node_number
 from kube.kubelet.containers.container_prober import ContainerProber
 from kube.kubelet.containers.hooks import HandlerRunner
 from kube.kubelet.node.container_manager import ContainerManager
 from kube.kubelet.node.machine_info import add_machine_info
 from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.objects.manager import ObjectReader
-from kube.kubelet.pods.table import PodTable
+from kube.kubelet.objects.manager import ReferencedObjectReader
+from kube.kubelet.pods.table import PodWorkerTable
 from kube.kubelet.runtimes.real import RealRuntimeHelper
 from kube.kubelet.server.host import HostServer
 from kube.kubelet.stats.host_pages import HostStatsHandler
 from kube.kubelet.stats.pod_disks import PodDiskStats
-from kube.kubelet.volumes.manager import ContainerVolumeManager, MemoryStorage
+from kube.kubelet.volumes.manager import InMemoryVolumeStorage, OnDiskVolumeManager
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.proxy.endpoints import Address
 from kube.proxy.modes import select_proxier_factory
@@ -54,8 +54,8 @@ from kube.proxy.settings import PRIMARY
 
 if TYPE_CHECKING:
     from kube.cri.host_image_rules import HostImageRule
-    from kube.cri.machine import Machine
-    from kube.cri.programs.runner import HostPrograms
+    from kube.cri.machine import NodeLinuxNamespaces
+    from kube.cri.programs.runner import HostProgramRunner
     from kube.cri.registries import RegistrySettings
 
 _ISOLATION_SECONDS: Final = 30.0
@@ -73,7 +73,7 @@ node name, so it can't collide with a node's directory.
 """
 
 
-class ContainerNodes:
+class ContainerNodeFactory:
     """Creates a cluster's real nodes. ``folder`` stores their files across restarts; None means a temporary
     directory. ``proxy`` is the transport for kube-proxy; if it is None, neither kube-proxy nor the
     NetworkPolicy enforcer runs. ``make_api`` creates a kubelet's server. With ``lasting``, containers keep
@@ -85,7 +85,7 @@ class ContainerNodes:
         system: ActorSystem,
         images: Path,
         folder: Path | None = None,
-        programs: "HostPrograms | None" = None,
+        programs: "HostProgramRunner | None" = None,
         *,
         registries: "RegistrySettings | None" = None,
         host_images: "tuple[HostImageRule, ...]" = (),
@@ -97,7 +97,7 @@ class ContainerNodes:
         self._system = system
         self._images = images
         self._registries = registries
-        self._folder = NodeDirectories(folder)
+        self._folder = NodeDirectoryRoot(folder)
         self._network = network
         self._is_lasting = lasting
         self._programs = programs
@@ -107,7 +107,7 @@ class ContainerNodes:
         self._machines: list[NodeRuntime] = []
         self._names: dict[int, str] = {}
         self._apis: list[KubeletApi] = []
-        self._router: Machine | None = None
+        self._router: NodeLinuxNamespaces | None = None
         self._volumes: ProvisionedVolumes | None = None
         self.choices: dict[str, RuntimeChoice] = {}
         """Maps each requested runtime name, such as ``auto``, to the runtime that was chosen."""
@@ -129,9 +129,9 @@ class ContainerNodes:
         volumes = self._ensure_provisioned_volumes(network.router, shared.client.transport)
         machine = create_node_runtime(
             name,
-            NodeOptions(
+            NodeRuntimeOptions(
                 name=config.node_name,
-                number=self._assign_number(config.node_name),
+                number=self._assign_node_address_number(config.node_name),
                 root=root,
                 clock=self._system.clock,
                 images=self._images,
@@ -166,16 +166,18 @@ class ContainerNodes:
             await node.listen(self._apis[-1])
         return node
 
-    def _assign_number(self, name: str) -> int:
+    def _assign_node_address_number(self, name: str) -> int:
         """Assigns a node the number that determines its address. If that number is taken, the next free
         number is used.
         """
-        number = _number_from_name(name)
+        number = _node_number_from_name(name)
         while self._names.setdefault(number, name) != name:
             number += 1
         return number
 
-    def _ensure_provisioned_volumes(self, router: "Machine", transport: Transport) -> ProvisionedVolumes:
+    def _ensure_provisioned_volumes(
+        self, router: "NodeLinuxNamespaces", transport: Transport
+    ) -> ProvisionedVolumes:
         if self._volumes is None:
             volumes = self._volumes = ProvisionedVolumes(
                 self._folder.ensure_node_dir(_VOLUMES), router.remove_directories
@@ -200,11 +202,11 @@ class ContainerNodes:
             self._folder.close()
 
 
-def _number_from_name(name: str) -> int:
+def _node_number_from_name(name: str) -> int:
     """Derives a number from a node's name, so that all processes of a cluster agree on it and collisions are
     unlikely.
     """
-    number = node_number(name)
+    number = parse_generated_node_number(name)
     return _FIRST_HASHED_NUMBER + crc32(name.encode()) % _HASHED_NUMBER_COUNT if number is None else number
 
 
@@ -249,7 +251,9 @@ class ContainerNode(KubeletNode):
         client = self.nodes.client
         recorder = self.nodes.broadcaster.recorder("network-policies", name)
         self._policies = system.spawn(
-            lambda: NetworkPolicies(client.transport, name, self._load_rules, families, recorder),
+            lambda: NetworkPolicyEnforcer(
+                client.transport, name, self._load_nftables_rules, families, recorder
+            ),
             name=f"network-policies-{name}",
         )
 
@@ -273,33 +277,33 @@ class ContainerNode(KubeletNode):
             self._api.serve(self.server, self.config)
         return made
 
-    async def _load_rules(self, commands: str) -> None:
+    async def _load_nftables_rules(self, commands: str) -> None:
         await self.machine.machine.run("sh", "-c", _NFT, stdin=commands.encode())
 
     async def _wait_for_network_policies(self, pod: Pod, ips: tuple[str, ...]) -> None:
         """Wait until the NetworkPolicies for a new sandbox are in force. Raises RuntimeServiceError."""
         if self._policies is not None and ips:
             try:
-                await self._policies.ask(IsolatePod(pod, ips), timeout=_ISOLATION_SECONDS)
+                await self._policies.ask(ApplyPodPolicyRequest(pod, ips), timeout=_ISOLATION_SECONDS)
             except (ActorError, RuntimeServiceError) as error:
                 raise RuntimeServiceError(f"network policies can't be enforced: {error}") from error
 
-    def _create_state_and_server(
+    def _create_node_state_and_server(
         self,
         system: ActorSystem,
         client: TypedClient,
-        reader: ObjectReader,
-        workers: PodTable,
+        reader: ReferencedObjectReader,
+        workers: PodWorkerTable,
         first_range: str,
     ) -> tuple[NodeState, HostServer]:
         machine, operations = self.machine, RuntimeMetrics(system.stopwatch)
         manager = ContainerManager(
             self.config, self._root, machine, client, isolate=self._wait_for_network_policies
         )
-        memory = MemoryStorage(
-            manager.memory_directory, lambda path: machine.machine.resolve_path(path.absolute())
+        memory = InMemoryVolumeStorage(
+            manager.pod_tmpfs_directory, lambda path: machine.machine.to_host_path(path.absolute())
         )
-        volumes = ContainerVolumeManager(
+        volumes = OnDiskVolumeManager(
             manager.pod_directory,
             memory,
             client,
@@ -318,7 +322,12 @@ class ContainerNode(KubeletNode):
         state = self._create_node_state(system, client, services, helper, first_range=first_range)
         disks = PodDiskStats(manager, volumes.get_volume_path)
         stats = HostStatsHandler(
-            state, workers.pods, workers.probers, manager=manager, disks=disks, metrics=operations.metrics
+            state,
+            workers.pods,
+            workers.iter_container_probers,
+            manager=manager,
+            disks=disks,
+            metrics=operations.metrics,
         )
         return state, HostServer(state, workers, machine.streams, stats, self._root / "logs")
 

@@ -9,11 +9,11 @@ from kube.actors.node.machine import KubeletNode, SimulatedNode
 from kube.actors.runtime.system import ActorSystem
 from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
-from kube.cri.simulated.distributions import sample_value
+from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 
 
-class NodeFailures:
+class NodeFailureInjector:
     """Injects failures into the cluster's ``nodes``, which are keyed by name."""
 
     def __init__(self, system: ActorSystem, nodes: Mapping[str, KubeletNode]) -> None:
@@ -31,7 +31,7 @@ class NodeFailures:
 
     # Manually injected failures
 
-    async def begin(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:
+    async def begin_failure(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:
         """Raises KeyError for an unknown node, TypeError for one with real containers, and ValueError for an unknown kind."""
         node = self._get_simulated_node(name, kind)
         self._active[node, kind] += 1
@@ -42,7 +42,7 @@ class NodeFailures:
         elif self._active[node, kind] == 1:
             await node.kill()
 
-    async def end(self, name: str, kind: FailureKind) -> None:
+    async def end_failure(self, name: str, kind: FailureKind) -> None:
         """Ends a failure, if one of this kind is active. Raises KeyError for an unknown node."""
         node = self._get_simulated_node(name, kind)
         if not self._active[node, kind]:
@@ -76,7 +76,7 @@ class NodeFailures:
 
     # Scheduled failures
 
-    def schedule(
+    def schedule_for_node(
         self,
         node: KubeletNode,
         plans: Sequence[NodeFailure],
@@ -90,32 +90,34 @@ class NodeFailures:
         for number, plan in enumerate(plans):
             if plan.matches_node(name, labels or node.config.labels):
                 own = chance.fork(f"failure {number} of {name}")
-                self._schedule_next_failure(_FailureSchedule(node, plan, now, plan.times(own), own))
+                self._schedule_next_failure(_NodeFailureSchedule(node, plan, now, plan.times(own), own))
 
-    def _schedule_next_failure(self, course: "_FailureSchedule") -> None:
+    def _schedule_next_failure(self, course: "_NodeFailureSchedule") -> None:
         found = next(course.times, None)
         if found is not None:
             begin, end = (course.start + each for each in found)
             wait = begin - self._system.clock.monotonic()
             self._system.timers.call_later(wait, self._start_failure, course, end)
 
-    def _start_failure(self, course: "_FailureSchedule", end: float) -> None:
+    def _start_failure(self, course: "_NodeFailureSchedule", end: float) -> None:
         name = course.node.config.node_name
         if not self._tasks.closed and self._nodes.get(name) is course.node:
-            self._tasks.start(self._run_failure(course, end), name=f"{course.plan.kind} of {name}")
+            self._tasks.start(
+                self._inject_failure_and_reschedule(course, end), name=f"{course.plan.kind} of {name}"
+            )
 
-    async def _run_failure(self, course: "_FailureSchedule", end: float) -> None:
+    async def _inject_failure_and_reschedule(self, course: "_NodeFailureSchedule", end: float) -> None:
         """Injects one failure, ends it at ``end`` and schedules the next one."""
         name, kind, clock = course.node.config.node_name, course.plan.kind, self._system.clock
-        await self.begin(name, kind, sample_value(course.plan.delay, course.chance))
+        await self.begin_failure(name, kind, draw_if_distribution(course.plan.delay, course.chance))
         if end < inf:
             await clock.sleep(max(end - clock.monotonic(), 0.0))
             if self._nodes.get(name) is course.node:  # the node may have been replaced
-                await self.end(name, kind)
+                await self.end_failure(name, kind)
                 self._schedule_next_failure(course)
 
 
-class _FailureSchedule(NamedTuple):
+class _NodeFailureSchedule(NamedTuple):
     """The schedule of one failure plan for one node. ``start`` is monotonic time."""
 
     node: KubeletNode

@@ -13,14 +13,14 @@ from msgspec.structs import replace
 from kube.actors.jq_process import JqProcess
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
-from kube.api.helpers.nodes import addresses
+from kube.api.helpers.nodes import get_node_addresses_of_type
 from kube.api.types.core_v1 import Node, NodeStatus, Pod
 from kube.cri.simulated.images import SimulatedImages
 from kube.cri.simulated.probes import SimulatedProbes
 from kube.cri.simulated.streams import SimulatedStreams
 from kube.kubelet.config import COMPONENT, KubeletConfig
 from kube.kubelet.node.state import NodeState, UsageProvider
-from kube.kubelet.node.status import default_labels
+from kube.kubelet.node.status import default_node_labels
 from kube.kubelet.server.streams import KubeletServer
 from kube.kubelet.simulated.played_pods import KwokPodRuntime
 
@@ -30,7 +30,7 @@ CAPACITY: Final = {"cpu": "1k", "memory": "1Ti", "pods": "1M"}
 """The default capacity of a KWOK node."""
 
 
-class FakeNodes:
+class FakeNodeManager:
     def __init__(
         self,
         system: ActorSystem,
@@ -65,7 +65,7 @@ class FakeNodes:
     async def start(self, node: Node) -> None:
         name = node.metadata.name
         if self._running.get(name) != node.metadata.uid:
-            await self._stop(name)  # stop the kubelet of an earlier Node with this name
+            await self._stop_node(name)  # stop the kubelet of an earlier Node with this name
         # The KWOK annotation must not restart one of the cluster's own nodes after it was killed.
         killed = self._killed(name)
         if name in self._nodes or (killed is not None and killed.register_node):
@@ -77,7 +77,7 @@ class FakeNodes:
 
     async def serve_kubelet_api(self, node: Node, pods: Callable[[], Iterable[Pod]]) -> None:
         name = node.metadata.name
-        await self._stop(name)
+        await self._stop_node(name)
         if name in self._nodes:
             return
         shared, clock = self._shared(), self._system.clock
@@ -91,11 +91,11 @@ class FakeNodes:
             clock=clock,
             declared=shared.declared,
         )
-        state.observe_node(node)
+        state.cache_node_if_newer(node)
         self._kwok_servers[name] = KubeletServer(state, runtime, SimulatedStreams(runtime, clock))
 
     async def stop_machine(self, name: str) -> None:
-        await self._stop(name)
+        await self._stop_node(name)
         self._kwok_servers.pop(name, None)
         self._addresses.pop(name, None)
         if (number := self._numbers.pop(name, None)) is not None:
@@ -112,19 +112,19 @@ class FakeNodes:
         self._shared().declared.of = usage
 
     def node_address(self, name: str) -> str:
-        return self._make(self._assign_number(name)).node_ip
+        return self._make(self._assign_node_address_number(name)).node_ip
 
-    async def _stop(self, name: str) -> None:
+    async def _stop_node(self, name: str) -> None:
         if self._running.pop(name, None) is not None:
             await self._nodes.pop(name).kill()
 
     def _build_config(self, node: Node) -> KubeletConfig:
         name = node.metadata.name
-        config = config_from_node(node, self._make(self._assign_number(name)))
+        config = config_from_node(node, self._make(self._assign_node_address_number(name)))
         self._addresses[name] = config.node_ip
         return config
 
-    def _assign_number(self, name: str) -> int:
+    def _assign_node_address_number(self, name: str) -> int:
         """Returns the node's number, allocating one if needed. Skips numbers whose address is in use, for
         example by a node from an earlier run.
         """
@@ -147,7 +147,7 @@ def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
     config = replace(
         usual,
         node_name=name,
-        node_ip=next(filter(_is_ip, addresses(node, "InternalIP")), usual.node_ip),
+        node_ip=next(filter(_is_ip, get_node_addresses_of_type(node, "InternalIP")), usual.node_ip),
         register_node=False,  # so that a kubelet that starts late can't recreate a deleted Node
         capacity={**CAPACITY, **given},
         pod_cidr=node.spec.pod_cidr,
@@ -157,7 +157,7 @@ def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
         or usual.operating_system,
         described=NodeStatus(addresses=status.addresses, allocatable=allocatable, node_info=status.node_info),
     )
-    return replace(config, labels={key: labels[key] for key in default_labels(config) if key in labels})
+    return replace(config, labels={key: labels[key] for key in default_node_labels(config) if key in labels})
 
 
 def _is_ip(text: str) -> bool:

@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Callable, Coroutine, Iterable
 from typing import TYPE_CHECKING, Any, Final
 
-from kube.actors.informer import Selection, StreamMessage, WatchStream
+from kube.actors.informer import ListWatchResultMessage, ListWatchScope, WatchStream
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
@@ -20,19 +20,19 @@ from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.base.logging import Logger
 from kube.base.on_demand import LazyModule
-from kube.base.timers import Timer, Timers
+from kube.base.timers import Timer, TimerScheduler
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient
 from kube.cri.interface import ContainerEvent, RuntimeServiceError
 from kube.kubelet import events
 from kube.kubelet.node.admission import uses_node_resources
-from kube.kubelet.node.heartbeat import Heartbeat
+from kube.kubelet.node.heartbeat import NodeHeartbeat
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.objects.manager import ObjectManager, ObjectReader
+from kube.kubelet.objects.manager import PodDependencyWatcher, ReferencedObjectReader
 from kube.kubelet.pods import comparer
 from kube.kubelet.pods.status_manager import StatusManager
-from kube.kubelet.pods.table import PodTable
+from kube.kubelet.pods.table import PodWorkerTable
 from kube.kubelet.pods.worker import PodWorker
 
 if TYPE_CHECKING:
@@ -56,7 +56,7 @@ class Compare(Request[list[str]]):
         self.pods = pods
 
 
-class Kubelet(Actor[StreamMessage | Compare]):
+class Kubelet(Actor[ListWatchResultMessage | Compare]):
     """The kubelet actor. Startup completes once the Node is registered. Stopping it leaves the Node, its pods
     and their containers untouched.
 
@@ -71,9 +71,9 @@ class Kubelet(Actor[StreamMessage | Compare]):
         client: TypedClient,
         manager: StatusManager,
         chance: SeededRandom,
-        reader: ObjectReader | None = None,
+        reader: ReferencedObjectReader | None = None,
         *,
-        workers: PodTable | None = None,
+        workers: PodWorkerTable | None = None,
     ) -> None:
         """Several kubelets may share ``client``, ``manager``, ``chance`` and ``reader``. ``workers`` is the
         table of pod workers, which the node's kubelet API server also reads.
@@ -82,10 +82,10 @@ class Kubelet(Actor[StreamMessage | Compare]):
         self._client = client
         self._manager = manager
         self._chance = chance
-        self._reader = reader if reader is not None else ObjectReader(client, state.clock)
-        self._workers = workers if workers is not None else PodTable()
+        self._reader = reader if reader is not None else ReferencedObjectReader(client, state.clock)
+        self._workers = workers if workers is not None else PodWorkerTable()
         self._stream: WatchStream[Pod] | None = None
-        self._heartbeat: Heartbeat | None = None
+        self._heartbeat: NodeHeartbeat | None = None
         self._cleaned = False
         self._static: StaticPodManager | None = None
 
@@ -93,9 +93,9 @@ class Kubelet(Actor[StreamMessage | Compare]):
         state, chance = self._state, self._chance
         self._workers.clear()  # drop the workers left over from before a restart
         state.on_kubelet_start(
-            ObjectManager(self._client, self._reader, self, chance, self._on_object_changed)
+            PodDependencyWatcher(self._client, self._reader, self, chance, self._on_object_changed)
         )
-        self._heartbeat = Heartbeat(state, self._client, self, chance, self._on_node_changed)
+        self._heartbeat = NodeHeartbeat(state, self._client, self, chance, self._on_node_changed)
         await self._heartbeat.register()
         self._heartbeat.start()
         state.runtime.listen(self._on_container_event)
@@ -105,7 +105,9 @@ class Kubelet(Actor[StreamMessage | Compare]):
         self._stream = WatchStream(
             self.context,
             self._client.transport,
-            Selection(self._client.resource(Pod), field_selector=f"spec.nodeName={state.config.node_name}"),
+            ListWatchScope(
+                self._client.resource(Pod), field_selector=f"spec.nodeName={state.config.node_name}"
+            ),
             Reflector[Pod](Indexer(), chance),
         )
         self._stream.start()
@@ -128,7 +130,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
 
     # Pods
 
-    def receive(self, message: StreamMessage | Compare) -> Reply[list[str]] | None:
+    def receive(self, message: ListWatchResultMessage | Compare) -> Reply[list[str]] | None:
         stream = self._stream
         assert stream is not None
         if isinstance(message, Compare):
@@ -217,7 +219,11 @@ class Kubelet(Actor[StreamMessage | Compare]):
         sandboxes = await self._state.runtime.list_pod_sandboxes()
         known = self._stream.lister.list() if pods is None else pods
         static = () if self._static is None else self._static.uids
-        return list(comparer.find_differences(self._state, self._workers, sandboxes.keys(), known, static))
+        return list(
+            comparer.describe_pod_state_mismatches(
+                self._state, self._workers, sandboxes.keys(), known, static
+            )
+        )
 
     # Static pods
 
@@ -251,10 +257,10 @@ class Kubelet(Actor[StreamMessage | Compare]):
             for worker in self._workers.values():
                 worker.request_sync()
 
-    async def read_node(self) -> None:
+    async def refetch_node(self) -> None:
         """Refreshes the Node from the API server. If it was deleted, the last known version is kept."""
         try:
-            self._state.observe_node(await self._client.get(Node, self._state.config.node_name))
+            self._state.cache_node_if_newer(await self._client.get(Node, self._state.config.node_name))
         except ApiError as error:
             if not errors.is_not_found(error):
                 raise
@@ -266,7 +272,7 @@ class Kubelet(Actor[StreamMessage | Compare]):
         return self.context.log
 
     @property
-    def stopping(self) -> bool:
+    def is_stopping(self) -> bool:
         return self.context.tasks.closed
 
     def start(self, work: Coroutine[Any, Any, None], name: str) -> "asyncio.Task[None]":
@@ -276,11 +282,11 @@ class Kubelet(Actor[StreamMessage | Compare]):
         return self.context.system.timers.call_later(seconds, self._call_unless_stopping, call)
 
     @property
-    def timers(self) -> Timers:
+    def timers(self) -> TimerScheduler:
         return self.context.system.timers
 
     def _call_unless_stopping(self, call: Callable[[], object]) -> None:
-        if not self.stopping:
+        if not self.is_stopping:
             call()
 
     def request_sync(self, uid: str) -> None:

@@ -21,7 +21,7 @@ from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.x509 import CertificateAuthenticator
 from kube.apiserver.endpoints.options import parse_parameters
 from kube.apiserver.endpoints.pods import streams
-from kube.apiserver.endpoints.pods.kubelets import Kubelet, reject_non_get_request
+from kube.apiserver.endpoints.pods.kubelets import KubeletStreamingAPI, reject_non_get_request
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, first_query_value, text_response
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.server import Server
@@ -30,10 +30,15 @@ from kube.base.clock import Clock
 from kube.base.metrics import Metrics, Reading
 from kube.base.tasks import TaskOwner
 from kube.base.wire import pem
-from kube.client.certificates import SERVING, request_certificate, rotate_certificate, validity_period
+from kube.client.certificates import (
+    SERVING,
+    request_certificate,
+    run_certificate_rotation_loop,
+    validity_period,
+)
 from kube.client.kubeconfig.exec_credential import Credential
 from kube.client.typed import TypedClient
-from kube.client.wait import wait_until_observed
+from kube.client.wait import watch_until_predicate_holds
 from kube.cri.interface import RuntimeServiceError
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.server.access import KubeletAuth
@@ -56,7 +61,7 @@ class KubeletApi:
         self._tls: ssl.SSLContext = create_server_context(None, authority)
         self._tasks = TaskOwner("kubelet api")
         self._server: Server | None = None
-        self.kubelet: Kubelet | None = None
+        self.kubelet: KubeletStreamingAPI | None = None
         """The kubelet whose pods are served, or None until `serve` is called."""
         self._access: KubeletAuth | None = None
         self._users: RequestAuthenticator | None = None
@@ -67,7 +72,7 @@ class KubeletApi:
         """Binds the port to report in the Node's status, and returns it. Port 0 picks a free port. Raises
         ListenError.
         """
-        server = Server(self._handle, host=host, port=port, tls=self._tls)
+        server = Server(self._handle_request, host=host, port=port, tls=self._tls)
         await server.start()
         self._server = server
         return server.port
@@ -75,12 +80,12 @@ class KubeletApi:
     async def serve_socket(self, listening: socket.socket) -> None:
         """Also serves on ``listening``, a socket in the node's own network."""
         if self._server is None:
-            self._server = Server(self._handle, tls=self._tls)
+            self._server = Server(self._handle_request, tls=self._tls)
             await self._server.start(listening)
         else:
             self._server.serve(listening)
 
-    def serve(self, kubelet: Kubelet, config: KubeletConfig) -> None:
+    def serve(self, kubelet: KubeletStreamingAPI, config: KubeletConfig) -> None:
         """Requests a serving certificate once the Node has addresses, and serves ``kubelet`` as soon as the
         certificate is issued.
         """
@@ -95,10 +100,12 @@ class KubeletApi:
         addresses = tuple(filter(None, (name, config.node_ip, config.external_ip)))
 
         async def request_serving_certificate() -> Credential:
-            await wait_until_observed(client, Node, [("", name)], lambda node: bool(node.status.addresses))
+            await watch_until_predicate_holds(
+                client, Node, [("", name)], lambda node: bool(node.status.addresses)
+            )
             return await request_certificate(client, SERVING, name, addresses)
 
-        renewing = rotate_certificate(
+        renewing = run_certificate_rotation_loop(
             None,
             request_serving_certificate,
             self._install_certificate,
@@ -112,12 +119,14 @@ class KubeletApi:
         as in upstream's metrics.
         """
 
-        def read_ttl() -> Reading:
+        def read_certificate_ttl() -> Reading:
             certificate = current().client_certificate_data
             return [((), validity_period(certificate)[1] - self._clock.now())] if certificate else []
 
         name = f"kubelet_certificate_manager_{kind}_ttl_seconds"
-        self.metrics.register_callback(name, f"The seconds until the {kind} certificate expires.", read_ttl)
+        self.metrics.register_callback(
+            name, f"The seconds until the {kind} certificate expires.", read_certificate_ttl
+        )
 
     async def aclose(self) -> None:
         await self._tasks.aclose()
@@ -127,11 +136,11 @@ class KubeletApi:
     def _install_certificate(self, credential: Credential) -> None:
         """Installs a serving certificate for new connections."""
         pair = credential.client_certificate_data, credential.client_key_data
-        pem.load_chain(self._tls, *(part.encode() for part in pair))
+        pem.load_cert_chain_from_pem(self._tls, *(part.encode() for part in pair))
         self._serving = credential
         self.certified.set()
 
-    async def _handle(self, request: HttpRequest) -> Answer:
+    async def _handle_request(self, request: HttpRequest) -> Answer:
         kubelet, access, users = self.kubelet, self._access, self._users
         if kubelet is None or access is None or users is None:
             return text_response(503, "the kubelet is starting")
@@ -154,7 +163,7 @@ class KubeletApi:
             return text_response(500, str(error))
 
 
-async def _route_request(request: HttpRequest, kubelet: Kubelet) -> Answer:
+async def _route_request(request: HttpRequest, kubelet: KubeletStreamingAPI) -> Answer:
     """Raises ApiError, RuntimeServiceError."""
     if (refusal := reject_non_get_request(request.method, request.path)) is not None:
         return refusal

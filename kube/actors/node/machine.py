@@ -26,16 +26,16 @@ from kube.cri.simulated.streams import SimulatedStreams
 from kube.kubelet.config import COMPONENT, KubeletConfig
 from kube.kubelet.containers.prober import ProbeRunner
 from kube.kubelet.node.runtime_helper import RuntimeHelper
-from kube.kubelet.node.state import DeclaredUsage, NodeState, ScriptProvider
-from kube.kubelet.objects.manager import MAX_NAMESPACES, ObjectReader
+from kube.kubelet.node.state import NodeState, PodScriptProvider, SimulatedUsageSource
+from kube.kubelet.objects.manager import MAX_NAMESPACES, ReferencedObjectReader
 from kube.kubelet.pods.status_manager import StatusManager
-from kube.kubelet.pods.table import PodTable
+from kube.kubelet.pods.table import PodWorkerTable
 from kube.kubelet.server.streams import KubeletServer
-from kube.kubelet.simulated.node_connection import NodeConnection
+from kube.kubelet.simulated.node_connection import FaultInjectingNodeTransport
 from kube.kubelet.simulated.unreachable import UnreachableKubelet
 
 if TYPE_CHECKING:
-    from kube.cri.programs.runner import HostPrograms
+    from kube.cri.programs.runner import HostProgramRunner
     from kube.kubelet.simulated import resumed_pods
     from kube.kubelet.simulated.cluster_script import ClusterScript
 else:
@@ -50,7 +50,7 @@ class SimulatedNodes:
         client: TypedClient,
         broadcaster: EventBroadcaster,
         chance: SeededRandom,
-        programs: "HostPrograms | None" = None,
+        programs: "HostProgramRunner | None" = None,
         client_of: Callable[[str], TypedClient] | None = None,
         *,
         simulation: "ClusterScript | None" = None,
@@ -66,7 +66,7 @@ class SimulatedNodes:
         self.broadcaster = broadcaster
         self.chance = chance
         self.root_cas: LruCache[str, float] = LruCache(MAX_NAMESPACES)
-        self.declared = DeclaredUsage()
+        self.declared = SimulatedUsageSource()
         self.resumed: dict[str, list[Pod]] = {}
         """The pods restored from a snapshot, by node name. Their containers already exist when the node first
         starts.
@@ -88,7 +88,7 @@ class KubeletNode(ABC):
         self.server: KubeletServer | None = None
         """The server through which the API server reaches the logs and streams of the node's pods."""
         self._system: ActorSystem | None = None
-        self._connection: NodeConnection | None = None
+        self._connection: FaultInjectingNodeTransport | None = None
         """The node's own connection to the API server, or None if it uses a shared client."""
 
     @property
@@ -120,20 +120,20 @@ class KubeletNode(ABC):
         client = nodes.client
         if nodes.client_of is not None:
             client = nodes.client_of(self.config.node_name)
-            if isinstance(client.transport, NodeConnection):
+            if isinstance(client.transport, FaultInjectingNodeTransport):
                 self._connection = client.transport
-        reader = ObjectReader(client, system.clock, nodes.root_cas)
-        workers = PodTable()
-        state, self.server = self._create_state_and_server(system, client, reader, workers, first_range)
+        reader = ReferencedObjectReader(client, system.clock, nodes.root_cas)
+        workers = PodWorkerTable()
+        state, self.server = self._create_node_state_and_server(system, client, reader, workers, first_range)
         return lambda: Kubelet(state, client, StatusManager(client), nodes.chance, reader, workers=workers)
 
     @abstractmethod
-    def _create_state_and_server(
+    def _create_node_state_and_server(
         self,
         system: ActorSystem,
         client: TypedClient,
-        reader: ObjectReader,
-        workers: PodTable,
+        reader: ReferencedObjectReader,
+        workers: PodWorkerTable,
         first_range: str,
     ) -> tuple[NodeState, KubeletServer]:
         """Creates the node's state, including its container runtime, and its kubelet server."""
@@ -146,8 +146,8 @@ class KubeletNode(ABC):
         helper: Callable[[NodeState], RuntimeHelper] | None,
         *,
         first_range: str,
-        scripts: ScriptProvider | None = None,
-        declared: DeclaredUsage | None = None,
+        scripts: PodScriptProvider | None = None,
+        declared: SimulatedUsageSource | None = None,
     ) -> NodeState:
         nodes, (runtime, images, probes) = self.nodes, services
         if (tracer := system.causes.tracer) is not None:
@@ -183,12 +183,12 @@ class SimulatedNode(KubeletNode):
         super().__init__(config, nodes)
         self.runtime: SimulatedRuntime | None = None
 
-    def _create_state_and_server(
+    def _create_node_state_and_server(
         self,
         system: ActorSystem,
         client: TypedClient,
-        reader: ObjectReader,
-        workers: PodTable,
+        reader: ReferencedObjectReader,
+        workers: PodWorkerTable,
         first_range: str,
     ) -> tuple[NodeState, KubeletServer]:
         nodes, clock, helper = self.nodes, system.clock, None
@@ -197,9 +197,9 @@ class SimulatedNode(KubeletNode):
             clock, system.timers.call_later, nodes.chance, nodes.programs
         )
         if nodes.programs is not None:
-            from kube.kubelet.runtimes.programs import ProgramRuntimeHelper  # noqa: PLC0415  # most clusters have no programs
+            from kube.kubelet.runtimes.programs import HostProcessRuntimeHelper  # noqa: PLC0415  # most clusters have no programs
 
-            helper = partial(ProgramRuntimeHelper, nodes.programs, client, reader)
+            helper = partial(HostProcessRuntimeHelper, nodes.programs, client, reader)
         services = runtime, SimulatedImages(clock, nodes.chance, rules), SimulatedProbes(runtime, clock)
         state = self._create_node_state(
             system,

@@ -6,17 +6,17 @@ from typing import Final, TypeVar
 from kube.api.types.core_v1 import Pod
 from kube.base.cause import Tracer
 from kube.cri.observed import instrument_service
-from kube.kubelet.host import WorkerHost
+from kube.kubelet.host import PodWorkerHost
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.status_manager import StatusManager
-from kube.kubelet.pods.worker import PodWorker, PodWorkerStage
+from kube.kubelet.pods.worker import PodWorker, PodWorkerLifecycleStage
 
 SERVICE: Final = "kubelet"
 _NAMES: Final = {
-    PodWorkerStage.ADMISSION: "syncPod",
-    PodWorkerStage.SYNC: "syncPod",
-    PodWorkerStage.TERMINATING: "syncTerminatingPod",
-    PodWorkerStage.TERMINATED: "syncTerminatedPod",
+    PodWorkerLifecycleStage.ADMISSION: "syncPod",
+    PodWorkerLifecycleStage.SYNC: "syncPod",
+    PodWorkerLifecycleStage.TERMINATING: "syncTerminatingPod",
+    PodWorkerLifecycleStage.TERMINATED: "syncTerminatedPod",
 }
 _UNTRACED_METHODS: Final = frozenset({"pod_status", "status", "list_pod_sandboxes", "image_status"})
 """The read-only CRI methods that are not traced. Every pod sync calls them, so their spans would be noise."""
@@ -26,7 +26,7 @@ S = TypeVar("S")
 
 class TracedPodWorker(PodWorker):
     def __init__(
-        self, tracer: Tracer, pod: Pod, node: NodeState, manager: StatusManager, host: WorkerHost
+        self, tracer: Tracer, pod: Pod, node: NodeState, manager: StatusManager, host: PodWorkerHost
     ) -> None:
         super().__init__(pod, node, manager, host)
         self._tracer = tracer
@@ -45,8 +45,8 @@ class TracedPodWorker(PodWorker):
 def traced_service(service: S, name: str, tracer: Tracer) -> S:
     """Wraps a CRI service so that its calls are traced. ``name`` is the service's gRPC name."""
 
-    def span(method: str) -> AbstractContextManager[object] | None:
+    def start_cri_call_span(method: str) -> AbstractContextManager[object] | None:
         called = f"runtime.v1.{name}/{method.title().replace('_', '')}"
         return None if method in _UNTRACED_METHODS else tracer.span(SERVICE, called)
 
-    return instrument_service(service, span)
+    return instrument_service(service, start_cri_call_span)

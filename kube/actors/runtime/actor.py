@@ -3,7 +3,7 @@
 from typing import TypeVar
 
 from kube.actors.runtime.behavior import Behavior
-from kube.actors.runtime.cell import Cell
+from kube.actors.runtime.cell import ActorCell
 from kube.actors.runtime.context import Context
 
 M = TypeVar("M")
@@ -23,5 +23,5 @@ class Actor(Behavior[M]):
     context: Context[M]
     """The actor's access to the runtime. It is set before `on_start` runs."""
 
-    def _attach(self, cell: Cell) -> None:
+    def _attach_to_cell(self, cell: ActorCell) -> None:
         self.context = Context(cell)

@@ -9,7 +9,7 @@ from kube.actors.runtime.errors import AskCycleError
 R = TypeVar("R")
 
 
-class Address(Protocol):
+class MailboxAddress(Protocol):
     """The part of a mailbox's interface that the ask pattern needs."""
 
     path: str
@@ -33,7 +33,10 @@ class Reply(Generic[R]):
     __slots__ = ("asker", "deadline", "deferred", "future", "mailbox")
 
     def __init__(
-        self, mailbox: Address, future: "asyncio.Future[R] | None" = None, asker: "Reply[Any] | None" = None
+        self,
+        mailbox: MailboxAddress,
+        future: "asyncio.Future[R] | None" = None,
+        asker: "Reply[Any] | None" = None,
     ) -> None:
         self.mailbox = mailbox
         """The mailbox of the answering actor. The mailbox identifies the actor, because it stays the same
@@ -70,7 +73,7 @@ and is None outside of actors.
 """
 
 
-def create_reply(mailbox: Address, future: "asyncio.Future[Any]") -> Reply[Any]:
+def create_reply(mailbox: MailboxAddress, future: "asyncio.Future[Any]") -> Reply[Any]:
     """Creates the ``Reply`` for a new ask.
 
     Raises AskCycleError if the receiver is waiting, directly or indirectly, for the asking actor. An ask that

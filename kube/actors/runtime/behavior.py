@@ -56,5 +56,5 @@ class Behavior(Generic[M]):
         """
         return None
 
-    def _attach(self, cell: Any) -> None:
+    def _attach_to_cell(self, cell: Any) -> None:
         """Called by the cell that runs this object, before `on_start`."""

@@ -1,5 +1,5 @@
-"""The supervision tree. A `Cell` manages the lifecycle of one actor, and its `Supervisor` holds the cells of
-the actor's children.
+"""The supervision tree. A `ActorCell` manages the lifecycle of one actor, and its `Supervisor` holds the
+cells of the actor's children.
 """
 
 import asyncio
@@ -20,13 +20,13 @@ from kube.actors.runtime.errors import (
 from kube.actors.runtime.introspection import ActorInfo
 from kube.actors.runtime.mailbox import MailboxSpec, make_mailbox
 from kube.actors.runtime.ref import Ref
-from kube.actors.runtime.supervision import Restart, State, Strategy
+from kube.actors.runtime.supervision import ActorState, Restart, Strategy
 from kube.actors.runtime.turns import MessageDispatcher
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
-from kube.base.tasks import TaskOwner, lenient_timeout, wait_for_task
+from kube.base.tasks import TaskOwner, loop_lag_tolerant_timeout, wait_for_task
 from kube.base.timers import Timer
 
 C = TypeVar("C")
@@ -37,7 +37,7 @@ shutdown step.
 """
 
 
-class System(Protocol):
+class ActorSystemServices(Protocol):
     """The part of `ActorSystem` that cells depend on."""
 
     clock: Clock
@@ -48,16 +48,16 @@ class System(Protocol):
 
     def on_root_failed(self, error: BaseException) -> None: ...
 
-    def on_actor_stopped(self, cell: "Cell") -> None: ...
+    def on_actor_stopped(self, cell: "ActorCell") -> None: ...
 
 
-class Cell:
+class ActorCell:
     """Manages one actor's lifecycle. The cell outlives the actor instance, which is replaced on each restart."""
 
     def __init__(
         self,
-        system: System,
-        parent: "Cell | None",
+        system: ActorSystemServices,
+        parent: "ActorCell | None",
         path: str,
         factory: Callable[[], Behavior[Any]],
         *,
@@ -69,7 +69,7 @@ class Cell:
         self.path = path
         self.restart = restart
         self.restart_times: list[float] = []
-        self.state = State.STARTING
+        self.state = ActorState.STARTING
         self.failure: BaseException | None = None
         self._factory = factory
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
@@ -105,13 +105,13 @@ class Cell:
         self.turns = MessageDispatcher(
             self, actor, self.mailbox, self.info, self._variables, stopwatch=self.system.stopwatch
         )
-        actor._attach(self)  # noqa: SLF001  # internal to the runtime
+        actor._attach_to_cell(self)  # noqa: SLF001  # internal to the runtime
 
     # Starting
 
     def start_nowait(self, *, again: bool = False) -> None:
         """Runs `on_start`, then starts handling messages. With `again`, a new actor instance is created first."""
-        self.state, self.failure = State.STARTING, None
+        self.state, self.failure = ActorState.STARTING, None
         try:
             if again:
                 self.info.restarts += 1
@@ -123,7 +123,7 @@ class Cell:
         if waiting is None:
             self._enter_running_state()
         else:
-            self._starting = self._variables.run(self.run_task, waiting, "on_start", self._on_start_done)
+            self._starting = self._variables.run(self.start_task, waiting, "on_start", self._on_start_done)
 
     async def start(self, *, again: bool = False) -> None:
         """Like `start_nowait`, but waits until the actor is running, and raises the error if startup fails."""
@@ -132,13 +132,13 @@ class Cell:
             self.start_nowait(again=again)
             await starter
         except asyncio.CancelledError:
-            self.stop_dispatching(State.RESTARTING)
+            self.stop_dispatching(ActorState.RESTARTING)
             raise
         finally:
             self._starter = None
 
     def _on_start_done(self, task: "asyncio.Task[None]") -> None:
-        if self.state is State.STARTING:
+        if self.state is ActorState.STARTING:
             error = ActorStoppedError(self.path) if task.cancelled() else task.exception()
             if error is None:
                 self._enter_running_state()
@@ -146,13 +146,13 @@ class Cell:
                 self.fail(error)
 
     def _enter_running_state(self) -> None:
-        if self.state is State.STARTING:  # `on_start` may have stopped the actor
-            self.state = State.RUNNING
+        if self.state is ActorState.STARTING:  # `on_start` may have stopped the actor
+            self.state = ActorState.RUNNING
             if self._starter is not None and not self._starter.done():
                 self._starter.set_result(None)
-            self.turns.begin()
+            self.turns.start_dispatching()
 
-    def run_task(
+    def start_task(
         self, waiting: Awaitable[Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"
     ) -> "asyncio.Task[Any]":
         work = waiting if asyncio.iscoroutine(waiting) else _as_coroutine(waiting)
@@ -162,20 +162,20 @@ class Cell:
 
     # Failing and stopping
 
-    def stop_dispatching(self, state: State) -> None:
+    def stop_dispatching(self, state: ActorState) -> None:
         """Stops handling messages and moves to ``state``."""
-        if self.state is not State.STOPPED:
+        if self.state is not ActorState.STOPPED:
             self.state = state
         self.turns.running = False
 
     def fail(self, error: BaseException, **where: str) -> None:
         """Stops handling messages and asks the supervisor to restart this actor."""
         log = get_logger(__name__).bind(actor=self.path, **where)
-        if self.state not in (State.STARTING, State.RUNNING):
+        if self.state not in (ActorState.STARTING, ActorState.RUNNING):
             if not isinstance(error, UnrecoverableError):
                 log.warning("actor failed again while it stopped", exc_info=error)
             return
-        self.stop_dispatching(State.RESTARTING)
+        self.stop_dispatching(ActorState.RESTARTING)
         self.failure = error
         if self._starter is not None and not self._starter.done():
             self._starter.set_exception(error)
@@ -189,16 +189,16 @@ class Cell:
             if self.parent is None:
                 self.system.on_root_failed(error)
             else:
-                self.parent.children.recover(self)
+                self.parent.children.schedule_child_restart(self)
 
-    def stop_soon(self) -> None:
+    def stop_after_current_message(self) -> None:
         """Stops the actor after the current message."""
-        if self.state not in (State.STARTING, State.RUNNING) or self.parent is None:
+        if self.state not in (ActorState.STARTING, ActorState.RUNNING) or self.parent is None:
             return
         if self.restart is Restart.ALWAYS:
             self.fail(ActorStoppedError(self.path))
         else:
-            self.stop_dispatching(State.STOPPING)
+            self.stop_dispatching(ActorState.STOPPING)
             siblings = self.parent.children
             self.parent.tasks.start(siblings.stop(self), name=f"stop {self.path}")
 
@@ -209,18 +209,22 @@ class Cell:
         Concurrent calls are safe. `deadline` is in event loop time. A failed actor's handler is cancelled
         immediately.
         """
-        self.stop_dispatching(State.STOPPING if self.state is State.STOPPING else State.RESTARTING)
+        self.stop_dispatching(
+            ActorState.STOPPING if self.state is ActorState.STOPPING else ActorState.RESTARTING
+        )
         error, turns = self.failure, self.turns
         reason = ActorStoppedError(self.path) if error is None else ActorFailedError(self.path, error)
         if self._starter is not None and not self._starter.done():
             self._starter.set_exception(reason)
         await self._wait_or_cancel(self._starting, 0)
-        await self._wait_or_cancel(turns.handler, self._stop_timeout(deadline) if error is None else 0)
+        await self._wait_or_cancel(
+            turns.handler, self._compute_stop_timeout(deadline) if error is None else 0
+        )
         turns.fail_pending_asks(reason)
         for timer in self.timers:
             timer.cancel()
         try:
-            async with lenient_timeout(self._stop_timeout(deadline) + GRACE):
+            async with loop_lag_tolerant_timeout(self._compute_stop_timeout(deadline) + GRACE):
                 await self.tasks.aclose()
         except TimeoutError:
             self.system.left_over.append(self.path)
@@ -228,7 +232,7 @@ class Cell:
         if not self._stop_hook_called:
             self._stop_hook_called = True
             self._stop_hook_task = self._variables.run(self._call_stop_hook, error)
-        await self._wait_or_cancel(self._stop_hook_task, self._stop_timeout(deadline))
+        await self._wait_or_cancel(self._stop_hook_task, self._compute_stop_timeout(deadline))
 
     def _call_stop_hook(self, error: BaseException | None) -> "asyncio.Task[None] | None":
         """Calls `on_stop` or `on_failure`. If the hook is async, returns the task that runs it."""
@@ -245,19 +249,19 @@ class Cell:
         except Exception:
             log.exception("on_stop failed")
             return None
-        return None if waiting is None else self.run_task(await_hook(waiting), "last hook", lambda _: None)
+        return None if waiting is None else self.start_task(await_hook(waiting), "last hook", lambda _: None)
 
     async def stop(self, deadline: float | None = None) -> None:
         """Stops the actor permanently. Concurrent calls wait for the same shutdown."""
-        self.stop_dispatching(State.STOPPING)
+        self.stop_dispatching(ActorState.STOPPING)
         self.mailbox.close()
         await self.shut_down_instance(deadline)
-        if self.state is not State.STOPPED:
-            self.state = State.STOPPED
+        if self.state is not ActorState.STOPPED:
+            self.state = ActorState.STOPPED
             self._stopped.set_result(None)
             self.system.on_actor_stopped(self)
 
-    def _stop_timeout(self, deadline: float | None) -> float:
+    def _compute_stop_timeout(self, deadline: float | None) -> float:
         """Returns the timeout for one shutdown step. The timeout is positive even after the deadline, which
         may have passed only because the event loop was blocked.
         """
@@ -285,10 +289,10 @@ class Supervisor:
     failed child, or a single one under REST_FOR_ONE, which restarts several children.
     """
 
-    def __init__(self, owner: Cell) -> None:
+    def __init__(self, owner: ActorCell) -> None:
         self._owner = owner
-        self.cells: dict[str, Cell] = {}
-        self._recoveries: dict[Cell | None, asyncio.Task[None]] = {}
+        self.cells: dict[str, ActorCell] = {}
+        self._recoveries: dict[ActorCell | None, asyncio.Task[None]] = {}
         """The running recoveries, by failed child. REST_FOR_ONE has one at a time, with the key None."""
 
     def spawn(
@@ -323,9 +327,9 @@ class Supervisor:
 
     def _add_child(
         self, factory: Callable[[], Behavior[Any]], name: str, restart: Restart, mailbox: MailboxSpec | None
-    ) -> Cell:
+    ) -> ActorCell:
         """Add a child without starting it. Raises NameTakenError, and exceptions of the factory."""
-        require_sync("an actor's factory", factory)
+        require_non_async_function("an actor's factory", factory)
         if self._owner.tasks.closed:
             raise ActorStoppedError(self._owner.path)
         if not name or "/" in name:
@@ -333,7 +337,7 @@ class Supervisor:
         path = f"{self._owner.path.rstrip('/')}/{name}"
         if name in self.cells:
             raise NameTakenError(path)
-        cell = self.cells[name] = Cell(
+        cell = self.cells[name] = ActorCell(
             self._owner.system, self._owner, path, factory, restart=restart, mailbox=mailbox
         )
         return cell
@@ -345,19 +349,19 @@ class Supervisor:
         cells = [cell for cell in reversed(self.cells.values()) if isinstance(cell.actor, kind)]
         await asyncio.gather(*[self.stop(cell, deadline) for cell in cells])
 
-    async def stop(self, cell: Cell, deadline: float | None = None) -> None:
+    async def stop(self, cell: ActorCell, deadline: float | None = None) -> None:
         """Stops a child permanently, even if it is restarting."""
-        cell.stop_dispatching(State.STOPPING)
-        recovery = self._recoveries.pop(self._recovery_key(cell), None)
+        cell.stop_dispatching(ActorState.STOPPING)
+        recovery = self._recoveries.pop(self._restart_group_key(cell), None)
         if recovery is not None:
             recovery.cancel()
             await wait_for_task(recovery)
             # Under REST_FOR_ONE, the cancelled recovery task had also stopped siblings of this child, which
             # must still be restarted.
             for other in self.cells.values():
-                if other.state is State.RESTARTING:
-                    self.recover(other)
-        await self._remove(cell, deadline)
+                if other.state is ActorState.RESTARTING:
+                    self.schedule_child_restart(other)
+        await self._stop_and_remove_child(cell, deadline)
 
     async def close(self, deadline: float | None) -> None:
         """Stops all children in reverse start order. Recovery tasks were already cancelled with the parent's tasks."""
@@ -365,44 +369,46 @@ class Supervisor:
             await cell.stop(deadline)
         self.cells.clear()
 
-    def recover(self, cell: Cell) -> None:
+    def schedule_child_restart(self, cell: ActorCell) -> None:
         """Starts a task to restart a failed child, unless a running recovery task already covers it."""
-        scope, tasks = self._recovery_key(cell), self._owner.tasks
+        scope, tasks = self._restart_group_key(cell), self._owner.tasks
         if scope not in self._recoveries and not tasks.closed:
-            self._recoveries[scope] = tasks.start(self._recover(scope), name=f"recover {cell.path}")
+            self._recoveries[scope] = tasks.start(
+                self._restart_failed_children(scope), name=f"recover {cell.path}"
+            )
 
-    def _recovery_key(self, cell: Cell) -> Cell | None:
+    def _restart_group_key(self, cell: ActorCell) -> ActorCell | None:
         return cell if self._owner.actor.supervision.strategy is Strategy.ONE_FOR_ONE else None
 
-    def _children_to_restart(self, scope: Cell | None) -> list[Cell]:
+    def _children_to_restart(self, scope: ActorCell | None) -> list[ActorCell]:
         """Returns the children to restart, in order: the failed child, or under REST_FOR_ONE also all later
         children.
         """
         cells = [scope] if scope is not None else list(self.cells.values())
         first = next(
-            (place for place, cell in enumerate(cells) if cell.state is State.RESTARTING), len(cells)
+            (place for place, cell in enumerate(cells) if cell.state is ActorState.RESTARTING), len(cells)
         )
-        return [cell for cell in cells[first:] if cell.state not in (State.STOPPING, State.STOPPED)]
+        return [cell for cell in cells[first:] if cell.state not in (ActorState.STOPPING, ActorState.STOPPED)]
 
-    async def _recover(self, scope: Cell | None) -> None:
+    async def _restart_failed_children(self, scope: ActorCell | None) -> None:
         while cells := self._children_to_restart(scope):
             for cell in reversed(cells):
                 await cell.shut_down_instance()
             first = cells[0]
             if first.failure is not None:
                 if first.restart is Restart.NEVER:
-                    await self._remove(first)
+                    await self._stop_and_remove_child(first)
                     continue
-                if not await self._back_off(first, first.failure):
+                if not await self._wait_before_restart(first, first.failure):
                     return
                 if self._children_to_restart(scope) != cells:
                     continue  # an earlier child has failed meanwhile
             for cell in cells:
-                if cell.state is State.RESTARTING and not await self._restart(cell):
+                if cell.state is ActorState.RESTARTING and not await self._restart(cell):
                     break
         self._recoveries.pop(scope, None)
 
-    async def _restart(self, cell: Cell) -> bool:
+    async def _restart(self, cell: ActorCell) -> bool:
         log = get_logger(__name__).bind(actor=cell.path)
         try:
             await cell.start(again=True)
@@ -414,7 +420,7 @@ class Supervisor:
         log.info("restarted", restarts=cell.info.restarts)
         return True
 
-    async def _back_off(self, cell: Cell, failure: BaseException) -> bool:
+    async def _wait_before_restart(self, cell: ActorCell, failure: BaseException) -> bool:
         """Sleeps before a restart. If the restart limit is reached or the error is unrecoverable, fails the
         parent and returns False.
         """
@@ -431,7 +437,7 @@ class Supervisor:
             return True
         return False
 
-    async def _remove(self, cell: Cell, deadline: float | None = None) -> None:
+    async def _stop_and_remove_child(self, cell: ActorCell, deadline: float | None = None) -> None:
         await cell.stop(deadline)
         name = cell.path.rpartition("/")[2]
         if self.cells.get(name) is cell:

@@ -6,7 +6,7 @@ from typing import Any, Generic, TypeVar
 
 from kube.actors.runtime.ask import Reply
 from kube.actors.runtime.behavior import Behavior
-from kube.actors.runtime.cell import Cell
+from kube.actors.runtime.cell import ActorCell
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart
@@ -30,7 +30,7 @@ class Context(Generic[M]):
     tasks: TaskOwner
     """Starts tasks that are cancelled when the actor stops. An exception in such a task fails the actor."""
 
-    def __init__(self, cell: Cell) -> None:
+    def __init__(self, cell: ActorCell) -> None:
         self._cell = cell
         assert isinstance(cell.system, ActorSystem)
         self.system: ActorSystem = cell.system
@@ -63,7 +63,7 @@ class Context(Generic[M]):
 
     def new_cause(self, name: str) -> Cause:
         """Return a new cause whose parent is the cause of the current message, for use in `with because(cause):`."""
-        return self.system.causes.new(name)
+        return self.system.causes.create_cause(name)
 
     def spawn(
         self,
@@ -93,7 +93,7 @@ class Context(Generic[M]):
 
     def stop(self) -> None:
         """Stop this actor after the current message. Queued messages are dropped."""
-        self._cell.stop_soon()
+        self._cell.stop_after_current_message()
 
     def defer(self) -> Reply[Any]:
         """Defer the reply to the current ask. Return the `Reply` from `receive`, and call its `answer` method
@@ -101,7 +101,7 @@ class Context(Generic[M]):
 
         If the actor fails or stops first, the ask fails.
         """
-        return self._cell.turns.defer()
+        return self._cell.turns.defer_reply()
 
     def answer_later(self, work: Coroutine[Any, Any, R], *, name: str) -> Reply[R]:
         """Run `work` in an owned task and answer the current ask with its result. Meanwhile the actor handles
@@ -111,14 +111,14 @@ class Context(Generic[M]):
         """
         reply: Reply[R] = self.defer()
 
-        async def answer() -> None:
+        async def await_work_and_reply() -> None:
             try:
                 reply.answer(await work)
             except self._cell.actor.refusals as error:
                 reply.fail(error)
 
         try:
-            task = self.tasks.start(answer(), name=name)
+            task = self.tasks.start(await_work_and_reply(), name=name)
         except RuntimeError:
             work.close()
             raise

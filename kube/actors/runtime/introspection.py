@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
-from kube.actors.runtime.supervision import State
+from kube.actors.runtime.supervision import ActorState
 from kube.base.metrics import Metrics
 
 
@@ -19,7 +19,7 @@ class ActorInfo:
     """The name of the actor's class."""
     capacity: int
     """The maximum number of messages in the mailbox."""
-    state: str = State.STARTING.value
+    state: str = ActorState.STARTING.value
     """One of `starting`, `running`, `restarting`, `stopping` and `stopped`."""
     depth: int = 0
     """The number of queued messages."""
@@ -38,7 +38,7 @@ class ActorInfo:
 
     @property
     def is_alive(self) -> bool:
-        return self.state != State.STOPPED.value
+        return self.state != ActorState.STOPPED.value
 
 
 def format_tree(actors: Iterable[ActorInfo]) -> str:
@@ -55,7 +55,7 @@ def format_tree(actors: Iterable[ActorInfo]) -> str:
 
 
 _METRICS: Final = (
-    ("kube_actors", "lives", "Running actors"),
+    ("kube_actors", "is_alive", "Running actors"),
     ("kube_actor_mailbox_depth", "depth", "Queued messages"),
     ("kube_actor_mailbox_high_water", "high_water", "The most messages that ever waited in one mailbox"),
     ("kube_actor_messages_handled_total", "handled", "Messages handled"),
@@ -81,21 +81,25 @@ class ActorMetrics:
         for name, attribute, help_ in _METRICS:
             kind = "counter" if name.endswith("_total") else "gauge"
             metrics.register_callback(
-                name, help_, partial(self._collect_samples, attribute), labels=("actor",), kind=kind
+                name,
+                help_,
+                partial(self._collect_samples_by_actor_class, attribute),
+                labels=("actor",),
+                kind=kind,
             )
 
     def record_stopped(self, info: ActorInfo) -> None:
         """Adds a stopped actor's statistics to the totals."""
         for attribute, values in self._stopped.items():
-            _add_to_class_total(values, info, attribute)
+            _aggregate_by_actor_class(values, info, attribute)
 
-    def _collect_samples(self, attribute: str) -> Iterator[tuple[tuple[str, ...], float]]:
+    def _collect_samples_by_actor_class(self, attribute: str) -> Iterator[tuple[tuple[str, ...], float]]:
         values = dict(self._stopped[attribute])
         for info in self._describe():
-            _add_to_class_total(values, info, attribute)
+            _aggregate_by_actor_class(values, info, attribute)
         return (((kind,), value) for kind, value in values.items())
 
 
-def _add_to_class_total(values: dict[str, float], info: ActorInfo, attribute: str) -> None:
+def _aggregate_by_actor_class(values: dict[str, float], info: ActorInfo, attribute: str) -> None:
     before, value = values.get(info.kind, 0), getattr(info, attribute)
     values[info.kind] = max(before, value) if attribute in _MAX_AGGREGATED else before + value

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from kube.actors.runtime.ask import HANDLING, Reply
 from kube.actors.runtime.errors import ActorStoppedError, MailboxFullError
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.base.cause import CURRENT, Cause
 
 Entry = tuple[Any, Cause | None, Reply[Any] | None]
@@ -51,7 +51,7 @@ class MailboxSpec(Struct, frozen=True):
     """Returns a message's key. Required with COALESCE, where messages with the same key replace each other."""
 
     def __post_init__(self) -> None:
-        require_sync("a mailbox's key", self.key)
+        require_non_async_function("a mailbox's key", self.key)
         if self.capacity < 1:
             raise ValueError(f"a mailbox holds at least one message, not {self.capacity}")
         if (self.key is not None) != (self.overflow is Overflow.COALESCE):
@@ -87,7 +87,7 @@ class Mailbox:
         """Implements `Ref.tell`."""
         queue = self.queue
         if len(queue) >= self._limit:
-            return self._reject_message()
+            return self._handle_full_or_closed()
         queue.append((message, _current_cause(), None))
         if not self.awake:
             self.awake = True
@@ -111,7 +111,7 @@ class Mailbox:
 
         This is used for asks, whose senders already wait for the reply, and for an actor's own timers.
         """
-        self._enqueue((message, _current_cause(), reply))
+        self._enqueue_and_wake((message, _current_cause(), reply))
 
     def admit_blocked_senders(self) -> None:
         """Moves blocked senders' messages into the queue while there is room."""
@@ -119,9 +119,9 @@ class Mailbox:
             message, cause, room = self.senders.pop(0)
             if not room.done():
                 room.set_result(True)
-                self._enqueue((message, cause, None))
+                self._enqueue_and_wake((message, cause, None))
 
-    def reopen(self) -> int:
+    def reopen_after_overflow(self) -> int:
         """Accepts messages again after an overflow. Returns the number of dropped messages."""
         lost, self.lost = self.lost, 0
         if not self.closed:
@@ -143,13 +143,13 @@ class Mailbox:
                 room.set_exception(ActorStoppedError(self.path))
         self.senders.clear()
 
-    def _enqueue(self, entry: Entry) -> None:
+    def _enqueue_and_wake(self, entry: Entry) -> None:
         self.queue.append(entry)
         if not self.awake:
             self.awake = True
             self.wake()
 
-    def _reject_message(self) -> bool:
+    def _handle_full_or_closed(self) -> bool:
         """Handles a `tell` to a full or closed mailbox."""
         if self.closed:
             self.dead_letters += 1
@@ -181,7 +181,7 @@ class CoalescingMailbox(Mailbox):
             newest[key] = message, _current_cause(), None
             return True
         if len(self.queue) >= self._limit:
-            return self._reject_message()
+            return self._handle_full_or_closed()
         newest[key] = message, _current_cause(), None
         self.queue.append((key, None, None))
         if not self.awake:
@@ -189,7 +189,7 @@ class CoalescingMailbox(Mailbox):
             self.wake()
         return True
 
-    def _enqueue(self, entry: Entry) -> None:
+    def _enqueue_and_wake(self, entry: Entry) -> None:
         if entry[2] is None:
             key = self._key(entry[0])
             waits = key in self._newest
@@ -197,7 +197,7 @@ class CoalescingMailbox(Mailbox):
             if waits:
                 return
             entry = (key, None, None)
-        super()._enqueue(entry)
+        super()._enqueue_and_wake(entry)
 
     def _pop(self) -> Entry:
         entry: Entry = self.queue.popleft()

@@ -10,7 +10,7 @@ from kube.base.backoff import Backoff
 _BACKOFF: Final = Backoff(initial=0.01, cap=5.0, factor=4.0, jitter=0.1)
 
 
-class State(Enum):
+class ActorState(Enum):
     STARTING = "starting"
     RUNNING = "running"
     RESTARTING = "restarting"

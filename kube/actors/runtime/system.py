@@ -7,19 +7,19 @@ from types import TracebackType
 from typing import Any, Final, Self
 
 from kube.actors.runtime.behavior import Behavior
-from kube.actors.runtime.cell import Cell
+from kube.actors.runtime.cell import ActorCell
 from kube.actors.runtime.errors import StopTimeoutError
 from kube.actors.runtime.introspection import ActorInfo, ActorMetrics, format_tree
 from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.supervision import Restart, Supervision
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.base.cause import CauseFactory
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import loop_scheduler
+from kube.base.checkpoints import get_loop_scheduler
 from kube.base.clock import Clock, SystemClock, get_stopwatch
 from kube.base.metrics import Metrics
 from kube.base.tasks import TaskOwner
-from kube.base.timers import Timers
+from kube.base.timers import TimerScheduler
 
 STOP_TIMEOUT: Final = 2.0
 
@@ -51,9 +51,9 @@ class ActorSystem:
         self.jitter = self.chance.fork("supervision")
         self.metrics = metrics if metrics is not None else Metrics()
         self.causes = causes if causes is not None else CauseFactory()
-        require_sync("stopwatch", stopwatch)
+        require_non_async_function("stopwatch", stopwatch)
         self.stopwatch = stopwatch if stopwatch is not None else get_stopwatch(self.clock)
-        self.loop_scheduler = loop_scheduler()
+        self.loop_scheduler = get_loop_scheduler()
         self.loop_scheduler.stopwatch = self.stopwatch
         self.objects = itertools.count(1)
         """A counter that gives each actor instance a unique number."""
@@ -64,11 +64,11 @@ class ActorSystem:
         self.left_over: list[str] = []
         """The names of tasks that ignored their cancellation. `stop` reports them."""
         self._tasks = TaskOwner("actors")
-        self.timers = Timers(self.clock, self._tasks)
+        self.timers = TimerScheduler(self.clock, self._tasks)
         self._failure: BaseException | None = None
         self._actor_metrics = ActorMetrics(self.metrics, self.describe)
         plan = supervision if supervision is not None else Supervision()
-        self._root = Cell(self, None, "/", lambda: _Root(plan), restart=Restart.NEVER)
+        self._root = ActorCell(self, None, "/", lambda: _RootBehavior(plan), restart=Restart.NEVER)
         self._root.start_nowait()
         self.spawn = self._root.children.spawn
         self.start = self._root.children.start
@@ -122,10 +122,10 @@ class ActorSystem:
         cell = self._find_cell(path)
         return None if cell is None else cell.ref
 
-    def _find_cell(self, path: str) -> Cell | None:
+    def _find_cell(self, path: str) -> ActorCell | None:
         return next((cell for cell in self._walk_cells() if cell.path == path), None)
 
-    def _walk_cells(self) -> Iterator[Cell]:
+    def _walk_cells(self) -> Iterator[ActorCell]:
         stack = [self._root]
         while stack:
             cell = stack.pop()
@@ -142,13 +142,13 @@ class ActorSystem:
             self._root.stop(asyncio.get_running_loop().time() + STOP_TIMEOUT), name="stop after failure"
         )
 
-    def on_actor_stopped(self, cell: Cell) -> None:
+    def on_actor_stopped(self, cell: ActorCell) -> None:
         """Records the final statistics of a stopped actor."""
         if cell.parent is not None:
             self._actor_metrics.record_stopped(cell.describe())
 
 
-class _Root(Behavior[None]):
+class _RootBehavior(Behavior[None]):
     """The root of the actor tree. It handles no messages."""
 
     def __init__(self, plan: Supervision) -> None:

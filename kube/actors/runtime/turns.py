@@ -29,7 +29,7 @@ TURN: Final = SLICE / 1e6
 _current_cause = CURRENT.get
 
 
-class PendingHandler(NamedTuple):
+class InFlightMessageHandler(NamedTuple):
     """An async handler in progress: its awaitable, its message and reply, and its start time."""
 
     awaitable: Awaitable[Any]
@@ -38,16 +38,16 @@ class PendingHandler(NamedTuple):
     begin: float
 
 
-class DispatcherOwner(Protocol):
+class MessageDispatcherOwner(Protocol):
     """The part of `Cell` that message dispatch depends on."""
 
-    def run_task(
+    def start_task(
         self, waiting: Awaitable[Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"
     ) -> "asyncio.Task[Any]": ...
 
     def fail(self, error: BaseException, **where: str) -> None: ...
 
-    def stop_soon(self) -> None: ...
+    def stop_after_current_message(self) -> None: ...
 
 
 class MessageDispatcher:
@@ -55,7 +55,7 @@ class MessageDispatcher:
 
     def __init__(
         self,
-        cell: DispatcherOwner,
+        cell: MessageDispatcherOwner,
         actor: Behavior[Any],
         mailbox: Mailbox,
         info: ActorInfo,
@@ -78,10 +78,12 @@ class MessageDispatcher:
         self.running = False
         self.handler: asyncio.Task[Any] | None = None
         """The task that awaits async handlers."""
-        self._waiting: PendingHandler | None = None
-        self._next_turn = partial(asyncio.get_running_loop().call_soon, self.run_turn, context=variables)
+        self._waiting: InFlightMessageHandler | None = None
+        self._next_turn = partial(
+            asyncio.get_running_loop().call_soon, self.process_message_batch, context=variables
+        )
 
-    def begin(self) -> None:
+    def start_dispatching(self) -> None:
         """Handle messages from now on, until `running` is set to False."""
         self.running = True
         self._mailbox.wake = self._next_turn
@@ -89,7 +91,7 @@ class MessageDispatcher:
         if self._mailbox.awake:
             self._next_turn()
 
-    def run_turn(self, begin: float | None = None) -> float:
+    def process_message_batch(self, begin: float | None = None) -> float:
         """Runs one turn: handles messages until BATCH messages or TURN seconds are reached, or a handler
         returns an awaitable.
 
@@ -126,7 +128,7 @@ class MessageDispatcher:
                 self._handle_exception(error, message, reply)
                 result = None
             if result is not None and hasattr(result, "__await__"):
-                self._waiting = PendingHandler(result, message, reply, last)
+                self._waiting = InFlightMessageHandler(result, message, reply, last)
                 if self.handler is None:
                     self._start_handler_task()
                 break
@@ -149,7 +151,7 @@ class MessageDispatcher:
     def _receive_ask(self, message: Any, reply: Reply[Any]) -> Any:
         """Handles an ask or the overflow marker. Returns a result only if it must be awaited."""
         if reply is OVERFLOW_MARKER:
-            return self._actor.on_overflow(self._mailbox.reopen())
+            return self._actor.on_overflow(self._mailbox.reopen_after_overflow())
         if not reply.wanted:
             return None
         HANDLING.set(reply)
@@ -161,7 +163,7 @@ class MessageDispatcher:
         return None
 
     def _start_handler_task(self) -> None:
-        self.handler = self._cell.run_task(self._await_handlers(), "handler", self._on_handler_task_done)
+        self.handler = self._cell.start_task(self._await_handlers(), "handler", self._on_handler_task_done)
         HANDLING.set(self._idle_reply)
 
     async def _await_handlers(self) -> None:
@@ -182,7 +184,7 @@ class MessageDispatcher:
             now = self._stopwatch()
             if now - begin > self._info.slowest:
                 self._info.slowest, self._info.slowest_message = now - begin, type(message).__name__
-            if self.run_turn(now) >= end or self._waiting is None:
+            if self.process_message_batch(now) >= end or self._waiting is None:
                 return
 
     def _on_handler_task_done(self, task: "asyncio.Task[None]") -> None:
@@ -191,9 +193,9 @@ class MessageDispatcher:
             self._start_handler_task()
         elif task.cancelled() and self.running:
             get_logger(__name__).warning("handler was cancelled from outside", actor=self._mailbox.path)
-            self._cell.stop_soon()
+            self._cell.stop_after_current_message()
 
-    def defer(self) -> Reply[Any]:
+    def defer_reply(self) -> Reply[Any]:
         """Implements `Context.defer`: returns the reply to the current message."""
         reply = HANDLING.get() or Reply(self._mailbox)
         if reply.wanted and not reply.deferred:

@@ -16,7 +16,7 @@ from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.ask import Reply, Request
 from kube.actors.runtime.errors import MailboxFullError
 from kube.actors.runtime.mailbox import MailboxSpec
-from kube.actors.scheduler.binding import MAX_CONCURRENT_BINDINGS, BindingPool
+from kube.actors.scheduler.binding import MAX_CONCURRENT_BINDINGS, BindingCycleRunner
 from kube.actors.scheduler.metrics import SchedulerMetrics
 from kube.actors.scheduler.writes import SchedulerWriter
 from kube.api.resources import ResourceTable
@@ -27,7 +27,7 @@ from kube.base.cause import Cause
 from kube.base.timers import Timer
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector
-from kube.client.event_broadcaster import EventBroadcaster, Recorder
+from kube.client.event_broadcaster import EventBroadcaster, SourceEventRecorder
 from kube.client.events import NORMAL, WARNING
 from kube.client.interface import Transport
 from kube.client.keys import meta_namespace_key
@@ -37,10 +37,10 @@ from kube.scheduler.framework.failures import PluginError
 from kube.scheduler.framework.handle import PluginFactory
 from kube.scheduler.framework.profile import Profile
 from kube.scheduler.instructions import (
-    BindInstruction,
+    BindPodInstruction,
     ConsultExtendersInstruction,
     Decision,
-    FailureInstruction,
+    SchedulingFailureReport,
 )
 from kube.scheduler.plugins.registry import IN_TREE
 from kube.scheduler.queue.scheduling_queue import INITIAL_BACKOFF, MAX_BACKOFF
@@ -48,7 +48,7 @@ from kube.scheduler.scheduler import Scheduler
 
 if TYPE_CHECKING:
     from kube.actors.scheduler.extender_client import ExtenderClient
-    from kube.scheduler.extenders import Extender, Extenders
+    from kube.scheduler.extenders import Extender, SchedulerExtenderClients
 
 DECISION_COST: Final = 8
 """The minimum cost, in microseconds, that is charged to the time slice for one scheduling decision."""
@@ -147,7 +147,7 @@ class SchedulerActor(Actor[Message]):
             backoff=self._backoff,
             now=context.clock.now,
             sleep=context.clock.sleep,
-            later=self._write_in_background,
+            later=self._run_api_write_in_background,
             record=lambda pod, *event: self._recorders[pod.spec.scheduler_name].event(pod, *event),
             metrics=context.metrics,
         )
@@ -158,7 +158,7 @@ class SchedulerActor(Actor[Message]):
             metrics=context.metrics,
             max_queued=MAX_QUEUED_EVENTS,
         )
-        self._recorders: dict[str, Recorder] = {
+        self._recorders: dict[str, SourceEventRecorder] = {
             name: self._broadcaster.recorder(name, gethostname(), actions=ACTIONS)
             for name in self.core.cycles
         }
@@ -171,7 +171,7 @@ class SchedulerActor(Actor[Message]):
             preempted=self._metrics.observe_preemption,
             wake=self._resume_scheduling,
         )
-        self._bindings = BindingPool(
+        self._bindings = BindingCycleRunner(
             context,
             client,
             self.core,
@@ -184,12 +184,12 @@ class SchedulerActor(Actor[Message]):
         self._watch_kind(Node)  # watch nodes first, so that the first pods can be scheduled
         self._watch_kind(Pod)
 
-    def _create_extenders(self) -> "Extenders":
+    def _create_extenders(self) -> "SchedulerExtenderClients":
         from kube.actors.scheduler.extender_client import ExtenderClient  # noqa: PLC0415  # few schedulers have extenders
-        from kube.scheduler.extenders import Extenders  # noqa: PLC0415  # few schedulers have extenders
+        from kube.scheduler.extenders import SchedulerExtenderClients  # noqa: PLC0415  # few schedulers have extenders
 
         self._extender_client = ExtenderClient(self._extenders)
-        return Extenders(self._extenders, self._extender_client.send)
+        return SchedulerExtenderClients(self._extenders, self._extender_client.send)
 
     def _get_lister(self, kind: type[Any]) -> Lister[Any]:
         """Returns the lister for a kind that a plugin reads. Raises LookupError if the API does not serve the kind."""
@@ -236,7 +236,7 @@ class SchedulerActor(Actor[Message]):
                 return None
 
     def _explain(self, pod: Pod) -> Explanation | Reply[Explanation]:
-        pod = self.core.prepare_explain(pod)
+        pod = self.core.prepare_pod_for_explain(pod)
         if self._synced == self._kinds:
             return self.core.explain(pod)
         reply: Reply[Explanation] = self.context.defer()
@@ -261,7 +261,7 @@ class SchedulerActor(Actor[Message]):
                     elif kind is Node:
                         core.node_changed(old, new, now)
                     elif kind is Pod:
-                        self._remember_cause(old, new, causes[i] if i < len(causes) else None)
+                        self._remember_trace_cause(old, new, causes[i] if i < len(causes) else None)
                         core.pod_changed(old, new, now)
                     else:
                         core.object_changed(old, new, now)
@@ -275,9 +275,9 @@ class SchedulerActor(Actor[Message]):
         if self._synced == self._kinds:
             if self._pending_explains:
                 self._answer_pending_explains()
-            self._schedule()
+            self._schedule_pods_for_time_slice()
 
-    def _remember_cause(self, old: Pod | None, new: Pod | None, cause: Cause | None) -> None:
+    def _remember_trace_cause(self, old: Pod | None, new: Pod | None, cause: Cause | None) -> None:
         if new is None or new.spec.node_name:
             gone = old if new is None else new
             if gone is not None:
@@ -287,7 +287,7 @@ class SchedulerActor(Actor[Message]):
 
     # Scheduling
 
-    def _schedule(self) -> None:
+    def _schedule_pods_for_time_slice(self) -> None:
         """Schedules pods until the time slice is used up, then lets other tasks run."""
         if self._consulting:
             return
@@ -310,7 +310,7 @@ class SchedulerActor(Actor[Message]):
                 more = False
                 break
             self._apply_decision(instruction, last - then, cause)
-            if not self.context.system.loop_scheduler.try_enter(DECISION_COST, "scheduler"):
+            if not self.context.system.loop_scheduler.try_pass_checkpoint(DECISION_COST, "scheduler"):
                 break
         else:
             more = False  # scheduling resumes when a binding ends
@@ -321,7 +321,7 @@ class SchedulerActor(Actor[Message]):
         self._set_backoff_timer()
 
     def _apply_decision(self, decision: Decision, seconds: float, cause: Cause | None) -> None:
-        if isinstance(decision, BindInstruction):
+        if isinstance(decision, BindPodInstruction):
             self._bindings.waiting.append((decision, cause))
         else:
             self._handle_scheduling_failure(decision, seconds, cause)
@@ -352,7 +352,7 @@ class SchedulerActor(Actor[Message]):
             seconds = max(deadline - self.context.clock.monotonic(), 0.01)
             self._timer = self.context.after(min(seconds, 1.0), _BackoffExpired())
 
-    def _report_pod_bound(self, bind: BindInstruction, seconds: float) -> None:
+    def _report_pod_bound(self, bind: BindPodInstruction, seconds: float) -> None:
         metadata, profile = bind.pod.metadata, bind.framework.name
         self._metrics.observe_bound(bind.queued, profile, seconds, self.context.clock.monotonic())
         text = f"Successfully assigned {metadata.namespace}/{metadata.name} to {bind.node_name}"
@@ -361,7 +361,7 @@ class SchedulerActor(Actor[Message]):
     # Failures
 
     def _handle_scheduling_failure(
-        self, failed: FailureInstruction, seconds: float, cause: Cause | None, is_leaving: bool = False
+        self, failed: SchedulingFailureReport, seconds: float, cause: Cause | None, is_leaving: bool = False
     ) -> None:
         self._metrics.observe_attempt(
             "error" if failed.is_error else "unschedulable", failed.scheduler_name, seconds
@@ -381,9 +381,9 @@ class SchedulerActor(Actor[Message]):
             self._metrics.victims.observe(len(failed.victims))
             self.context.tasks.start(self._writes.preempt(failed), name="preempt")
         if failed.condition is not None or failed.nominated is not None:
-            self._writes.write_status(failed)
+            self._writes.write_unschedulable_status(failed)
 
-    def _write_in_background(self, write: Callable[[], Awaitable[object]]) -> None:
+    def _run_api_write_in_background(self, write: Callable[[], Awaitable[object]]) -> None:
         """Run a plugin's write in the background."""
 
         async def run() -> None:

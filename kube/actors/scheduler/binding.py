@@ -13,7 +13,7 @@ from kube.apimachinery.time import duration_from_seconds
 from kube.base.cause import CURRENT, Cause, Tracer
 from kube.client.typed import TypedClient
 from kube.scheduler.framework.status import SUCCESS, Code, Status
-from kube.scheduler.instructions import BindInstruction, FailureInstruction
+from kube.scheduler.instructions import BindPodInstruction, SchedulingFailureReport
 from kube.scheduler.queue.queued_pod import ACTIVE
 from kube.scheduler.schedule_one import rejection_from_error
 from kube.scheduler.scheduler import Scheduler
@@ -27,7 +27,7 @@ only pass on error messages.
 """
 
 
-class BindingPool:
+class BindingCycleRunner:
     """Runs binding cycles concurrently. The callbacks ``bound`` and ``failed`` receive the result of a
     binding and its duration in seconds. The last argument of ``failed`` says whether the pod or its namespace
     is being deleted. ``permitted`` receives the result and duration of a Permit wait. ``wake`` is called when
@@ -41,8 +41,8 @@ class BindingPool:
         core: Scheduler,
         *,
         nominate: Callable[[Pod, str], Awaitable[None]],
-        bound: Callable[[BindInstruction, float], None],
-        failed: Callable[[FailureInstruction, float, Cause | None, bool], None],
+        bound: Callable[[BindPodInstruction, float], None],
+        failed: Callable[[SchedulingFailureReport, float, Cause | None, bool], None],
         permitted: Callable[[Code, float], None],
         wake: Callable[[], None],
     ) -> None:
@@ -58,12 +58,12 @@ class BindingPool:
         self._failed = failed
         self._permitted = permitted
         self._wake = wake
-        self.waiting: deque[tuple[BindInstruction, Cause | None]] = deque()
+        self.waiting: deque[tuple[BindPodInstruction, Cause | None]] = deque()
         """Decisions that wait to be bound. If there are BINDINGS of them, scheduling pauses until a binding ends."""
         self._binding = 0
-        self._idle: list[asyncio.Future[tuple[BindInstruction, Cause | None]]] = []
+        self._idle: list[asyncio.Future[tuple[BindPodInstruction, Cause | None]]] = []
         """The futures on which idle binding tasks wait for their next pod."""
-        self._cycle: Callable[[BindInstruction], Awaitable[Status]] = self._binding_cycle
+        self._cycle: Callable[[BindPodInstruction], Awaitable[Status]] = self._binding_cycle
         if (tracer := context.system.causes.tracer) is not None:
             self._cycle = partial(_bind_with_span, tracer, self._binding_cycle)
 
@@ -76,7 +76,7 @@ class BindingPool:
             else:
                 self._context.tasks.start(self._run_bind_worker(*following), name="bind")
 
-    async def _run_bind_worker(self, bind: BindInstruction, cause: Cause | None) -> None:
+    async def _run_bind_worker(self, bind: BindPodInstruction, cause: Cause | None) -> None:
         """Binds this pod, then keeps binding queued pods."""
         stopwatch = self._context.system.stopwatch
         while True:
@@ -113,13 +113,13 @@ class BindingPool:
             del bind, cause  # an idle task must not keep a reference to its last pod
             bind, cause = await idle
 
-    def _binding_cycle(self, bind: BindInstruction) -> Awaitable[Status]:
+    def _binding_cycle(self, bind: BindPodInstruction) -> Awaitable[Status]:
         framework = bind.framework
         if bind.waits or framework.pre_bind or self._core.extenders is not None:
             return self._run_full_binding_cycle(bind)
         return framework.run_bind(bind.state, bind.pod, bind.node_name)
 
-    async def _run_full_binding_cycle(self, bind: BindInstruction) -> Status:
+    async def _run_full_binding_cycle(self, bind: BindPodInstruction) -> Status:
         """Runs the full binding cycle: Permit, PreBind, extenders and Bind. Most pods only need Bind."""
         framework, state, pod, node = bind.framework, bind.state, bind.pod, bind.node_name
         if bind.waits:
@@ -136,7 +136,7 @@ class BindingPool:
             return SUCCESS
         return await framework.run_bind(state, pod, node)
 
-    async def _recheck_failed_binding(self, bind: BindInstruction, status: Status) -> tuple[Status, bool]:
+    async def _recheck_failed_binding(self, bind: BindPodInstruction, status: Status) -> tuple[Status, bool]:
         """Reads the pod after a failed bind request. Returns the actual status, and whether the pod is being
         deleted.
         """
@@ -152,7 +152,7 @@ class BindingPool:
         self._core.pod_changed(None, pod, self._context.clock.monotonic())
         return SUCCESS if pod.spec.node_name == bind.node_name else Status(Code.ERROR, status.reasons), False
 
-    async def _wait_for_permit(self, bind: BindInstruction, waits: Mapping[str, float]) -> Status:
+    async def _wait_for_permit(self, bind: BindPodInstruction, waits: Mapping[str, float]) -> Status:
         """Wait until these plugins allow the pod, one rejects it, or the timeout expires. Meanwhile, another pod
         can be bound.
         """
@@ -183,7 +183,7 @@ class BindingPool:
 
 
 async def _bind_with_span(
-    tracer: Tracer, cycle: Callable[[BindInstruction], Awaitable[Status]], bind: BindInstruction
+    tracer: Tracer, cycle: Callable[[BindPodInstruction], Awaitable[Status]], bind: BindPodInstruction
 ) -> Status:
     metadata = bind.pod.metadata
     attributes = {

@@ -10,7 +10,7 @@ import aiohttp
 
 from kube.apimachinery.time import duration_seconds
 from kube.client.kubeconfig.connection import Connection
-from kube.client.tls import tls_context
+from kube.client.tls import create_tls_context
 from kube.scheduler.extenders import Extender, ExtenderError, TLSConfig
 
 MAX_RESPONSE_BYTES: Final = 256 * 1024 * 1024
@@ -70,7 +70,7 @@ def _create_tls_context(extender: Extender) -> ssl.SSLContext | bool:
     if not extender.url_prefix.startswith("https:"):
         return True
     authority = given.ca_data or _read_optional_file(given.ca_file)
-    return tls_context(
+    return create_tls_context(
         Connection(
             server=extender.url_prefix,
             ca=authority,

@@ -8,7 +8,7 @@ from typing import Final
 from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Histogram, Metrics
 from kube.scheduler.framework.status import Code
 from kube.scheduler.nominations import is_nomination_placeholder
-from kube.scheduler.queue.queued_pod import QueuedPod, QueuePart
+from kube.scheduler.queue.queued_pod import QueuedPod, SubQueueName
 from kube.scheduler.scheduler import Scheduler
 
 _BUCKETS: Final = tuple(0.001 * 2**i for i in range(15))
@@ -38,13 +38,13 @@ class SchedulerMetrics:
         )
         self.algorithm: Histogram = metrics.histogram(
             "scheduler_scheduling_algorithm_duration_seconds", "Scheduling algorithm latency.", (), _BUCKETS
-        ).child()
+        ).get_or_create_series()
         self._pod_attempts: Histogram = metrics.histogram(
             "scheduler_pod_scheduling_attempts",
             "Attempts that it took to schedule a pod.",
             (),
             (1, 2, 4, 8, 16),
-        ).child()
+        ).get_or_create_series()
         self._sli = metrics.histogram(
             "scheduler_pod_scheduling_sli_duration_seconds",
             "Time from a pod's first scheduling attempt to its binding, by the number of attempts.",
@@ -54,7 +54,7 @@ class SchedulerMetrics:
         self._after_flush = metrics.counter(
             "scheduler_pod_scheduled_after_flush_total",
             "Pods that were scheduled after a long wait, although no event seemed to help them.",
-        ).child()
+        ).get_or_create_series()
         self._permits = metrics.histogram(
             "scheduler_permit_wait_duration_seconds",
             "How long pods wait for Permit plugins.",
@@ -72,10 +72,10 @@ class SchedulerMetrics:
             ("result",),
             _SLI_BUCKETS,
         )
-        parts = (QueuePart.ACTIVE, QueuePart.BACKOFF, QueuePart.UNSCHEDULABLE, QueuePart.GATED)
+        parts = (SubQueueName.ACTIVE, SubQueueName.BACKOFF, SubQueueName.UNSCHEDULABLE, SubQueueName.GATED)
         self.victims: Histogram = metrics.histogram(
             "scheduler_preemption_victims", "Number of selected preemption victims.", (), _VICTIMS
-        ).child()
+        ).get_or_create_series()
         metrics.register_callback(
             "scheduler_pending_pods",
             "Pending pods, by queue.",
@@ -92,7 +92,7 @@ class SchedulerMetrics:
         metrics.register_callback(
             "scheduler_cache_size",
             "Nodes, pods and assumed pods in the scheduler's cache.",
-            self._cache_size,
+            self._read_cache_size_samples,
             labels=("type",),
         )
         metrics.register_callback(
@@ -102,7 +102,7 @@ class SchedulerMetrics:
             labels=("plugin", "profile"),
         )
 
-    def _cache_size(self) -> list[tuple[tuple[str], float]]:
+    def _read_cache_size_samples(self) -> list[tuple[tuple[str], float]]:
         cache = self._core.cache
         pods = [each for each in cache if not is_nomination_placeholder(each.pod)]
         assumed = sum(each.assumed for each in pods)
@@ -113,7 +113,7 @@ class SchedulerMetrics:
         return Tally(
             (plugin, queued.pod.spec.scheduler_name)
             for queued in self._core.queue
-            if queued.place in (QueuePart.UNSCHEDULABLE, QueuePart.GATED)
+            if queued.place in (SubQueueName.UNSCHEDULABLE, SubQueueName.GATED)
             for plugin in queued.rejectors
         )
 
@@ -123,20 +123,20 @@ class SchedulerMetrics:
         attempts = queued.attempts
         self._pod_attempts.recent.append(attempts)
         label = str(attempts) if attempts < _MAX_ATTEMPTS_LABEL else f"{_MAX_ATTEMPTS_LABEL}+"
-        self._sli.child(label).observe(now - queued.began)
+        self._sli.get_or_create_series(label).observe(now - queued.began)
         if queued.was_flushed:
             self._after_flush.inc()
 
     def observe_permit(self, result: Code, seconds: float) -> None:
-        self._permits.child(result.name.title().replace("_", "")).observe(seconds)
+        self._permits.get_or_create_series(result.name.title().replace("_", "")).observe(seconds)
 
     def observe_preemption(self, result: str, seconds: float) -> None:
-        self._preemptions.child(result).inc()
-        self._preemption_seconds.child(result).observe(seconds)
+        self._preemptions.get_or_create_series(result).inc()
+        self._preemption_seconds.get_or_create_series(result).observe(seconds)
 
     def observe_attempt(self, result: str, profile: str, seconds: float) -> None:
         """Records the result and duration of a scheduling attempt."""
-        self._durations.child(result, profile).observe(seconds)
+        self._durations.get_or_create_series(result, profile).observe(seconds)
 
     def flush_observations(self) -> None:
         """Flushes buffered per-pod observations into their histograms once enough have accumulated."""

@@ -12,12 +12,12 @@ from kube.api.types.core_v1 import Pod, PodCondition
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import Preconditions
-from kube.apimachinery.time import from_seconds
-from kube.client.event_broadcaster import Recorder
+from kube.apimachinery.time import time_from_unix_seconds
+from kube.client.event_broadcaster import SourceEventRecorder
 from kube.client.events import NORMAL
 from kube.client.keys import meta_namespace_key
 from kube.client.typed import TypedClient
-from kube.scheduler.instructions import FailureInstruction
+from kube.scheduler.instructions import SchedulingFailureReport
 from kube.scheduler.plugins.default_preemption import DefaultPreemption
 from kube.scheduler.preemption.candidates import BY_SCHEDULER
 from kube.scheduler.scheduler import Scheduler
@@ -36,7 +36,7 @@ class SchedulerWriter:
         context: Context[Any],
         client: TypedClient,
         core: Scheduler,
-        recorders: Mapping[str, Recorder],
+        recorders: Mapping[str, SourceEventRecorder],
         *,
         preempted: Callable[[str, float], None],
         wake: Callable[[], None],
@@ -47,13 +47,13 @@ class SchedulerWriter:
         self._recorders = recorders
         self._preempted = preempted
         self._wake = wake
-        self._statuses: dict[str, FailureInstruction] = {}
+        self._statuses: dict[str, SchedulingFailureReport] = {}
         """The latest condition to write for each pod."""
         self._writing = 0
 
     # Statuses
 
-    def write_status(self, failed: FailureInstruction) -> None:
+    def write_unschedulable_status(self, failed: SchedulingFailureReport) -> None:
         """Queues a write of the pod's scheduling failure condition. If the pod fails again before the write,
         only the latest condition is written.
         """
@@ -63,9 +63,9 @@ class SchedulerWriter:
         self._statuses[failed.pod.metadata.uid] = failed
         if self._writing < STATUS_WRITES:
             self._writing += 1
-            self._context.tasks.start(self._write_statuses(), name="status")
+            self._context.tasks.start(self._write_pending_pod_statuses(), name="status")
 
-    async def _write_statuses(self) -> None:
+    async def _write_pending_pod_statuses(self) -> None:
         while self._statuses:
             uid = next(iter(self._statuses))
             failed = self._statuses.pop(uid)
@@ -73,7 +73,7 @@ class SchedulerWriter:
                 continue  # the pod was deleted or bound
             status: dict[str, Any] = {}
             if failed.condition is not None:
-                status["conditions"] = [self._condition_patch(failed.pod, failed.condition)]
+                status["conditions"] = [self._build_pod_condition_patch(failed.pod, failed.condition)]
             if failed.nominated is not None:
                 status["nominatedNodeName"] = failed.nominated or None
             await self._try_patch(failed.pod, status)
@@ -106,9 +106,9 @@ class SchedulerWriter:
             subresource="status",
         )
 
-    def _condition_patch(self, pod: Pod, condition: PodCondition) -> dict[str, Any]:
+    def _build_pod_condition_patch(self, pod: Pod, condition: PodCondition) -> dict[str, Any]:
         """Returns the patch for a condition, keeping its lastTransitionTime if the status is unchanged."""
-        since = from_seconds(self._context.clock.now())
+        since = time_from_unix_seconds(self._context.clock.now())
         known = find_condition(pod.status.conditions, condition.type)
         if known is not None and known.status == condition.status:
             since = known.last_transition_time or since
@@ -123,7 +123,7 @@ class SchedulerWriter:
 
     # Preemption
 
-    async def preempt(self, failed: FailureInstruction) -> None:
+    async def preempt(self, failed: SchedulingFailureReport) -> None:
         """Deletes the preemption victims concurrently, except for the last one, which is deleted after the others."""
         core, now = self._core, self._context.clock.monotonic
         began, outcome = now(), "success"
@@ -148,7 +148,7 @@ class SchedulerWriter:
         self._preempted(outcome, now() - began)
         self._wake()
 
-    async def _evict(self, victim: Pod, failed: FailureInstruction) -> None:
+    async def _evict(self, victim: Pod, failed: SchedulingFailureReport) -> None:
         """Delete a pod, with a condition and an event that give the reason. A pod that is not bound yet is only requeued.
 
         Raises ApiError.
@@ -170,7 +170,7 @@ class SchedulerWriter:
                 raise
         self._recorders[failed.scheduler_name].event(victim, NORMAL, "Preempted", text)
 
-    async def _delete_victim(self, victim: Pod, failed: FailureInstruction) -> None:
+    async def _delete_victim(self, victim: Pod, failed: SchedulingFailureReport) -> None:
         metadata, preemptor = victim.metadata, "podgroup" if failed.group else "pod"
         condition = PodCondition(
             type=DISRUPTION_TARGET,
@@ -178,7 +178,7 @@ class SchedulerWriter:
             reason=BY_SCHEDULER,
             message=f"{failed.scheduler_name}: preempting to accommodate a higher priority {preemptor}",
         )
-        await self._patch_status(victim, {"conditions": [self._condition_patch(victim, condition)]})
+        await self._patch_status(victim, {"conditions": [self._build_pod_condition_patch(victim, condition)]})
         await self._client.delete(
             Pod,
             metadata.name,

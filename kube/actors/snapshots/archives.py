@@ -82,7 +82,9 @@ class DumpReader:
     def read_file(self, file: IO[bytes], name: str, head: bytes = b"") -> Iterator[tuple[str, bytes]]:
         """``head`` holds the bytes that the caller has already read from ``file``."""
         try:
-            yield from self._read(_CountingReader(file, self._count_compressed_bytes, head), name)
+            yield from self._iter_archive_files(
+                _CountingReader(file, self._count_compressed_bytes, head), name
+            )
         except EOFError:
             raise ValueError(f"{name} is damaged: its end is missing") from None
         except (gzip.BadGzipFile, zlib.error, tarfile.TarError, UnicodeError) as error:
@@ -98,7 +100,7 @@ class DumpReader:
                 f"{self._name} unpacks to more than {_MAX_RATIO} times its size: if you trust it, unpack it first"
             )
 
-    def _read(
+    def _iter_archive_files(
         self, raw: _CountingReader, name: str, *, is_member: bool = False
     ) -> Iterator[tuple[str, bytes]]:
         stream: IO[bytes] = io.BufferedReader(raw, _CHUNK)
@@ -122,7 +124,7 @@ class DumpReader:
                 ):
                     file = archive.extractfile(member)
                     assert file is not None
-                    yield from self._read(
+                    yield from self._iter_archive_files(
                         _CountingReader(file, lambda _: None), f"{name}: {member.name}", is_member=True
                     )
         while stream.read(_CHUNK):  # gzip's checksum is at the end

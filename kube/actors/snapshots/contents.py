@@ -39,7 +39,7 @@ are in memory at the same time.
 """
 
 
-class Settings(Struct, frozen=True, kw_only=True, omit_defaults=True):
+class InheritedClusterSettings(Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The ``Cluster`` arguments that a copy inherits from a snapshot. None means the default."""
 
     cluster_cidr: str | None = None
@@ -67,7 +67,7 @@ class SnapshotContents(Struct, frozen=True, kw_only=True):
     nodes: tuple[KubeletConfig, ...] = ()
     killed: tuple[KubeletConfig, ...] = ()
     """The nodes that are switched off."""
-    settings: Settings = Settings()
+    settings: InheritedClusterSettings = InheritedClusterSettings()
     time: float = 0.0
     """The cluster's wall clock time when the snapshot was taken."""
 
@@ -108,7 +108,7 @@ def _physical_memory_bytes() -> float:
     return memory
 
 
-def decode(data: bytes, name: str) -> SnapshotContents:
+def decode_snapshot_file(data: bytes, name: str) -> SnapshotContents:
     """Decodes a snapshot file's ``data``, which must begin with MAGIC. Raises ValueError, using ``name`` in
     the message.
     """

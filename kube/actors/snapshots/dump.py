@@ -14,9 +14,9 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.actors.snapshots import nodes, stand_ins, workloads
-from kube.actors.snapshots.contents import PROCESS_LEASE_PREFIXES, Settings, SnapshotContents
+from kube.actors.snapshots.contents import PROCESS_LEASE_PREFIXES, InheritedClusterSettings, SnapshotContents
 from kube.actors.snapshots.inventory import DumpInventory, namespaced_name
-from kube.api.apiextensions.rows import is_served, served_resources
+from kube.api.apiextensions.rows import is_crd_served, iter_served_custom_resources
 from kube.api.helpers.services import DEFAULT_CIDR
 from kube.api.types.admissionregistration_v1 import (
     MutatingWebhookConfiguration,
@@ -51,7 +51,7 @@ _CRD_TYPE: Final = ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
 _EXAMPLE: Final = "kubectl get -A -o yaml all,nodes"
 
 
-def convert(data: bytes, name: str) -> tuple[SnapshotContents, list[str]]:
+def convert_dump_to_snapshot(data: bytes, name: str) -> tuple[SnapshotContents, list[str]]:
     """Returns the snapshot contents for a dump, and notes for the user. Raises ValueError, using ``name`` in
     the message.
     """
@@ -72,23 +72,24 @@ def convert_dump_files(
     _register_crds(inventory)
     _load_items(inventory, (item for item in items if item.type != _CRD_TYPE))
     for file in skipped:
-        inventory.add_note("Left out, because they are not regular files named *.json or *.yaml", file)
+        inventory.add_user_note("Left out, because they are not regular files named *.json or *.yaml", file)
     if not inventory.stored:
-        why = "; ".join(islice(inventory.notes(), 3)) or f"write it with {_EXAMPLE}"
+        why = "; ".join(islice(inventory.format_notes(), 3)) or f"write it with {_EXAMPLE}"
         raise ValueError(f"{name} has no objects of a cluster: {why}")
     if is_cluster_info:
-        inventory.add_note("kubectl cluster-info dump leaves out these kinds", _NOT_IN_CLUSTER_INFO)
+        inventory.add_user_note("kubectl cluster-info dump leaves out these kinds", _NOT_IN_CLUSTER_INFO)
     _remove_external_endpoints(inventory)
-    stand_ins.add_placeholders(inventory)
+    stand_ins.add_missing_dependency_stubs(inventory)
     _drop_dangling_owner_refs(inventory)
-    workloads.preserve_pod_states(inventory)
+    workloads.annotate_pods_to_preserve_state(inventory)
     running, killed = nodes.build_kubelet_configs(inventory)
-    settings = Settings(
-        service_cluster_ip_range=_infer_service_cidr(inventory), controllers=_select_controllers(inventory)
+    settings = InheritedClusterSettings(
+        service_cluster_ip_range=_infer_service_cidr(inventory),
+        controllers=_controllers_without_hpa(inventory),
     )
-    return replace(_build_contents(inventory), nodes=running, killed=killed, settings=settings), list(
-        inventory.notes()
-    )
+    return replace(
+        _build_snapshot_contents(inventory), nodes=running, killed=killed, settings=settings
+    ), list(inventory.format_notes())
 
 
 def _parse_items(data: bytes, name: str) -> list[sources.ManifestItem]:
@@ -98,7 +99,9 @@ def _parse_items(data: bytes, name: str) -> list[sources.ManifestItem]:
 
     try:
         return list(
-            sources.read_objects(_END_OF_LIST.sub(insert_separator, texts.decode(data)).encode(), name)
+            sources.read_objects(
+                _END_OF_LIST.sub(insert_separator, texts.decode_and_normalize_text(data)).encode(), name
+            )
         )
     except (ApiError, texts.EncodingError) as error:
         why = error.message if isinstance(error, ApiError) else error
@@ -112,19 +115,21 @@ def _load_items(inventory: DumpInventory, items: Iterable[sources.ManifestItem])
         home = row and inventory.table.storage_resource_for(row)
         if row is None or home is None:
             why = "never stored" if row else "unknown and not defined in the dump"
-            inventory.add_note(f"Left out, because the kind {kind} of {version} is {why}", name)
+            inventory.add_user_note(f"Left out, because the kind {kind} of {version} is {why}", name)
             continue
         try:
             obj = row.objects.decode(serializer.encode({**item.tree, "apiVersion": version}))
         except serializer.DecodeError as error:
-            inventory.add_note(f"Left out, because {error}", f"{kind} {name}")
+            inventory.add_user_note(f"Left out, because {error}", f"{kind} {name}")
             continue
         meta = obj.metadata
         if meta.name and meta.uid and bool(meta.namespace) == row.namespaced:
-            inventory.put(home.objects.convert(obj) if inventory.table.is_builtin(row) else obj)
+            inventory.put(
+                home.objects.convert_to_own_version(obj) if inventory.table.is_builtin(row) else obj
+            )
         else:
             why = "their uid, name or namespace is not that of a stored object (manifests are for kubectl apply)"
-            inventory.add_note(f"Left out, because {why}", f"{kind} {name}")
+            inventory.add_user_note(f"Left out, because {why}", f"{kind} {name}")
 
 
 def _namespaced_name(tree: Mapping[str, Any]) -> str:
@@ -147,14 +152,16 @@ def _register_crds(inventory: DumpInventory) -> None:
             versions = tuple(replace(each, storage=each.name == preferred) for each in spec.versions)
             spec = replace(spec, conversion=CustomResourceConversion(strategy="None"), versions=versions)
             inventory.put(definition := replace(found, spec=spec))
-            inventory.add_note(
+            inventory.add_user_note(
                 "Left out the conversion webhooks, which a copy must not call", namespaced_name(found)
             )
         if not any(each.storage for each in spec.versions):
             inventory.remove(found)
-            inventory.add_note("Left out, because the CRD has no storage version", namespaced_name(found))
-        elif is_served(definition):
-            for row in served_resources(definition):
+            inventory.add_user_note(
+                "Left out, because the CRD has no storage version", namespaced_name(found)
+            )
+        elif is_crd_served(definition):
+            for row in iter_served_custom_resources(definition):
                 if row.gvr not in inventory.table:
                     inventory.table.add(row)
 
@@ -165,7 +172,7 @@ def _remove_external_endpoints(inventory: DumpInventory) -> None:
         is_webhook = isinstance(obj, MutatingWebhookConfiguration | ValidatingWebhookConfiguration)
         if is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None):
             inventory.remove(obj)
-            inventory.add_note(
+            inventory.add_user_note(
                 "Left out, because a copy must not call their servers", f"{obj.kind} {namespaced_name(obj)}"
             )
 
@@ -183,7 +190,7 @@ def _drop_dangling_owner_refs(inventory: DumpInventory) -> None:
                 sentence = (
                     f"Left out the references to owners of the kind {each.kind} that the dump lacks, from"
                 )
-                inventory.add_note(sentence, f"{obj.kind} {namespaced_name(obj)}")
+                inventory.add_user_note(sentence, f"{obj.kind} {namespaced_name(obj)}")
 
 
 def _infer_service_cidr(inventory: DumpInventory) -> str | None:
@@ -210,17 +217,17 @@ def _infer_service_cidr(inventory: DumpInventory) -> str | None:
     return str(network)
 
 
-def _select_controllers(inventory: DumpInventory) -> tuple[str, ...] | None:
+def _controllers_without_hpa(inventory: DumpInventory) -> tuple[str, ...] | None:
     autoscalers = inventory.list_by_kind(HorizontalPodAutoscaler)
     for each in autoscalers:
-        inventory.add_note(
+        inventory.add_user_note(
             "Switched off these autoscalers, which would scale down the idle simulated pods",
             namespaced_name(each),
         )
     return ("*", "-horizontalpodautoscaling") if autoscalers else None
 
 
-def _build_contents(inventory: DumpInventory) -> SnapshotContents:
+def _build_snapshot_contents(inventory: DumpInventory) -> SnapshotContents:
     """Builds the snapshot contents with new resourceVersions. Objects with a TTL get a lease whose ID equals
     that TTL.
     """

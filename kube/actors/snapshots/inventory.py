@@ -5,7 +5,7 @@ does no I/O.
 from collections.abc import Iterator
 from typing import Any, Final, TypeVar
 
-from kube.api.resources import Resource, builtin_table
+from kube.api.resources import Resource, build_builtin_resource_table
 
 T = TypeVar("T")
 
@@ -14,7 +14,7 @@ _SHOWN: Final = 10
 
 class DumpInventory:
     def __init__(self) -> None:
-        self.table = builtin_table()
+        self.table = build_builtin_resource_table()
         self.stored: dict[bytes, tuple[Resource, Any]] = {}
         """Maps each storage key to the object's resource and the object."""
         self._notes: dict[str, dict[str, None]] = {}
@@ -37,11 +37,11 @@ class DumpInventory:
     def list_by_kind(self, kind: type[T]) -> list[T]:
         return [obj for _, obj in self.stored.values() if type(obj) is kind]
 
-    def add_note(self, sentence: str, name: str) -> None:
+    def add_user_note(self, sentence: str, name: str) -> None:
         """Records a note for the user about the named object. Notes with the same sentence are merged."""
         self._notes.setdefault(sentence, {})[name] = None
 
-    def notes(self) -> Iterator[str]:
+    def format_notes(self) -> Iterator[str]:
         for sentence, found in self._notes.items():
             more = f" and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
             yield f"{sentence}: {', '.join(list(found)[:_SHOWN])}{more}"

@@ -31,12 +31,12 @@ def build_kubelet_configs(
             config = config_from_node(copy, KubeletConfig(node_name=node.metadata.name, runtime="simulated"))
         except ValueError as error:
             inventory.remove(node)
-            inventory.add_note("Left out, because it is invalid", str(error))
+            inventory.add_user_note("Left out, because it is invalid", str(error))
             continue
         inventory.put(copy)
         if is_node_ready(node) or not node.status.conditions:
             running.append(config)
         else:
             killed.append(config)
-            inventory.add_note("These nodes are not Ready, and stay off", config.node_name)
+            inventory.add_user_note("These nodes are not Ready, and stay off", config.node_name)
     return tuple(running), tuple(killed)

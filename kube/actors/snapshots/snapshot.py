@@ -8,10 +8,10 @@ from typing import Any, Self, cast
 
 from msgspec.structs import asdict
 
-from kube.actors.snapshots.contents import MAGIC, SnapshotContents, decode, encode
+from kube.actors.snapshots.contents import MAGIC, SnapshotContents, decode_snapshot_file, encode
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.base.private_files import write_private
+from kube.base.private_files import write_owner_only_file
 
 
 class SnapshotError(ConfigurationError):
@@ -49,7 +49,7 @@ class Snapshot:
             with nullcontext() if path.is_dir() else path.open("rb") as file:
                 head = b"" if file is None else file.read(len(MAGIC))
                 if file is not None and head == MAGIC:
-                    return cls(decode(head + file.read(), name))
+                    return cls(decode_snapshot_file(head + file.read(), name))
                 from kube.actors.snapshots import archives, dump  # noqa: PLC0415  # imports YAML and many API types
 
                 reader = archives.DumpReader(name)
@@ -65,7 +65,7 @@ class Snapshot:
 
         Raises OSError.
         """
-        write_private(Path(path).expanduser(), bytes(self))
+        write_owner_only_file(Path(path).expanduser(), bytes(self))
 
     @property
     def settings(self) -> dict[str, Any]:

@@ -39,34 +39,36 @@ _BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
 """The names of objects that every cluster creates itself, which need no placeholder."""
 
 
-def add_placeholders(inventory: DumpInventory) -> None:
+def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
     """Adds placeholders for missing objects. If the dump has any object of a kind, no placeholder of that
     kind is added, because the missing object does not exist in the real cluster either.
     """
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}
     for obj in (
-        each for namespace, spec in _pod_specs(inventory) for each in _pod_dependencies(namespace, spec)
+        each
+        for namespace, spec in _pod_specs(inventory)
+        for each in _build_pod_dependency_stubs(namespace, spec)
     ):
         if type(obj) not in present and obj.metadata.name not in _BUILT_IN_OBJECTS.get(type(obj), ()):
             known = wanted.setdefault((type(obj), namespaced_name(obj)), obj)
             if isinstance(obj, ConfigMap | Secret):
                 wanted[type(obj), namespaced_name(obj)] = replace(obj, data={**known.data, **obj.data})
-    for obj in (*_placeholder_namespaces(inventory), *_placeholder_nodes(inventory), *wanted.values()):
+    for obj in (*_placeholder_namespaces(inventory), *_build_placeholder_nodes(inventory), *wanted.values()):
         if isinstance(obj, PersistentVolumeClaim):
-            inventory.add_note(
+            inventory.add_user_note(
                 "Pods that need these PVCs can't move, because the dump has no pvc,pv,sc",
                 namespaced_name(obj),
             )
         elif obj not in inventory:
-            inventory.put(with_uid_and_timestamp(obj, inventory))
+            inventory.put(with_synthetic_uid_and_timestamp(obj, inventory))
             size = ", without their labels, taints and sizes" if isinstance(obj, Node) else ""
-            inventory.add_note(
+            inventory.add_user_note(
                 f"Added stand-ins for missing objects of the kind {obj.kind}{size}", namespaced_name(obj)
             )
 
 
-def with_uid_and_timestamp(obj: Any, inventory: DumpInventory) -> Any:
+def with_synthetic_uid_and_timestamp(obj: Any, inventory: DumpInventory) -> Any:
     """Returns the object with a generated UID and a creation time borrowed from another object in the dump."""
     _, first = next(iter(inventory.stored.values()))
     uid = str(uuid5(NAMESPACE_URL, f"{obj.kind}/{namespaced_name(obj)}"))
@@ -81,7 +83,7 @@ def _placeholder_namespaces(inventory: DumpInventory) -> Iterator[Namespace]:
         yield Namespace(metadata=ObjectMeta(name=name), spec=spec, status=status)
 
 
-def _placeholder_nodes(inventory: DumpInventory) -> Iterator[Node]:
+def _build_placeholder_nodes(inventory: DumpInventory) -> Iterator[Node]:
     for pod in inventory.list_by_kind(Pod):
         if pod.spec.node_name:
             addresses = (
@@ -103,7 +105,7 @@ def _pod_specs(inventory: DumpInventory) -> Iterator[tuple[str, PodSpec]]:
             yield obj.metadata.namespace, obj.spec.job_template.spec.template.spec
 
 
-def _pod_dependencies(namespace: str, spec: PodSpec) -> Iterator[Any]:
+def _build_pod_dependency_stubs(namespace: str, spec: PodSpec) -> Iterator[Any]:
     """Yields the minimal objects needed for a pod with this spec to be admitted and start."""
     yield ServiceAccount(metadata=ObjectMeta(name=spec.service_account_name, namespace=namespace))
     if spec.priority_class_name:

@@ -25,7 +25,7 @@ _ENCRYPTED: Final = b"k8s:enc:"
 _PAGE: Final = 1000
 
 
-async def read_contents(store: Store, others: Mapping[bytes, bytes]) -> SnapshotContents:
+async def read_snapshot_contents(store: Store, others: Mapping[bytes, bytes]) -> SnapshotContents:
     """Returns all objects at the current revision, plus the extra keys in ``others``. Raises StoreError."""
     revision, start = await store.current_revision(), _OBJECTS
     keys = [KeyValue(key, value, revision, revision, 1, 0) for key, value in others.items()]
@@ -45,7 +45,7 @@ async def read_contents(store: Store, others: Mapping[bytes, bytes]) -> Snapshot
     return SnapshotContents(revision=revision + 1, keys=alive, leases=tuple(leases.values()))
 
 
-def restore(
+def restore_snapshot_into_store(
     front: StoreFrontend, contents: SnapshotContents, encryption: bytes, chance: SeededRandom
 ) -> None:
     """Loads a snapshot into a new in-memory store before its members start. Raises SnapshotError if the
@@ -87,7 +87,7 @@ def _encrypt_values(
         # built-in resource's key with a prefix of one or two segments.
         first, second, *_ = *kv.key.removeprefix(_OBJECTS).decode(errors="replace").split("/"), ""
         group, plural = builtin.get(f"{first}/{second}") or builtin.get(first) or (first, second)
-        transformer = encryption.transformer(group, plural, chance.token)
+        transformer = encryption.transformer_for_resource(group, plural, chance.token)
         if not kv.content.startswith(_ENCRYPTED):
             yield replace(kv, content=transformer.to_storage(kv.content, kv.key))
             continue

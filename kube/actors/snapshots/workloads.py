@@ -8,23 +8,23 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.actors.snapshots.inventory import DumpInventory
-from kube.actors.snapshots.stand_ins import with_uid_and_timestamp
+from kube.actors.snapshots.stand_ins import with_synthetic_uid_and_timestamp
 from kube.api.helpers.pods import is_mirror_pod, is_phase_terminal
 from kube.api.types.apps_v1 import ControllerRevision, StatefulSet
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import with_metadata
-from kube.controllers.framework.history import new_revision, template_patch
+from kube.controllers.framework.history import build_template_restore_patch, new_revision
 from kube.controllers.statefulset.controller import REVISION_HASH
 from kube.cri.simulated.annotation_values import FOREVER
 from kube.cri.simulated.behaviour import PREFIX, default_behaviour, has_simulation_annotations
-from kube.kubelet.node.runtime_helper import simulated_env_vars
+from kube.kubelet.node.runtime_helper import iter_statically_known_env_vars
 from kube.kubelet.simulated.resumed_pods import containers_with_status
 
 _LONGEST_KEY: Final = 63
 """The maximum length of the name part of an annotation key, after the slash."""
 
 
-def preserve_pod_states(inventory: DumpInventory) -> None:
+def annotate_pods_to_preserve_state(inventory: DumpInventory) -> None:
     _sync_statefulset_revisions(inventory)
     for pod in inventory.list_by_kind(Pod):
         annotations = pod.metadata.annotations
@@ -54,12 +54,12 @@ def _sync_statefulset_revisions(inventory: DumpInventory) -> None:
     for owner in inventory.list_by_kind(StatefulSet):
         name = owner.status.update_revision
         if name and owner.status.observed_generation == owner.metadata.generation:
-            made = new_revision(owner, template_patch(owner), 1, REVISION_HASH)
+            made = new_revision(owner, build_template_restore_patch(owner), 1, REVISION_HASH)
             found = known.get((owner.metadata.namespace, name))
             inventory.put(
                 replace(found, data=made.data)
                 if found
-                else with_uid_and_timestamp(with_metadata(made, "name", name), inventory)
+                else with_synthetic_uid_and_timestamp(with_metadata(made, "name", name), inventory)
             )
 
 
@@ -74,7 +74,7 @@ def _simulation_annotations(pod: Pod) -> Iterator[tuple[str, str, str]]:
         if state.running:
             command, variables = (
                 (*container.command, *container.args),
-                tuple(simulated_env_vars(pod, container)),
+                tuple(iter_statically_known_env_vars(pod, container)),
             )
             if default_behaviour(type_, pod.spec.restart_policy, command, variables).run_time < FOREVER:
                 yield "run-time", name, "forever"

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.api.admission.patches import PATCHES, patch_environment
+from kube.api.admission.patches import PATCHES, build_patch_cel_environment
 from kube.api.admission.types import NAMESPACE, REQUEST, VARIABLES
 from kube.cel.environment import Environment, Program
 from kube.cel.errors import CompileError
@@ -27,14 +27,14 @@ _AUTHORIZER: Final = {"authorizer": AUTHORIZER, "authorizer.requestResource": RE
 _OPAQUE: Final = (Kind.OBJECT, Kind.OPAQUE, Kind.TYPE, Kind.ERROR)
 
 
-class Expression(Struct, frozen=True):
+class CompiledExpression(Struct, frozen=True):
     source: str
     program: Program | None
     fault: str = ""
     """The compilation error, if ``program`` is None."""
 
 
-class Compiler:
+class AdmissionCelCompiler:
     """Compiles admission CEL expressions. If `params` is true, the CEL variable `params` is declared; if
     `composed` is true, `variables` is. `known` gives types to otherwise dynamic variables. `without` lists
     forbidden functions.
@@ -60,38 +60,42 @@ class Compiler:
         if composed:
             self._variables["variables"] = Type(Kind.OBJECT, VARIABLES, fields=self._fields)
 
-    def compile(self, source: str, returns: Sequence[Type], *, authorizer: bool = True) -> Expression:
+    def compile(self, source: str, returns: Sequence[Type], *, authorizer: bool = True) -> CompiledExpression:
         """Compiles an expression whose result must have one of the types in `returns`, or any type if
         `returns` is empty.
         """
         variables = self._variables | _AUTHORIZER if authorizer else self._variables
-        return self._compile(Environment(variables), source, returns)
+        return self._compile_expression(Environment(variables), source, returns)
 
-    def compile_patch(self, source: str, kind: str) -> Expression:
+    def compile_patch(self, source: str, kind: str) -> CompiledExpression:
         """Compiles a mutation's patch expression. `kind` is the mutation's patchType."""
-        environment = patch_environment(self._variables | _AUTHORIZER, source)
-        return self._compile(environment, source, (PATCHES[kind],))
+        environment = build_patch_cel_environment(self._variables | _AUTHORIZER, source)
+        return self._compile_expression(environment, source, (PATCHES[kind],))
 
-    def define_variable(self, name: str, source: str) -> Expression:
+    def define_variable(self, name: str, source: str) -> CompiledExpression:
         """Compile a variable, which later expressions can read as `variables.NAME`."""
         expression = self.compile(source, ANYTHING)
         found = DYN if expression.program is None else expression.program.result_type
         self._fields[name] = Field(DYN if found.kind in _OPAQUE else found, name)
         return expression
 
-    def _compile(self, environment: Environment, source: str, returns: Sequence[Type]) -> Expression:
+    def _compile_expression(
+        self, environment: Environment, source: str, returns: Sequence[Type]
+    ) -> CompiledExpression:
         try:
             program = environment.compile(source, self._without)
         except CompileError as error:
-            return Expression(source, None, f"compilation failed: {error}")
+            return CompiledExpression(source, None, f"compilation failed: {error}")
         found = program.result_type
         if returns and found not in returns:
             wanted = " ".join(_runtime_type_name(each) for each in returns)
             if len(returns) > 1:
                 wanted = f"one of [{wanted}]"
-            return Expression(source, None, f"must evaluate to {wanted} but got {_runtime_type_name(found)}")
+            return CompiledExpression(
+                source, None, f"must evaluate to {wanted} but got {_runtime_type_name(found)}"
+            )
         self.asks |= references_variable(program.tree, "authorizer")
-        return Expression(source, program)
+        return CompiledExpression(source, program)
 
 
 def _runtime_type_name(kind: Type) -> str:

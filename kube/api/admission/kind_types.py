@@ -11,8 +11,8 @@ from typing import Final
 from kube.api import schema
 from kube.api.schema import GoType
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
-from kube.cel.schema.names import escape
-from kube.cel.schema.types import declared_type
+from kube.cel.schema.names import escape_property_name
+from kube.cel.schema.types import cel_type_for_schema
 from kube.cel.syntax.words import WORDS
 from kube.cel.types import (
     BOOL,
@@ -58,7 +58,12 @@ class _LazyStructFields(Mapping[str, Field]):
 
     def __getitem__(self, name: str) -> Field:
         key = next(
-            (key for key in self._declared if name in (escape(key), key if key in WORDS else "")), None
+            (
+                key
+                for key in self._declared
+                if name in (escape_property_name(key), key if key in WORDS else "")
+            ),
+            None,
         )
         if key is None:
             raise KeyError(name)
@@ -85,9 +90,9 @@ def builtin_type(package: str, name: str) -> Type:
     return Type(Kind.OBJECT, name, fields=_LazyStructFields(package, name, name))
 
 
-def custom_type(definition: JSONSchemaProps, kind: str) -> Type | None:
+def custom_resource_cel_type(definition: JSONSchemaProps, kind: str) -> Type | None:
     """Returns the CEL type of a custom resource, given the schema of its version."""
-    declared = declared_type(definition, kind)
+    declared = cel_type_for_schema(definition, kind)
     if declared is None:
         return None
     metadata = Type(

@@ -21,7 +21,7 @@ _OBJECT_NAME: Final = re.compile(r"\bObject(?:\.[A-Za-z_][A-Za-z0-9_]*)*")
 _SECOND: Final = 10**9
 
 
-class _AnyField(Mapping[str, Field]):
+class _DynFieldMapping(Mapping[str, Field]):
     """A field mapping in which every name exists and has the type `dyn`."""
 
     def __getitem__(self, name: str) -> Field:
@@ -45,16 +45,16 @@ _OPERATION: Final = Type(
     },
 )
 PATCHES: Final = {
-    "ApplyConfiguration": Type(Kind.OBJECT, "Object", fields=_AnyField()),
+    "ApplyConfiguration": Type(Kind.OBJECT, "Object", fields=_DynFieldMapping()),
     "JSONPatch": list_of(_OPERATION),
 }
 """The type of a mutation's expression, by its patchType."""
 
 
-def patch_environment(variables: Mapping[str, Type], source: str) -> Environment:
+def build_patch_cel_environment(variables: Mapping[str, Type], source: str) -> Environment:
     """Returns a CEL environment that declares the `Object...` types mentioned in ``source``."""
     names = _OBJECT_NAME.findall(source)
-    types = {name: Type(Kind.OBJECT, name, fields=_AnyField()) for name in names}
+    types = {name: Type(Kind.OBJECT, name, fields=_DynFieldMapping()) for name in names}
     return Environment(variables, types | {"JSONPatch": _OPERATION}, JSON_PATCH)
 
 
@@ -86,9 +86,9 @@ def _literal_key(key: Node) -> str:
     return str(key.value) if isinstance(key, Literal) else ""
 
 
-def to_json(value: Any) -> JsonTree:
+def cel_value_to_json(value: Any) -> JsonTree:
     if isinstance(value, Mapping):
-        return {str(key): to_json(below) for key, below in value.items()}
+        return {str(key): cel_value_to_json(below) for key, below in value.items()}
     if isinstance(value, bytes):
         return b64encode(value).decode()
     if isinstance(value, Timestamp):
@@ -96,5 +96,5 @@ def to_json(value: Any) -> JsonTree:
     if isinstance(value, Duration):
         return f"{value / _SECOND:.9f}".rstrip("0").rstrip(".") + "s"
     if isinstance(value, Sequence) and not isinstance(value, str):
-        return [to_json(element) for element in value]
+        return [cel_value_to_json(element) for element in value]
     return int(value) if isinstance(value, int) and not isinstance(value, bool) else value

@@ -7,8 +7,8 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import islice, product
 from typing import Final, NamedTuple
 
-from kube.api.admission.expressions import ANYTHING, Compiler
-from kube.api.admission.kind_types import builtin_type, custom_type
+from kube.api.admission.expressions import ANYTHING, AdmissionCelCompiler
+from kube.api.admission.kind_types import builtin_type, custom_resource_cel_type
 from kube.api.json_schema.names import package_of
 from kube.api.resources import Resource, ResourceTable
 from kube.api.types.admissionregistration_v1 import ExpressionWarning, ValidatingAdmissionPolicy
@@ -48,7 +48,7 @@ def type_check_policy(
         ) or _resolve_custom_kind(
             group, version, (each for each in definitions if each.spec.names.kind == named.kind)
         )
-    return _collect_warnings(policy, [kind for kind in kinds if kind], params and params.type)
+    return _collect_type_check_warnings(policy, [kind for kind in kinds if kind], params and params.type)
 
 
 def _resolve_builtin_kind(row: Resource | None) -> _ResolvedKind | None:
@@ -64,7 +64,11 @@ def _resolve_custom_kind(
     for spec in (definition.spec for definition in definitions if definition.spec.group == group):
         for each in spec.versions:
             schema = each.schema and each.schema.open_api_v3_schema
-            if each.name == version and schema and (found := custom_type(schema, spec.names.kind)):
+            if (
+                each.name == version
+                and schema
+                and (found := custom_resource_cel_type(schema, spec.names.kind))
+            ):
                 return _ResolvedKind(group, version, spec.names.kind, found)
     return None
 
@@ -80,7 +84,7 @@ def _matched_resources(policy: ValidatingAdmissionPolicy) -> Iterable[tuple[str,
             )
 
 
-def _collect_warnings(
+def _collect_type_check_warnings(
     policy: ValidatingAdmissionPolicy, kinds: Sequence[_ResolvedKind], params: Type | None
 ) -> tuple[ExpressionWarning, ...]:
     """Checks the expressions for these kinds. `params` is the type of the parameters, None if it is unknown."""
@@ -115,7 +119,7 @@ def _make_expression_checker(
     types = {"object": kind, "oldObject": kind}
     if params is not None:
         types["params"] = params
-    compiler = Compiler(params=policy.spec.param_kind is not None, composed=True, known=types)
+    compiler = AdmissionCelCompiler(params=policy.spec.param_kind is not None, composed=True, known=types)
     for variable in policy.spec.variables:
         compiler.define_variable(variable.name, variable.expression)
     return lambda source: compiler.compile(source, ANYTHING).fault

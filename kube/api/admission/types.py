@@ -8,18 +8,18 @@ VARIABLES: Final = "kubernetes.variables"
 _STRING_LIST: Final = list_of(STRING)
 
 
-def record_type(name: str, /, **fields: Type) -> Type:
+def build_cel_object_type(name: str, /, **fields: Type) -> Type:
     named = {key: Field(kind, key) for key, kind in fields.items()}
     return Type(Kind.OBJECT, f"kubernetes.{name}", fields=named)
 
 
-_GVK: Final = record_type("GroupVersionKind", group=STRING, version=STRING, kind=STRING)
-_GVR: Final = record_type("GroupVersionResource", group=STRING, version=STRING, resource=STRING)
-USER_INFO: Final = record_type(
+_GVK: Final = build_cel_object_type("GroupVersionKind", group=STRING, version=STRING, kind=STRING)
+_GVR: Final = build_cel_object_type("GroupVersionResource", group=STRING, version=STRING, resource=STRING)
+USER_INFO: Final = build_cel_object_type(
     "UserInfo", username=STRING, uid=STRING, groups=_STRING_LIST, extra=map_of(STRING, _STRING_LIST)
 )
 
-REQUEST: Final = record_type(
+REQUEST: Final = build_cel_object_type(
     "AdmissionRequest",
     kind=_GVK,
     resource=_GVR,
@@ -35,7 +35,7 @@ REQUEST: Final = record_type(
     options=DYN,
 )
 
-_CONDITION: Final = record_type(
+_CONDITION: Final = build_cel_object_type(
     "NamespaceCondition",
     status=STRING,
     type=STRING,
@@ -43,7 +43,7 @@ _CONDITION: Final = record_type(
     message=STRING,
     reason=STRING,
 )
-_METADATA: Final = record_type(
+_METADATA: Final = build_cel_object_type(
     "NamespaceMetadata",
     name=STRING,
     generateName=STRING,
@@ -58,9 +58,9 @@ _METADATA: Final = record_type(
     resourceVersion=STRING,
     finalizers=_STRING_LIST,
 )
-NAMESPACE: Final = record_type(
+NAMESPACE: Final = build_cel_object_type(
     "Namespace",
     metadata=_METADATA,
-    spec=record_type("NamespaceSpec", finalizers=_STRING_LIST),
-    status=record_type("NamespaceStatus", conditions=list_of(_CONDITION), phase=STRING),
+    spec=build_cel_object_type("NamespaceSpec", finalizers=_STRING_LIST),
+    status=build_cel_object_type("NamespaceStatus", conditions=list_of(_CONDITION), phase=STRING),
 )

@@ -26,12 +26,12 @@ def get_approval_status(definition: CustomResourceDefinition) -> tuple[str, str]
         return "MissingAnnotation", f"{_RULE}, {_MORE}"
     if value.startswith("unapproved"):
         return "UnapprovedAnnotation", f"not approved: {quote(value)}"
-    if _is_url(value):
+    if _is_valid_url(value):
         return "ApprovedAnnotation", f"approved in {value}"
     return "InvalidAnnotation", f'{_RULE} with either a URL or a reason starting with "unapproved", {_MORE}'
 
 
-def _is_url(text: str) -> bool:
+def _is_valid_url(text: str) -> bool:
     try:
         parts = urlsplit(text)
     except ValueError:

@@ -9,7 +9,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.apiextensions.custom_object import to_json_tree
-from kube.api.printers.columns import NAME, Cells, Printer, column_definition, format_time_since
+from kube.api.printers.columns import NAME, Cells, TablePrinter, build_column_definition, format_time_since
 from kube.api.types.apiextensions_v1 import CustomResourceColumnDefinition, CustomResourceDefinitionVersion
 from kube.apimachinery import jsonpath
 from kube.apimachinery.gofmt import format_value
@@ -62,30 +62,35 @@ _CELLS: Final[Mapping[str, Callable[[JsonTree, float], Any]]] = {
 """Maps each column type to a function that converts a JSON value and the current Unix time to a table cell."""
 
 
-def printer(version: CustomResourceDefinitionVersion) -> Printer:
+def build_crd_table_printer(version: CustomResourceDefinitionVersion) -> TablePrinter:
     """Returns a printer with the Name column and the CRD's additional columns, or Age if the CRD defines no columns."""
     columns = version.additional_printer_columns or (_AGE,)
     headers = [NAME.definition]
     readers: list[tuple[JSONPath, Callable[[JsonTree, float], Any]]] = []
     for column in columns:
         try:
-            readers.append((jsonpath.parse(column.json_path), _CELLS[column.type]))
+            readers.append((jsonpath.parse_jsonpath(column.json_path), _CELLS[column.type]))
         except (JSONPathError, KeyError):
             break  # as upstream, keep the columns before the invalid one
         text = f"Custom resource definition column (in JSONPath format): {column.json_path}"
-        header = column_definition(
+        header = build_column_definition(
             column.name, column.description or text, column.type, format_=column.format
         )
         headers.append(replace(header, priority=column.priority))
 
-    def cells(obj: Any, now: float) -> Cells:
+    def compute_table_cells(obj: Any, now: float) -> Cells:
         tree = to_json_tree(obj)
-        return (obj.metadata.name, *(_evaluate_cell(tree, path, make, now) for path, make in readers))
+        return (
+            obj.metadata.name,
+            *(_evaluate_jsonpath_cell(tree, path, make, now) for path, make in readers),
+        )
 
-    return Printer(tuple(headers), cells)
+    return TablePrinter(tuple(headers), compute_table_cells)
 
 
-def _evaluate_cell(tree: JsonTree, path: JSONPath, make: Callable[[JsonTree, float], Any], now: float) -> Any:
+def _evaluate_jsonpath_cell(
+    tree: JsonTree, path: JSONPath, make: Callable[[JsonTree, float], Any], now: float
+) -> Any:
     """Returns the cell for a JSONPath, or None if the path matches nothing."""
     try:
         found = path.find(tree)

@@ -9,11 +9,11 @@ from operator import is_
 from typing import Any, Final
 
 from kube.api.apiextensions.custom_object import COMMON_FIELDS
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.schema import StructuralSchema
 from kube.apimachinery.errors import request_entity_too_large
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.json.text import JsonTree
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 _ABSENT: Final = object()
 _CONTAINERS: Final = (dict, list)
@@ -23,7 +23,7 @@ also reach the size limit.
 """
 
 
-def prune_and_default(value: JsonTree, schema: Schema | None) -> JsonTree:
+def prune_and_default(value: JsonTree, schema: StructuralSchema | None) -> JsonTree:
     """Returns the value with defaults applied and unknown fields pruned. Without a schema, all fields are
     pruned.
 
@@ -37,7 +37,7 @@ def prune_and_default(value: JsonTree, schema: Schema | None) -> JsonTree:
 
 
 def _prune_and_default_value(
-    value: JsonTree, schema: Schema | None, lenient: bool, room: list[int]
+    value: JsonTree, schema: StructuralSchema | None, lenient: bool, room: list[int]
 ) -> JsonTree:
     """Prunes and defaults a value. With ``lenient``, unknown fields at the top level of the value are kept.
     ``room[0]`` is the number of bytes that defaults may still add.
@@ -52,7 +52,7 @@ def _prune_and_default_value(
 
 
 def _prune_and_default_object(
-    value: dict[str, Any], schema: Schema, lenient: bool, room: list[int]
+    value: dict[str, Any], schema: StructuralSchema, lenient: bool, room: list[int]
 ) -> dict[str, Any]:
     lenient = lenient or schema.preserves_unknown
     changes: dict[str, Any] = {}
@@ -60,9 +60,11 @@ def _prune_and_default_object(
     for name, item in value.items():
         if name in fields or schema.is_open:
             if item is None:
-                completed = _replace_null(schema.child(name), room)
+                completed = _get_null_field_replacement(schema.child(name), room)
             elif type(item) in _CONTAINERS:
-                completed = _prune_and_default_value(item, fields.get(name) or schema.additional, False, room)
+                completed = _prune_and_default_value(
+                    item, fields.get(name) or schema.additional_properties_schema, False, room
+                )
             else:
                 continue
         elif lenient or (schema.is_embedded and name in COMMON_FIELDS):
@@ -73,33 +75,35 @@ def _prune_and_default_object(
             changes[name] = completed
     for name in schema.fields_with_defaults:
         if name not in value:
-            changes[name] = _build_default(schema.child(name), room, name)
+            changes[name] = _build_default_within_size_limit(schema.child(name), room, name)
     if not changes:
         return value
     return {name: item for name, item in (value | changes).items() if item is not _ABSENT}
 
 
-def _replace_null(schema: Schema | None, room: list[int]) -> JsonTree:
+def _get_null_field_replacement(schema: StructuralSchema | None, room: list[int]) -> JsonTree:
     """Returns the replacement for a null field: None if it is nullable, otherwise its default, or ``_ABSENT``
     to remove it.
     """
     if schema is None or schema.keeps_null:
         return None
-    return _build_default(schema, room) if schema.has_default else _ABSENT
+    return _build_default_within_size_limit(schema, room) if schema.has_default else _ABSENT
 
 
-def _build_default(schema: Schema | None, room: list[int], name: str = "") -> JsonTree:
+def _build_default_within_size_limit(
+    schema: StructuralSchema | None, room: list[int], name: str = ""
+) -> JsonTree:
     assert schema is not None
     size = _VALUE_BYTES + len(name) + len(schema.source.default)
-    spend(size)
+    charge_loop_work_budget(size)
     room[0] -= size
     if room[0] < 0:
         raise request_entity_too_large(f"limit is {MAX_BYTES} bytes of defaults from the schema")
-    return _prune_and_default_value(schema.own_default, schema, False, room)
+    return _prune_and_default_value(schema.declared_default, schema, False, room)
 
 
 def _prune_and_default_list(
-    value: list[Any], schema: Schema | None, lenient: bool, room: list[int]
+    value: list[Any], schema: StructuralSchema | None, lenient: bool, room: list[int]
 ) -> list[Any]:
     items = None if schema is None else schema.items
     if schema is not None and (lenient or schema.preserves_unknown):
@@ -107,7 +111,7 @@ def _prune_and_default_list(
             return value
         lenient = True
     completed = [
-        _build_default(items, room)
+        _build_default_within_size_limit(items, room)
         if item is None and items is not None and not items.keeps_null
         else _prune_and_default_value(item, items, lenient, room)
         for item in value
@@ -115,8 +119,8 @@ def _prune_and_default_list(
     return value if all(map(is_, completed, value)) else completed
 
 
-def unknown_fields(
-    value: JsonTree, schema: Schema | None, path: str = "", *, lenient: bool = False
+def iter_unknown_field_paths(
+    value: JsonTree, schema: StructuralSchema | None, path: str = "", *, lenient: bool = False
 ) -> Iterator[str]:
     """Yields the paths of the fields that ``prune_and_default`` would prune because they are not in the schema."""
     if schema is not None:
@@ -128,7 +132,7 @@ def unknown_fields(
             if schema is not None and (name in schema.fields or schema.is_open):
                 if type(item) in _CONTAINERS:
                     at = f"{path}.{name}" if path else name
-                    yield from unknown_fields(item, schema.child(name), at)
+                    yield from iter_unknown_field_paths(item, schema.child(name), at)
             elif not lenient:
                 yield f"{path}.{name}" if path else name
     elif type(value) is list:
@@ -136,4 +140,4 @@ def unknown_fields(
         if lenient and items is None:
             return
         for index, item in enumerate(value):
-            yield from unknown_fields(item, items, f"{path}[{index}]", lenient=lenient)
+            yield from iter_unknown_field_paths(item, items, f"{path}[{index}]", lenient=lenient)

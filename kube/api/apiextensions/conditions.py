@@ -18,10 +18,10 @@ from kube.api.types.apiextensions_v1 import (
 from kube.api.types.apiextensions_v1 import CustomResourceDefinitionCondition as Condition
 from kube.api.validation_base.ca_bundle import ca_bundle_error
 from kube.api.validation_base.field import Field
-from kube.apimachinery.field import aggregate
+from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.accessor import find_condition, has_condition, set_condition
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 
 NAMES_ACCEPTED: Final = "NamesAccepted"
 ESTABLISHED: Final = "Established"
@@ -32,14 +32,14 @@ CLEANUP_FINALIZER: Final = "customresourcecleanup.apiextensions.k8s.io"
 """The finalizer that keeps a deleted CRD until its custom resources are deleted."""
 
 
-def _condition(type_: str, status: str, reason: str, message: str) -> Condition:
+def _build_crd_condition(type_: str, status: str, reason: str, message: str) -> Condition:
     return Condition(type=type_, status=status, reason=reason, message=message)
 
 
-_accepted = partial(_condition, NAMES_ACCEPTED)
-_established = partial(_condition, ESTABLISHED)
-_deleting = partial(_condition, TERMINATING, "True")
-_deleted = partial(_condition, TERMINATING, "False")
+_accepted = partial(_build_crd_condition, NAMES_ACCEPTED)
+_established = partial(_build_crd_condition, ESTABLISHED)
+_deleting = partial(_build_crd_condition, TERMINATING, "True")
+_deleted = partial(_build_crd_condition, TERMINATING, "False")
 
 _NO_CONFLICTS: Final = _accepted("True", "NoConflicts", "no conflicts found")
 _ESTABLISHED: Final = _established("True", "InitialNamesAccepted", "the initial names have been accepted")
@@ -101,7 +101,7 @@ def with_condition(
     status: CustomResourceDefinitionStatus, condition: Condition, now: float
 ) -> CustomResourceDefinitionStatus:
     """Returns the status with the condition set, or the same object if nothing changes. ``now`` is Unix time."""
-    conditions = set_condition(status.conditions, condition, from_seconds(now))
+    conditions = set_condition(status.conditions, condition, time_from_unix_seconds(now))
     return status if conditions is status.conditions else replace(status, conditions=conditions)
 
 
@@ -125,14 +125,14 @@ def compute_crd_status(
     reason, message = get_approval_status(definition)
     if reason:
         approved = "True" if reason == "ApprovedAnnotation" else "False"
-        status = with_condition(status, _condition(APPROVAL, approved, reason, message), now)
+        status = with_condition(status, _build_crd_condition(APPROVAL, approved, reason, message), now)
     if has_condition(status.conditions, ESTABLISHED):
         return status
     if not has_condition(status.conditions, NAMES_ACCEPTED):
         if find_condition(status.conditions, NAMES_ACCEPTED) is None:  # a client removed the condition
             return status
         return with_condition(status, _NOT_ACCEPTED, now)
-    is_usable = not ca_bundle_error(conversion_ca_bundle(definition))
+    is_usable = not ca_bundle_error(get_conversion_webhook_ca_bundle(definition))
     return with_condition(status, _ESTABLISHED if is_usable else _INVALID_CA_BUNDLE, now)
 
 
@@ -146,20 +146,22 @@ def with_structural_condition(
     """
     field = Field().child("spec")
     if definition.spec.preserve_unknown_fields:
-        field.child("preserveUnknownFields").invalid(True, "must be false")
+        field.child("preserveUnknownFields").report_invalid(True, "must be false")
     from kube.api.apiextensions.structural import validate_structural  # noqa: PLC0415  # only needed for CRDs
 
     for at, version in field.child("versions").iter_items(definition.spec.versions):
         if version.schema is not None and version.schema.open_api_v3_schema is not None:
             validate_structural(version.schema.open_api_v3_schema, at.child("schema", "openAPIV3Schema"))
     if field.errors:
-        condition = _condition(NON_STRUCTURAL, "True", "Violations", aggregate(field.errors))
+        condition = _build_crd_condition(
+            NON_STRUCTURAL, "True", "Violations", aggregate_error_messages(field.errors)
+        )
         return with_condition(status, condition, now)
     left = tuple(condition for condition in status.conditions if condition.type != NON_STRUCTURAL)
     return status if len(left) == len(status.conditions) else replace(status, conditions=left)
 
 
-def conversion_ca_bundle(definition: CustomResourceDefinition) -> bytes:
+def get_conversion_webhook_ca_bundle(definition: CustomResourceDefinition) -> bytes:
     """Returns the CA bundle that verifies the CRD's conversion webhook, or empty bytes if there is no bundle."""
     conversion = definition.spec.conversion
     webhook = None if conversion is None else conversion.webhook
@@ -182,15 +184,15 @@ def _resolve_names(
     condition = _NO_CONFLICTS
     for attribute, conflict in _CONFLICTS:
         name, held = getattr(wanted, attribute), getattr(accepted, attribute)
-        complaints = list(_name_conflicts(name, held, kinds if attribute in _KINDS else resources))
+        complaints = list(_iter_name_conflict_errors(name, held, kinds if attribute in _KINDS else resources))
         if complaints:
-            condition = _accepted("False", conflict, aggregate(complaints))
+            condition = _accepted("False", conflict, aggregate_error_messages(complaints))
         else:
             got[attribute] = name
     return replace(accepted, **got), condition
 
 
-def _name_conflicts(
+def _iter_name_conflict_errors(
     wanted: str | tuple[str, ...], held: str | tuple[str, ...], taken: set[str]
 ) -> Iterator[str]:
     """Yields an error for each wanted name that is taken by another CRD. ``held`` are the names that this CRD

@@ -5,12 +5,12 @@ Source of the semantics: k8s.io/apiserver/pkg/cel/common (equality.go, maplist.g
 
 from typing import Final
 
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import COST_PER_ITEM
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.serializer import encode, is_same
-from kube.base.cost import spend
+from kube.apimachinery.serializer import encode, is_json_equal
+from kube.base.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
 
 NEVER_RATCHETED: Final = ("kind", "apiVersion")
@@ -32,7 +32,7 @@ def elements_by_key(elements: JsonTree, schema: JSONSchemaProps) -> dict[bytes, 
     return {element_key(element, schema): element for element in reversed(elements)}
 
 
-def is_unchanged(new: JsonTree, old: JsonTree, schema: Schema | None) -> bool:
+def is_unchanged(new: JsonTree, old: JsonTree, schema: StructuralSchema | None) -> bool:
     """Returns whether a value is unchanged, in which case ratcheting allows it to remain invalid.
 
     The order of the elements in a list of type map is ignored. An object counts as changed if one of its
@@ -40,30 +40,32 @@ def is_unchanged(new: JsonTree, old: JsonTree, schema: Schema | None) -> bool:
     """
     if schema is None:
         return False
-    if schema.is_closed and is_same(new, old):  # a 3 % speedup for patches in the apiserver/custom benchmark
+    if schema.declares_all_nested_fields and is_json_equal(
+        new, old
+    ):  # a 3 % speedup for patches in the apiserver/custom benchmark
         return True
     if type(new) is dict and type(old) is dict:
-        spend(COST_PER_ITEM * len(new))
+        charge_loop_work_budget(COST_PER_ITEM * len(new))
         return new.keys() == old.keys() and all(
             is_unchanged(item, old[name], schema.child(name)) for name, item in new.items()
         )
     if type(new) is list and type(old) is list and (known := elements_by_key(old, schema.source)):
-        spend(COST_PER_ITEM * len(new))
+        charge_loop_work_budget(COST_PER_ITEM * len(new))
         return len(new) == len(old) and all(
             is_unchanged(item, known.get(element_key(item, schema.source)), schema.items) for item in new
         )
-    return is_same(new, old)
+    return is_json_equal(new, old)
 
 
-class Correlation:
+class OldNewValuePair:
     """Holds a part of a changed object together with the same part of the old object."""
 
-    def __init__(self, new: JsonTree, old: JsonTree, schema: Schema) -> None:
+    def __init__(self, new: JsonTree, old: JsonTree, schema: StructuralSchema) -> None:
         self.new = new
         self.old = old
         self.schema = schema
 
-    def field(self, name: str) -> "Correlation | None":
+    def field(self, name: str) -> "OldNewValuePair | None":
         """Returns the correlation of a field or map entry, or None if the old object has no such field or the
         schema does not declare it.
         """
@@ -71,19 +73,19 @@ class Correlation:
         if not (isinstance(new, dict) and isinstance(old, dict) and name in new and name in old):
             return None
         schema = self.schema.child(name)
-        return None if schema is None else Correlation(new[name], old[name], schema)
+        return None if schema is None else OldNewValuePair(new[name], old[name], schema)
 
-    def element(self, index: int) -> "Correlation | None":
+    def element(self, index: int) -> "OldNewValuePair | None":
         """Returns the correlation of an element, or None if the old list has no element with its key. Only
         lists of type map have keys.
         """
         items = self.schema.items
-        if not self._old_elements or items is None:
+        if not self._old_list_items_by_key or items is None:
             return None
         new = self.new[index]
-        old = self._old_elements.get(element_key(new, self.schema.source))
-        return None if old is None else Correlation(new, old, items)
+        old = self._old_list_items_by_key.get(element_key(new, self.schema.source))
+        return None if old is None else OldNewValuePair(new, old, items)
 
     @cached_property
-    def _old_elements(self) -> dict[bytes, JsonTree]:
+    def _old_list_items_by_key(self) -> dict[bytes, JsonTree]:
         return elements_by_key(self.old, self.schema.source)

@@ -15,7 +15,7 @@ import msgspec
 from msgspec.structs import astuple
 
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.json.text import parse
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.hints import install_attribute_hints
 from kube.apimachinery.meta.struct import ApiStruct, always, shared
@@ -46,7 +46,7 @@ class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_WIRE):
 
     def __reduce__(self) -> tuple[Any, ...]:
         """Supports pickling, which can't look up the dynamically created subclasses by name."""
-        return custom_object, (self.kind, self.api_version, self.metadata, body_of(self))
+        return build_custom_object, (self.kind, self.api_version, self.metadata, non_metadata_fields(self))
 
 
 install_attribute_hints((CustomObject,))
@@ -92,7 +92,9 @@ def _get_struct_class(names: tuple[str, ...]) -> type[CustomObject]:
     return _STRUCTS.setdefault(names, made)
 
 
-def custom_object(kind: str, api_version: str, metadata: ObjectMeta, body: Mapping[str, Any]) -> CustomObject:
+def build_custom_object(
+    kind: str, api_version: str, metadata: ObjectMeta, body: Mapping[str, Any]
+) -> CustomObject:
     """Builds a custom object. The fields of ``body`` are encoded in sorted order."""
     names = tuple(sorted(body))
     cls = _get_struct_class(names)
@@ -100,7 +102,7 @@ def custom_object(kind: str, api_version: str, metadata: ObjectMeta, body: Mappi
     return cls(kind=kind, api_version=api_version, metadata=metadata, **values)
 
 
-def body_of(obj: CustomObject) -> dict[str, Any]:
+def non_metadata_fields(obj: CustomObject) -> dict[str, Any]:
     """All fields except kind, apiVersion and metadata, by name."""
     return dict(
         zip(
@@ -112,18 +114,18 @@ def body_of(obj: CustomObject) -> dict[str, Any]:
 
 
 def with_body(obj: CustomObject, body: Mapping[str, Any]) -> CustomObject:
-    return custom_object(obj.kind, obj.api_version, obj.metadata, body)
+    return build_custom_object(obj.kind, obj.api_version, obj.metadata, body)
 
 
 def to_json_tree(obj: CustomObject) -> dict[str, Any]:
     """Returns the object as a JSON tree. The fields other than kind, apiVersion and metadata are shared with
     the object, not copied.
     """
-    metadata = parse(encode(obj.metadata))
-    return {"apiVersion": obj.api_version, "kind": obj.kind, "metadata": metadata, **body_of(obj)}
+    metadata = parse_json(encode(obj.metadata))
+    return {"apiVersion": obj.api_version, "kind": obj.kind, "metadata": metadata, **non_metadata_fields(obj)}
 
 
-def tree_for_validation(obj: CustomObject) -> dict[str, Any]:
+def to_json_without_managed_fields(obj: CustomObject) -> dict[str, Any]:
     """Returns the JSON tree to validate. It omits managedFields, which can be large and is invisible to
     schemas and rules.
     """

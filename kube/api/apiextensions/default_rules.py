@@ -6,14 +6,14 @@ Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema/defaulti
 from collections.abc import Iterable
 from typing import Final
 
-from kube.api.apiextensions.completion import unknown_fields
+from kube.api.apiextensions.completion import iter_unknown_field_paths
 from kube.api.apiextensions.custom_object import COMMON_FIELDS
-from kube.api.apiextensions.embedded import embedded_errors, object_errors
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.embedded import embedded_errors, iter_embedded_object_errors
+from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
-from kube.apimachinery.field import FieldError, Path, aggregate, invalid
+from kube.apimachinery.field import FieldError, Path, aggregate_error_messages, invalid
 from kube.apimachinery.meta.struct import NO_RAW
 
 _ANY_OBJECT: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
@@ -32,7 +32,7 @@ def validate_defaults(
     if is_object:
         steps = ()
     if schema.default is not NO_RAW:
-        _validate_default(Schema(schema, is_embedded=is_object), field.child("default"), steps)
+        _validate_default(StructuralSchema(schema, is_embedded=is_object), field.child("default"), steps)
     if isinstance(schema.items, JSONSchemaProps):
         validate_defaults(schema.items, field.child("items"), (*steps, None) if steps else ())
     if schema.properties:
@@ -42,40 +42,46 @@ def validate_defaults(
             validate_defaults(part, properties.key(name), (*steps, name) if is_in_metadata else ())
 
 
-def _validate_default(schema: Schema, field: Field, steps: _Steps) -> None:
-    value = schema.own_default
+def _validate_default(schema: StructuralSchema, field: Field, steps: _Steps) -> None:
+    value = schema.declared_default
     if steps:
-        found = _metadata_errors(schema, field, steps)
+        found = _validate_metadata_default(schema, field, steps)
     else:
-        if any(unknown_fields(value, schema)):
-            field.invalid(value, "must not have unknown fields")
+        if any(iter_unknown_field_paths(value, schema)):
+            field.report_invalid(value, "must not have unknown fields")
         found = list(embedded_errors(value, schema, field))
-    for error in found or _value_errors(schema, field) or _rule_errors(schema, field):
+    for error in found or _default_value_errors(schema, field) or _cel_rule_errors_for_default(schema, field):
         field.add_error(error)
 
 
-def _metadata_errors(schema: Schema, field: Field, steps: _Steps) -> list[FieldError]:
+def _validate_metadata_default(schema: StructuralSchema, field: Field, steps: _Steps) -> list[FieldError]:
     """Validates a metadata default by placing it in an otherwise empty object."""
-    tree = schema.own_default
+    tree = schema.declared_default
     for step in reversed(steps):
         tree = [tree] if step is None else {step: tree}
-    found = list(object_errors(_ANY_OBJECT | tree, Path("")))
+    found = list(iter_embedded_object_errors(_ANY_OBJECT | tree, Path("")))
     if not found:
         return []
-    return [invalid(field, schema.own_default, f"must result in valid metadata: {aggregate(found)}")]
+    return [
+        invalid(
+            field,
+            schema.declared_default,
+            f"must result in valid metadata: {aggregate_error_messages(found)}",
+        )
+    ]
 
 
-def _value_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
+def _default_value_errors(schema: StructuralSchema, field: Field) -> Iterable[FieldError]:
     errors = SchemaErrors(str(field))
-    validate(schema.own_default, schema, "", errors)
+    validate(schema.declared_default, schema, "", errors)
     return errors.values()
 
 
-def _rule_errors(schema: Schema, field: Field) -> Iterable[FieldError]:
+def _cel_rule_errors_for_default(schema: StructuralSchema, field: Field) -> Iterable[FieldError]:
     """Evaluates the CEL rules on a default value twice: as an unchanged value in an update, and as a new value."""
     from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # importing CEL takes 100 ms
 
-    place, value = Field(field.name, field.parent), schema.own_default
+    place, value = Field(field.name, field.parent), schema.declared_default
     if rules := RuleValidator.from_schema(schema.source, is_root=schema.is_embedded):
         rules.validate(value, value, place)
         if not place.errors:

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.apiextensions.schema import Schema, walk_containers
+from kube.api.apiextensions.schema import StructuralSchema, walk_objects_and_lists
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta
@@ -19,7 +19,7 @@ from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import STRICT, DecodeError, decode, decode_strict, encode
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 _COST_PER_FIELD: Final = 30
 """The cost of processing one schema field, in `kube.base.cost` units."""
@@ -32,7 +32,7 @@ def embeds_objects(schema: JSONSchemaProps) -> bool:
     It charges the cost of all traversals, so that a schema with thousands of fields is processed off the
     event loop.
     """
-    spend(_COST_PER_FIELD)
+    charge_loop_work_budget(_COST_PER_FIELD)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)
     return any(
         part.x_kubernetes_embedded_resource or embeds_objects(part)
@@ -41,21 +41,23 @@ def embeds_objects(schema: JSONSchemaProps) -> bool:
     )
 
 
-def embedded_errors(value: JsonTree, schema: Schema | None, path: Path | None = None) -> Iterator[FieldError]:
+def embedded_errors(
+    value: JsonTree, schema: StructuralSchema | None, path: Path | None = None
+) -> Iterator[FieldError]:
     """Yields the errors of all embedded objects. The root object's metadata is validated elsewhere."""
-    for part, part_schema, at in walk_containers(value, schema, path):
+    for part, part_schema, at in walk_objects_and_lists(value, schema, path):
         if at is not None and part_schema.is_embedded and isinstance(part, dict):
-            yield from object_errors(part, at)
+            yield from iter_embedded_object_errors(part, at)
 
 
 def coerce_embedded_metadata(
-    value: JsonTree, schema: Schema | None, path: Path | None = None
+    value: JsonTree, schema: StructuralSchema | None, path: Path | None = None
 ) -> Iterator[str]:
     """Normalizes the metadata of embedded objects in place, and yields the paths of unknown metadata fields.
 
     Raises DecodeError.
     """
-    for part, part_schema, at in walk_containers(value, schema, path):
+    for part, part_schema, at in walk_objects_and_lists(value, schema, path):
         if at is not None and part_schema.is_embedded and isinstance(part, dict):
             yield from _coerce_object_metadata(part, at)
 
@@ -71,14 +73,14 @@ def _coerce_object_metadata(value: dict[str, Any], path: Path) -> Iterator[str]:
         decoded = decode_strict(ObjectMeta, encode(given), STRICT)
     except DecodeError as error:
         raise DecodeError(str(field.invalid(at, given, str(error)))) from None
-    value["metadata"] = jsontext.parse(encode(decoded.object))
+    value["metadata"] = jsontext.parse_json(encode(decoded.object))
     for problem in decoded.problems:
         kind, _, name = problem.removesuffix('"').partition(' field "')
         if kind == "unknown":
             yield f"{at}.{name}"
 
 
-def object_errors(value: dict[str, Any], path: Path) -> Iterator[FieldError]:
+def iter_embedded_object_errors(value: dict[str, Any], path: Path) -> Iterator[FieldError]:
     """The errors of one object's kind, apiVersion and metadata."""
     for name in ("apiVersion", "kind"):
         at = path.child(name)

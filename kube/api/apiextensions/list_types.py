@@ -6,16 +6,16 @@ Source of the semantics: apiextensions-apiserver's pkg/apiserver/schema/listtype
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from kube.api.apiextensions.schema import Schema, walk_containers
+from kube.api.apiextensions.schema import StructuralSchema, walk_objects_and_lists
 from kube.apimachinery import field
 from kube.apimachinery.field import FieldError, Path
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode
 
 
-def validate_list_uniqueness(value: JsonTree, schema: Schema | None) -> Iterator[FieldError]:
+def validate_list_uniqueness(value: JsonTree, schema: StructuralSchema | None) -> Iterator[FieldError]:
     """Yields an error for each repeated element in a whole object."""
-    for part, part_schema, at in walk_containers(value, schema):
+    for part, part_schema, at in walk_objects_and_lists(value, schema):
         if at is None or not isinstance(part, list):
             continue
         kind = part_schema.source.x_kubernetes_list_type

@@ -5,31 +5,37 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.apiextensions.completion import prune_and_default, unknown_fields
-from kube.api.apiextensions.custom_object import CustomObject, body_of, custom_object, to_json_tree, with_body
+from kube.api.apiextensions.completion import iter_unknown_field_paths, prune_and_default
+from kube.api.apiextensions.custom_object import (
+    CustomObject,
+    build_custom_object,
+    non_metadata_fields,
+    to_json_tree,
+    with_body,
+)
 from kube.api.apiextensions.embedded import coerce_embedded_metadata, embeds_objects
-from kube.api.apiextensions.schema import MergedSchema, PruningSchema, Schema
-from kube.api.merge_schema import merge_schema
+from kube.api.apiextensions.schema import PostMergeSchema, PruningSchema, StructuralSchema
+from kube.api.merge_schema import get_builtin_merge_schema
 from kube.api.resources import ObjectHandler
 from kube.api.resources.objects import without_equal_fields
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
-from kube.apimachinery.json.text import JsonTree, json_type_name, parse
+from kube.apimachinery.json.text import JsonTree, json_type_name, parse_json
 from kube.apimachinery.managedfields import structural
 from kube.apimachinery.managedfields.fieldsets import FieldSet
-from kube.apimachinery.managedfields.schema import Node
+from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.apimachinery.managedfields.updater import RemovedVersionError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import (
     IGNORE,
-    Decoded,
     DecodeError,
+    DecodeResult,
+    decode_json_tree,
     decode_strict,
-    decode_tree,
     encode,
-    is_same,
+    is_json_equal,
 )
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
 
 _GO_MAP: Final = "map[string]interface {}"
@@ -65,19 +71,20 @@ class CustomObjectHandler(ObjectHandler):
         self.is_converted_by_webhook = is_converted_by_webhook
 
     @cached_property
-    def schema(self) -> Schema:
+    def schema(self) -> StructuralSchema:
         """The root schema for this version."""
         return self._schemas[self.api_version]
 
     @cached_property
-    def _schemas(self) -> Mapping[str, Schema]:
+    def _schemas(self) -> Mapping[str, StructuralSchema]:
         sources = dict.fromkeys(self._api_versions, self.source) | {**self._sources}
         return {
-            name: Schema(source or JSONSchemaProps(), is_embedded=True) for name, source in sources.items()
+            name: StructuralSchema(source or JSONSchemaProps(), is_embedded=True)
+            for name, source in sources.items()
         }
 
     @property
-    def is_only_version(self) -> bool:
+    def is_only_version_of_crd(self) -> bool:
         return len(self._api_versions) == 1
 
     def for_unserved_version(self, api_version: str) -> ObjectHandler:
@@ -112,7 +119,7 @@ class CustomObjectHandler(ObjectHandler):
         """
         return api_version in self._api_versions
 
-    def convert(self, obj: Any) -> Any:
+    def convert_to_own_version(self, obj: Any) -> Any:
         """Converts the object to this version and prunes fields that this version lacks. As upstream, no
         defaults are applied.
         """
@@ -123,7 +130,7 @@ class CustomObjectHandler(ObjectHandler):
         return _apply_schema(obj, self._pruning_schema)
 
     @cached_property
-    def _pruning_schema(self) -> Schema:
+    def _pruning_schema(self) -> StructuralSchema:
         return PruningSchema(self.source or JSONSchemaProps(), is_embedded=True)
 
     def decode(self, data: bytes) -> Any:
@@ -136,19 +143,19 @@ class CustomObjectHandler(ObjectHandler):
         *,
         encoded: bool = False,
         converts: bool = False,  # noqa: ARG002  # custom objects need no conversion
-    ) -> Decoded[Any]:
+    ) -> DecodeResult[Any]:
         decoded = self._decode(data, mode, encoded=encoded)
-        tree = body_of(decoded.object)
+        tree = non_metadata_fields(decoded.object)
         unknown = list(coerce_embedded_metadata(tree, self.schema)) if self.has_embedded_resources else []
         if mode == IGNORE:
             return decoded
-        unknown.extend(unknown_fields(tree, self.schema))
+        unknown.extend(iter_unknown_field_paths(tree, self.schema))
         problems = (f'unknown field "{path}"' for path in sorted(unknown))
-        return Decoded(decoded.object, (*decoded.problems, *problems))
+        return DecodeResult(decoded.object, (*decoded.problems, *problems))
 
-    def _decode(self, data: bytes, mode: str, *, encoded: bool = False) -> Decoded[Any]:
+    def _decode(self, data: bytes, mode: str, *, encoded: bool = False) -> DecodeResult[Any]:
         """Decodes an object without pruning unknown fields."""
-        decoded = decode_tree(data, mode, encoded=encoded)
+        decoded = decode_json_tree(data, mode, encoded=encoded)
         tree = decoded.object
         if not isinstance(tree, dict):
             raise DecodeError(
@@ -157,8 +164,8 @@ class CustomObjectHandler(ObjectHandler):
         kind, api_version = (_pop_string(tree, name) for name in ("kind", "apiVersion"))
         given = tree.pop("metadata", None)
         metadata = decode_strict(ObjectMeta, encode({} if given is None else given), mode, encoded=True)
-        obj = custom_object(kind, api_version, metadata.object, tree)
-        return Decoded(obj, (*decoded.problems, *_unknown_metadata_fields(metadata.problems)))
+        obj = build_custom_object(kind, api_version, metadata.object, tree)
+        return DecodeResult(obj, (*decoded.problems, *_unknown_metadata_fields(metadata.problems)))
 
     def default(self, obj: Any) -> Any:
         """Returns the object with unknown fields pruned and schema defaults applied.
@@ -168,21 +175,23 @@ class CustomObjectHandler(ObjectHandler):
         """
         return _apply_schema(obj, self._schemas.get(obj.api_version, self.schema))
 
-    def default_merged(self, obj: Any) -> Any:
+    def apply_defaults_after_merge(self, obj: Any) -> Any:
         return _apply_schema(obj, self._merged_schema)
 
     @cached_property
-    def _merged_schema(self) -> Schema:
-        return MergedSchema(self.source or JSONSchemaProps(), is_embedded=True)
+    def _merged_schema(self) -> StructuralSchema:
+        return PostMergeSchema(self.source or JSONSchemaProps(), is_embedded=True)
 
     @cached_property
-    def merge_schema(self) -> Node:
+    def merge_schema(self) -> SchemaNode:
         schema = encode(self.source or JSONSchemaProps())
-        spend(len(schema))
-        return structural.build_merge_schema(parse(schema), merge_schema("meta/v1", "ObjectMeta"))
+        charge_loop_work_budget(len(schema))
+        return structural.build_merge_schema(
+            parse_json(schema), get_builtin_merge_schema("meta/v1", "ObjectMeta")
+        )
 
     def copy_fields_from(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
-        body, given = body_of(obj), body_of(source)
+        body, given = non_metadata_fields(obj), non_metadata_fields(source)
         for name in names:
             if name in given:
                 body[name] = given[name]
@@ -193,10 +202,10 @@ class CustomObjectHandler(ObjectHandler):
     def to_json_tree(self, obj: Any) -> JsonTree:
         return to_json_tree(obj)
 
-    def convert_tree(self, tree: JsonTree, source: ObjectHandler) -> JsonTree:  # noqa: ARG002  # built-in kinds need it
+    def with_target_api_version(self, tree: JsonTree, source: ObjectHandler) -> JsonTree:  # noqa: ARG002  # built-in kinds need it
         return {**tree, "apiVersion": self.api_version}
 
-    def replaced_values(self, old: Any, new: Any) -> FieldSet | None:  # noqa: ARG002  # trees are compared
+    def replaced_fields_finder(self, old: Any, new: Any) -> FieldSet | None:  # noqa: ARG002  # trees are compared
         return None
 
     def encode_changes(self, old: Any, new: Any) -> bytes:
@@ -210,17 +219,17 @@ class CustomObjectHandler(ObjectHandler):
         )
 
     def encode_differing_fields(self, old: Any, new: Any) -> tuple[bytes, bytes]:
-        left, right = body_of(old), body_of(new)
+        left, right = non_metadata_fields(old), non_metadata_fields(new)
         for name in left.keys() & right.keys():
-            if is_same(left[name], right[name]):
+            if is_json_equal(left[name], right[name]):
                 del left[name], right[name]
         if old.metadata != new.metadata:
             left["metadata"], right["metadata"] = without_equal_fields(old.metadata, new.metadata)
         return encode(left), encode(right)
 
 
-def _apply_schema(obj: CustomObject, schema: Schema) -> CustomObject:
-    body = body_of(obj)
+def _apply_schema(obj: CustomObject, schema: StructuralSchema) -> CustomObject:
+    body = non_metadata_fields(obj)
     completed = prune_and_default(body, schema)
     return obj if completed is body else with_body(obj, completed)
 

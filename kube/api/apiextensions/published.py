@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from kube.api.json_schema.builder import Schema, SchemaBuilder
 from kube.api.types.apiextensions_v1 import CustomResourceDefinitionVersion
-from kube.apimachinery.json.text import parse
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.serializer import encode
 
 _INT_OR_STRING: Final = [{"type": "integer"}, {"type": "string"}]
@@ -16,12 +16,12 @@ _EMBEDDED: Final = "x-kubernetes-embedded-resource"
 _NOT_IN_V2: Final = ("allOf", "anyOf", "oneOf", "not", "default", "externalDocs", "$schema")
 
 
-def published_schema(version: CustomResourceDefinitionVersion, builder: SchemaBuilder) -> Schema:
+def build_crd_openapi_schema(version: CustomResourceDefinitionVersion, builder: SchemaBuilder) -> Schema:
     """Returns the OpenAPI schema of a CRD version. ``builder`` collects the OpenAPI definitions that it references."""
     source = None if version.schema is None else version.schema.open_api_v3_schema
     found: Schema = {"type": "object"}
     if source is not None and (builder.v3 or not source.x_kubernetes_preserve_unknown_fields):
-        found = parse(encode(source))
+        found = parse_json(encode(source))
         _rewrite_for_openapi(found, builder)
         _add_type_and_object_meta(found, builder)
     if version.selectable_fields:
@@ -84,5 +84,9 @@ def _strip_keywords_for_v2(schema: Schema) -> None:
 
 
 def _add_type_and_object_meta(schema: Schema, builder: SchemaBuilder) -> None:
-    properties = {**schema.get("properties", {}), **builder.type_meta(), "metadata": builder.object_meta()}
+    properties = {
+        **schema.get("properties", {}),
+        **builder.build_type_meta_properties(),
+        "metadata": builder.object_meta_schema(),
+    }
     schema["properties"] = properties

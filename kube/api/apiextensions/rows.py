@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 from typing import Any
 
-from kube.api.apiextensions.columns import printer
+from kube.api.apiextensions.columns import build_crd_table_printer
 from kube.api.apiextensions.conditions import collides_with_builtin_resource, is_condition_true
 from kube.api.apiextensions.objects import CustomObjectHandler
-from kube.api.apiextensions.published import published_schema
+from kube.api.apiextensions.published import build_crd_openapi_schema
 from kube.api.json_schema.builder import SchemaBuilder
-from kube.api.printers.columns import Printer
+from kube.api.printers.columns import TablePrinter
 from kube.api.resources import ObjectHandler, Resource, SelectableField, Subresource
 from kube.api.resources.objects import StructType
 from kube.api.resources.record import hash_storage_version
@@ -28,7 +28,7 @@ _TERMINATING_VERBS = ("delete", "deletecollection", "get", "list", "watch")
 _READ_WRITE = ("get", "patch", "update")
 
 
-class CustomStatus(Subresource, frozen=True, kw_only=True):
+class CustomResourceStatusSubresource(Subresource, frozen=True, kw_only=True):
     """The ``status`` subresource of a custom resource. Its request bodies are complete objects."""
 
     own_objects: CustomObjectHandler
@@ -71,27 +71,27 @@ class CustomResource(Resource, frozen=True, kw_only=True):
         return self.own_objects.type
 
     @property
-    def printer(self) -> Printer:
-        return printer(self.definition)
+    def printer(self) -> TablePrinter:
+        return build_crd_table_printer(self.definition)
 
     @property
     def storage_version_hash(self) -> str:
         return hash_storage_version(self.group, self.home_version, self.kind)
 
     @property
-    def fingerprint(self) -> bytes:
+    def openapi_fingerprint(self) -> bytes:
         return encode((self.revision, self.gvk, self.plural, self.list_kind))
 
-    def published_schema(self, builder: SchemaBuilder) -> dict[str, Any]:
-        return published_schema(self.definition, builder)
+    def build_openapi_schema(self, builder: SchemaBuilder) -> dict[str, Any]:
+        return build_crd_openapi_schema(self.definition, builder)
 
     @property
-    def scale(self) -> CustomResourceSubresourceScale | None:
+    def scale_subresource(self) -> CustomResourceSubresourceScale | None:
         parts = self.definition.subresources
         return None if parts is None else parts.scale
 
 
-def is_served(definition: CustomResourceDefinition) -> bool:
+def is_crd_served(definition: CustomResourceDefinition) -> bool:
     """Returns whether the CRD's names were ever accepted and its storage keys don't collide with a built-in
     resource.
     """
@@ -101,20 +101,20 @@ def is_served(definition: CustomResourceDefinition) -> bool:
     return is_accepted and not collides_with_builtin_resource(definition)
 
 
-def storage_version(definition: CustomResourceDefinition) -> CustomResourceDefinitionVersion:
+def get_storage_version(definition: CustomResourceDefinition) -> CustomResourceDefinitionVersion:
     return next(version for version in definition.spec.versions if version.storage)
 
 
-def schema_of(version: CustomResourceDefinitionVersion) -> JSONSchemaProps | None:
+def get_version_schema(version: CustomResourceDefinitionVersion) -> JSONSchemaProps | None:
     return None if version.schema is None else version.schema.open_api_v3_schema
 
 
 def storage_resource(definition: CustomResourceDefinition) -> CustomResource:
     """Returns the resource for the CRD's storage version, which need not be served."""
-    return _build_resource(definition, storage_version(definition))
+    return _build_resource(definition, get_storage_version(definition))
 
 
-def served_resources(definition: CustomResourceDefinition) -> Iterator[CustomResource]:
+def iter_served_custom_resources(definition: CustomResourceDefinition) -> Iterator[CustomResource]:
     return (_build_resource(definition, version) for version in definition.spec.versions if version.served)
 
 
@@ -122,11 +122,11 @@ def _build_resource(
     definition: CustomResourceDefinition, version: CustomResourceDefinitionVersion
 ) -> CustomResource:
     spec, names = definition.spec, definition.status.accepted_names
-    schemas = {f"{spec.group}/{each.name}": schema_of(each) for each in spec.versions}
+    schemas = {f"{spec.group}/{each.name}": get_version_schema(each) for each in spec.versions}
     objects = CustomObjectHandler(
         f"{spec.group}/{version.name}",
         names.kind,
-        schema_of(version),
+        get_version_schema(version),
         api_versions=schemas,
         schemas=schemas,
         is_converted_by_webhook=spec.conversion is not None and spec.conversion.strategy == "Webhook",
@@ -152,7 +152,7 @@ def _build_resource(
         needs_version=True,
         storage_group=spec.group,
         storage_version=version.name,
-        home_version=storage_version(definition).name,
+        home_version=get_storage_version(definition).name,
         storage_prefix=f"{spec.group}/{names.plural}",
         type_reference="",
         definition=version,
@@ -188,7 +188,7 @@ def _build_subresources(
     if version.subresources is None:
         return
     if version.subresources.status is not None:
-        yield CustomStatus(
+        yield CustomResourceStatusSubresource(
             name="status",
             kind=objects.kind,
             group=group,

@@ -17,7 +17,7 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import FieldError
 from kube.cel.ranges import UNLIMITED
-from kube.cel.schema.names import escape
+from kube.cel.schema.names import escape_property_name
 from kube.cel.schema.types import MAX_REQUEST
 from kube.cel.types import Kind, Type
 
@@ -37,7 +37,7 @@ def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], fault
     """
     findings = _RuleValidationState(ruled, faulty)
     declared = None if id(schema) in faulty else cel_self_type(schema, is_root=True)
-    _SchemaContext(schema, field, findings, declared).validate()
+    _SchemaNodeContext(schema, field, findings, declared).validate()
     for error in findings.errors:
         field.add_error(error)
     if findings.total > MAX_COST_PER_SCHEMA:
@@ -62,7 +62,7 @@ class _RuleValidationState:
 
 
 @dataclass(frozen=True)
-class _SchemaContext:
+class _SchemaNodeContext:
     """A position in a CRD schema, with the cardinality and CEL type that follow from its parent schemas."""
 
     schema: JSONSchemaProps
@@ -106,7 +106,7 @@ class _SchemaContext:
                 Rule(source, declared, unavailable_cel_functions(field.features)), place, count
             )
 
-    def _child_contexts(self) -> list[_SchemaContext]:
+    def _child_contexts(self) -> list[_SchemaNodeContext]:
         schema, ruled = self.schema, self.findings.ruled
         parts = []
         entries = schema.additional_properties
@@ -119,7 +119,7 @@ class _SchemaContext:
         for name, part in schema.properties.items():
             if id(part) not in ruled:
                 continue
-            known = self.declared.fields.get(escape(name) or "") if self.declared else None
+            known = self.declared.fields.get(escape_property_name(name) or "") if self.declared else None
             parts.append(self._child_context(part, properties.key(name), known.type if known else None, 1))
         if isinstance(schema.items, JSONSchemaProps) and id(schema.items) in ruled:
             items = self._child_context(
@@ -135,33 +135,35 @@ class _SchemaContext:
 
     def _child_context(
         self, schema: JSONSchemaProps, at: Field, declared: Type | None, most: int | None
-    ) -> _SchemaContext:
+    ) -> _SchemaNodeContext:
         count = None if self.count is None or most is None else min(self.count * max(most, 0), UNLIMITED)
-        return _SchemaContext(schema, at, self.findings, declared, count, self.unrelated)
+        return _SchemaNodeContext(schema, at, self.findings, declared, count, self.unrelated)
 
     def _validate_rule(self, rule: Rule, at: Field, count: int) -> None:
         source, place, uses_old = rule.source, at.child("rule"), False
         try:
-            self._check_cost(rule.estimate_cost(rule.program) * count, place, "estimated rule cost")
+            self._check_and_record_rule_cost(
+                rule.estimate_cost(rule.program) * count, place, "estimated rule cost"
+            )
             uses_old = rule.uses_old_self
             place = at.child("messageExpression")
             if rule.message_program:
-                self._check_cost(
+                self._check_and_record_rule_cost(
                     rule.estimate_cost(rule.message_program), place, "estimated messageExpression cost"
                 )
         except RuleError as error:
-            place.invalid(source, str(error))
+            place.report_invalid(source, str(error))
         if not uses_old:
             if source.optional_old_self is not None:
                 detail = "may not be set if oldSelf is not used in rule"
-                at.child("optionalOldSelf").invalid(source.optional_old_self, detail)
+                at.child("optionalOldSelf").report_invalid(source.optional_old_self, detail)
         elif self.unrelated:
             detail = (
                 f"oldSelf cannot be used on the uncorrelatable portion of the schema within {self.unrelated}"
             )
-            at.child("rule").invalid(source.rule, detail)
+            at.child("rule").report_invalid(source.rule, detail)
 
-    def _check_cost(self, cost: int, at: Field, subject: str) -> None:
+    def _check_and_record_rule_cost(self, cost: int, at: Field, subject: str) -> None:
         cost = min(cost, UNLIMITED)
         if cost > MAX_COST_PER_RULE:
             at.forbidden(_cost_exceeded_message(subject, cost, MAX_COST_PER_RULE))
@@ -182,9 +184,9 @@ def _validate_rule_fields(source: ValidationRule, schema: JSONSchemaProps, field
     if not rule:
         field.child("rule").required("rule is not specified")
     elif source.message and not message:
-        field.child("message").invalid(source.message, "must be non-empty if specified")
+        field.child("message").report_invalid(source.message, "must be non-empty if specified")
     elif _LINE_BREAK.search(message):
-        field.child("message").invalid(source.message, "must not contain line breaks")
+        field.child("message").report_invalid(source.message, "must not contain line breaks")
     elif _LINE_BREAK.search(rule) and not message:
         field.child("message").required("message must be specified if rule contains line breaks")
     if source.message_expression and not source.message_expression.strip():
@@ -196,10 +198,10 @@ def _validate_rule_fields(source: ValidationRule, schema: JSONSchemaProps, field
 
 def _validate_path(path: str, schema: JSONSchemaProps, field: Field) -> None:
     if not path.strip():
-        field.invalid(path, "must be non-empty if specified")
+        field.report_invalid(path, "must be non-empty if specified")
     if _LINE_BREAK.search(path):
-        field.invalid(path, "must not contain line breaks")
+        field.report_invalid(path, "must not contain line breaks")
     try:
         resolve_field_path(path, schema)
     except ValueError:
-        field.invalid(path, "must be a valid path")
+        field.report_invalid(path, "must be a valid path")

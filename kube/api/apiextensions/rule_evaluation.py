@@ -13,7 +13,7 @@ from typing import Any, Final, Self
 from kube.api.apiextensions.correlation import NEVER_RATCHETED, element_key, elements_by_key, is_unchanged
 from kube.api.apiextensions.field_path import resolve_field_path
 from kube.api.apiextensions.rule_programs import Rule, RuleError, cel_self_type, has_rules
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
 from kube.apimachinery.field import OMITTED
@@ -21,7 +21,7 @@ from kube.apimachinery.json.text import JsonTree
 from kube.base.on_demand import cached_property
 from kube.cel.environment import Program
 from kube.cel.errors import CostExceeded, EvaluationError
-from kube.cel.schema.names import escape
+from kube.cel.schema.names import escape_property_name
 from kube.cel.types import Type
 from kube.cel.values import NONE, Optional
 
@@ -37,7 +37,7 @@ class RuleValidator:
 
     def __init__(self, schema: JSONSchemaProps, *, is_root: bool = True) -> None:
         """Pass `is_root=False` for a nested schema, for example to validate its default."""
-        self._root = _RuleNode(schema, cel_self_type(schema, is_root=is_root))
+        self._root = _CompiledRuleNode(schema, cel_self_type(schema, is_root=is_root))
 
     @classmethod
     def from_schema(cls, schema: JSONSchemaProps, *, is_root: bool = True) -> Self | None:
@@ -49,9 +49,9 @@ class RuleValidator:
 
         `old` is None for a new object. An error in a part that hasn't changed is only a warning.
         """
-        place = _ValueContext(field, new, old, None, self._root.schema)
+        place = _CorrelatedValue(field, new, old, None, self._root.schema)
         with suppress(_BudgetExceededError):
-            self._root.validate(place, _Budget(budget))
+            self._root.validate(place, _RuleCostBudget(budget))
 
 
 class _BudgetExceededError(Exception):
@@ -59,7 +59,7 @@ class _BudgetExceededError(Exception):
 
 
 @dataclass
-class _Budget:
+class _RuleCostBudget:
     left: int
 
     def spend(self, cost: int) -> bool:
@@ -69,13 +69,13 @@ class _Budget:
 
 
 @dataclass(slots=True)
-class _ValueContext:
+class _CorrelatedValue:
     """A value being validated, with its correlated old value, or None if there is no old value."""
 
     field: Field
     new: JsonTree
     old: JsonTree
-    around: _ValueContext | None
+    around: _CorrelatedValue | None
     schema: JSONSchemaProps | None
     """The value's schema, or None if the value always counts as changed."""
 
@@ -83,15 +83,17 @@ class _ValueContext:
         """Returns whether the value is unchanged. If no old value corresponds to it, the nearest ancestor
         with an old value is compared instead.
         """
-        place: _ValueContext | None = self
+        place: _CorrelatedValue | None = self
         while place and place.old is None:
             place = place.around
         if place is None or place.schema is None:
             return False
-        return is_unchanged(place.new, place.old, Schema(place.schema, is_embedded=place.around is None))
+        return is_unchanged(
+            place.new, place.old, StructuralSchema(place.schema, is_embedded=place.around is None)
+        )
 
 
-class _RuleNode:
+class _CompiledRuleNode:
     """The compiled rules of a schema and its nested schemas."""
 
     def __init__(self, schema: JSONSchemaProps, declared: Type | None) -> None:
@@ -99,69 +101,69 @@ class _RuleNode:
         self.declared = declared
 
     @cached_property
-    def rules(self) -> tuple[Rule, ...]:
+    def validation_rules(self) -> tuple[Rule, ...]:
         declared = self.declared
         if declared is None:
             return ()
         return tuple(Rule(source, declared) for source in self.schema.x_kubernetes_validations)
 
     @cached_property
-    def fields(self) -> Mapping[str, _RuleNode]:
+    def fields(self) -> Mapping[str, _CompiledRuleNode]:
         """The rule nodes of the schema's properties. As upstream, properties that have no CEL type are skipped."""
         known = self.declared.fields if self.declared else {}
         nodes = {}
         for name, part in self.schema.properties.items():
             if has_rules(part):
-                escaped = escape(name)
+                escaped = escape_property_name(name)
                 declared = (
                     cel_self_type(part) if not escaped else known[escaped].type if escaped in known else None
                 )
                 if declared is not None:
-                    nodes[name] = _RuleNode(part, declared)
+                    nodes[name] = _CompiledRuleNode(part, declared)
         return nodes
 
     @cached_property
-    def elements(self) -> _RuleNode | None:
+    def element_rules(self) -> _CompiledRuleNode | None:
         """The rules for all elements of a list, or all values of a map."""
         part = self.schema.items or self.schema.additional_properties
         if not isinstance(part, JSONSchemaProps) or not has_rules(part):
             return None
-        return _RuleNode(part, self.declared.parameters[-1] if self.declared else cel_self_type(part))
+        return _CompiledRuleNode(part, self.declared.parameters[-1] if self.declared else cel_self_type(part))
 
-    def validate(self, place: _ValueContext, budget: _Budget) -> None:
+    def validate(self, place: _CorrelatedValue, budget: _RuleCostBudget) -> None:
         if place.new is None:
             return
-        if self.rules:
+        if self.validation_rules:
             _RuleEvaluator(self, place, budget).run()
         for node, part in self._iter_children(place):
             node.validate(part, budget)
 
-    def _iter_children(self, place: _ValueContext) -> Iterator[tuple[_RuleNode, _ValueContext]]:
-        new, old, at, elements = place.new, place.old, place.field, self.elements
+    def _iter_children(self, place: _CorrelatedValue) -> Iterator[tuple[_CompiledRuleNode, _CorrelatedValue]]:
+        new, old, at, elements = place.new, place.old, place.field, self.element_rules
         if isinstance(new, list):
             if elements:
                 known = elements_by_key(old, self.schema)
                 for index, element in enumerate(new):
                     before = known.get(element_key(element, self.schema)) if known else None
-                    yield elements, _ValueContext(at.index(index), element, before, place, elements.schema)
+                    yield elements, _CorrelatedValue(at.index(index), element, before, place, elements.schema)
         elif isinstance(new, dict):
             before = old if isinstance(old, dict) else {}
             for name, node in self.fields.items():
                 if name in new:
                     schema = None if place.around is None and name in NEVER_RATCHETED else node.schema
-                    yield node, _ValueContext(at.child(name), new[name], before.get(name), place, schema)
+                    yield node, _CorrelatedValue(at.child(name), new[name], before.get(name), place, schema)
             for name, value in new.items() if elements else ():
                 if name not in self.schema.properties and elements:
                     yield (
                         elements,
-                        _ValueContext(at.key(name), value, before.get(name), place, elements.schema),
+                        _CorrelatedValue(at.key(name), value, before.get(name), place, elements.schema),
                     )
 
 
 class _RuleEvaluator:
     """Evaluates one schema's rules on one value."""
 
-    def __init__(self, node: _RuleNode, place: _ValueContext, budget: _Budget) -> None:
+    def __init__(self, node: _CompiledRuleNode, place: _CorrelatedValue, budget: _RuleCostBudget) -> None:
         self.node = node
         self.place = place
         self.budget = budget
@@ -173,7 +175,7 @@ class _RuleEvaluator:
     def run(self) -> None:
         if self.budget.left <= 0:
             self._abort_validation(f"validation failed {_EXHAUSTED}")
-        for rule in self.node.rules:
+        for rule in self.node.validation_rules:
             try:
                 program = rule.program
             except RuleError as error:
@@ -188,7 +190,7 @@ class _RuleEvaluator:
         """Whether the value obeys the rule. Reports errors of the evaluation."""
         values = self.values
         if rule.source.optional_old_self:
-            values = values | {"oldSelf": self._optional_old_self(rule.declared)}
+            values = values | {"oldSelf": self._build_optional_old_self_value(rule.declared)}
         try:
             holds, cost = program.evaluate(values)
             failure = None
@@ -200,7 +202,7 @@ class _RuleEvaluator:
             self._report_evaluation_error(failure, rule.source)
         return bool(holds)
 
-    def _optional_old_self(self, declared: Type) -> Optional:
+    def _build_optional_old_self_value(self, declared: Type) -> Optional:
         old = self.place.old
         if old is None:
             return NONE
@@ -238,9 +240,9 @@ class _RuleEvaluator:
         if "1.35" not in at.features:
             value = kind
         if stopped:
-            found.invalid(kind, detail)
+            found.report_invalid(kind, detail)
         else:
-            _REPORTS.get(source.reason or "", Field.invalid)(found, value, detail)
+            _REPORTS.get(source.reason or "", Field.report_invalid)(found, value, detail)
         if not rule.uses_old_self and self.place.is_unchanged():
             at.warn(str(found.errors[0]), with_path=False)
         else:
@@ -275,7 +277,7 @@ class _RuleEvaluator:
         return text if len(text.encode()) <= _LONGEST_MESSAGE and "\n" not in text else ""
 
     def _report_invalid(self, detail: str) -> None:
-        self.field.invalid(self.node.schema.type, detail)
+        self.field.report_invalid(self.node.schema.type, detail)
 
     def _abort_validation(self, detail: str) -> None:
         self._report_invalid(detail)

@@ -10,10 +10,10 @@ from typing import Final
 
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.base.on_demand import cached_property
-from kube.cel.costs import estimate
+from kube.cel.costs import estimate_expression_cost
 from kube.cel.environment import Environment, Program
 from kube.cel.errors import CompileError
-from kube.cel.schema.types import declared_type
+from kube.cel.schema.types import cel_type_for_schema
 from kube.cel.syntax.tree import references_variable
 from kube.cel.types import BOOL, STRING, Type, optional_of
 
@@ -23,7 +23,9 @@ _SELF_TYPE: Final = "selfType"
 
 def cel_self_type(schema: JSONSchemaProps, *, is_root: bool = False) -> Type | None:
     """Returns the CEL type of `self` in a schema's rules, including the types of its nested schemas."""
-    return declared_type(schema, _SELF_TYPE, is_resource=is_root or schema.x_kubernetes_embedded_resource)
+    return cel_type_for_schema(
+        schema, _SELF_TYPE, is_resource=is_root or schema.x_kubernetes_embedded_resource
+    )
 
 
 def has_rules(schema: JSONSchemaProps) -> bool:
@@ -50,7 +52,7 @@ class Rule:
     @cached_property
     def program(self) -> Program:
         """Raises RuleError."""
-        program = self._compile(self.source.rule, "")
+        program = self._compile_cel_expression(self.source.rule, "")
         if program.result_type != BOOL:
             raise RuleError("cel expression must evaluate to a bool")
         return program
@@ -60,7 +62,7 @@ class Rule:
         """Raises RuleError."""
         if not self.source.message_expression:
             return None
-        program = self._compile(self.source.message_expression, "messageExpression ")
+        program = self._compile_cel_expression(self.source.message_expression, "messageExpression ")
         if program.result_type != STRING:
             raise RuleError("messageExpression must evaluate to a string")
         return program
@@ -72,9 +74,9 @@ class Rule:
 
     def estimate_cost(self, program: Program) -> int:
         """Returns the estimated worst-case cost of one evaluation."""
-        return estimate(program.tree, self.declared).most
+        return estimate_expression_cost(program.tree, self.declared).most
 
-    def _compile(self, source: str, subject: str) -> Program:
+    def _compile_cel_expression(self, source: str, subject: str) -> Program:
         old = optional_of(self.declared) if self.source.optional_old_self else self.declared
         try:
             return Environment({"self": self.declared, "oldSelf": old}).compile(source, self.without)

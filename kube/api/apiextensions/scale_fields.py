@@ -31,15 +31,15 @@ def scale_errors(
     spec's replicas.
     """
     if with_spec:
-        yield from _replicas_errors(tree, paths.spec_replicas_path)
-    yield from _replicas_errors(tree, paths.status_replicas_path)
+        yield from _find_replica_field_errors(tree, paths.spec_replicas_path)
+    yield from _find_replica_field_errors(tree, paths.status_replicas_path)
     if paths.label_selector_path:
         _, error = _get_nested_field(tree, paths.label_selector_path, "")
         if error:
             yield invalid(Path(paths.label_selector_path), "", error)
 
 
-def scale_value(tree: Mapping[str, JsonTree], path: str | None, absent: Any) -> Any:
+def read_scale_field(tree: Mapping[str, JsonTree], path: str | None, absent: Any) -> Any:
     """Returns the value at ``path``, or ``absent`` if it is missing. Raises ApiError (500) if its type
     differs from that of ``absent``.
     """
@@ -49,7 +49,7 @@ def scale_value(tree: Mapping[str, JsonTree], path: str | None, absent: Any) -> 
     return value
 
 
-def _replicas_errors(tree: Mapping[str, JsonTree], path: str) -> Iterator[FieldError]:
+def _find_replica_field_errors(tree: Mapping[str, JsonTree], path: str) -> Iterator[FieldError]:
     value, error = _get_nested_field(tree, path, 0)
     if not error and value < 0:
         error = "should be a non-negative integer"

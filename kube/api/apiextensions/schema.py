@@ -21,7 +21,7 @@ from kube.base.on_demand import cached_property
 _NUMBER_FORMATS: Final = {"integer": ("int32", "int64"), "number": ("float", "double")}
 
 
-class Schema:
+class StructuralSchema:
     """A preprocessed view of a ``JSONSchemaProps`` for validation. ``source`` is the original."""
 
     def __init__(
@@ -43,26 +43,26 @@ class Schema:
         """Whether the schema sets additionalProperties, so that fields may have any name."""
 
     @cached_property
-    def fields(self) -> Mapping[str, "Schema"]:
+    def fields(self) -> Mapping[str, "StructuralSchema"]:
         typed = COMMON_FIELDS if self.is_embedded else ()
         return {
             name: type(self)(declared, is_in_metadata=self.is_in_metadata or name in typed)
             for name, declared in self.source.properties.items()
         }
 
-    def child(self, name: str) -> "Schema | None":
+    def child(self, name: str) -> "StructuralSchema | None":
         """Returns the schema of a field or map entry, or None if the schema does not declare it."""
-        return self.fields.get(name) or self.additional
+        return self.fields.get(name) or self.additional_properties_schema
 
     @cached_property
-    def additional(self) -> "Schema | None":
+    def additional_properties_schema(self) -> "StructuralSchema | None":
         return self._wrap_subschema(self.source.additional_properties)
 
     @cached_property
-    def items(self) -> "Schema | None":
+    def items(self) -> "StructuralSchema | None":
         return self._wrap_subschema(self.source.items)
 
-    def _wrap_subschema(self, part: object) -> "Schema | None":
+    def _wrap_subschema(self, part: object) -> "StructuralSchema | None":
         if not isinstance(part, JSONSchemaProps):
             return None
         return type(self)(part, is_in_metadata=self.is_in_metadata)
@@ -77,7 +77,7 @@ class Schema:
         return self.source.default is not NO_RAW
 
     @cached_property
-    def own_default(self) -> JsonTree:
+    def declared_default(self) -> JsonTree:
         """The default that the schema declares, or None. All readers share this value, so they must not change it."""
         return msgspec.json.decode(self.source.default) if self.has_default else None
 
@@ -93,25 +93,25 @@ class Schema:
         return bool(source.all_of or source.any_of or source.one_of or source.not_ is not None)
 
     @cached_property
-    def is_closed(self) -> bool:
+    def declares_all_nested_fields(self) -> bool:
         """Whether every nested value that survives pruning has a schema."""
         return not (self.is_embedded or self.is_in_metadata or _allows_undeclared_fields(self.source))
 
     @cached_property
-    def all_of(self) -> tuple["Schema", ...]:
-        return tuple(map(Schema, self.source.all_of))
+    def all_of(self) -> tuple["StructuralSchema", ...]:
+        return tuple(map(StructuralSchema, self.source.all_of))
 
     @cached_property
-    def any_of(self) -> tuple["Schema", ...]:
-        return tuple(map(Schema, self.source.any_of))
+    def any_of(self) -> tuple["StructuralSchema", ...]:
+        return tuple(map(StructuralSchema, self.source.any_of))
 
     @cached_property
-    def one_of(self) -> tuple["Schema", ...]:
-        return tuple(map(Schema, self.source.one_of))
+    def one_of(self) -> tuple["StructuralSchema", ...]:
+        return tuple(map(StructuralSchema, self.source.one_of))
 
     @cached_property
-    def negated(self) -> "Schema | None":
-        return None if self.source.not_ is None else Schema(self.source.not_)
+    def not_schema(self) -> "StructuralSchema | None":
+        return None if self.source.not_ is None else StructuralSchema(self.source.not_)
 
     @cached_property
     def enum(self) -> tuple[JsonTree, ...]:
@@ -150,9 +150,9 @@ def _allows_undeclared_fields(source: object) -> bool:
     return any(map(_allows_undeclared_fields, parts))
 
 
-def walk_containers(
-    value: JsonTree, schema: Schema | None, path: Path | None = None
-) -> Iterator[tuple[dict[str, Any] | list[Any], Schema, Path | None]]:
+def walk_objects_and_lists(
+    value: JsonTree, schema: StructuralSchema | None, path: Path | None = None
+) -> Iterator[tuple[dict[str, Any] | list[Any], StructuralSchema, Path | None]]:
     """Yields every JSON object and list in the value with its schema and path, parents first. ``path`` is
     None for the root of a custom resource.
     """
@@ -164,14 +164,14 @@ def walk_containers(
             if isinstance(item, dict | list):
                 is_field = name in schema.source.properties
                 at = Path(name) if path is None else path.child(name) if is_field else path.key(name)
-                yield from walk_containers(item, schema.child(name), at)
+                yield from walk_objects_and_lists(item, schema.child(name), at)
     elif path is not None:
         for index, item in enumerate(value):
             if isinstance(item, dict | list):
-                yield from walk_containers(item, schema.items, path.index(index))
+                yield from walk_objects_and_lists(item, schema.items, path.index(index))
 
 
-class PruningSchema(Schema):
+class PruningSchema(StructuralSchema):
     """A schema for pruning a converted object without applying defaults."""
 
     fields_with_defaults = ()
@@ -181,7 +181,7 @@ class PruningSchema(Schema):
         return self.nullable or self.has_default
 
 
-class MergedSchema(Schema):
+class PostMergeSchema(StructuralSchema):
     """A schema for the result of server-side apply or mutating admission. Invalid nulls are kept, so that
     validation rejects them.
     """

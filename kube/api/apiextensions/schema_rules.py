@@ -59,9 +59,9 @@ def validate_schema(
     if has_status:
         if schema.type not in ("", "object"):
             detail = 'only "object" is allowed as the type at the root of the schema if the status subresource is enabled'
-            field.child("type").invalid(schema.type, detail)
+            field.child("type").report_invalid(schema.type, detail)
         elif any(getattr(schema, name) != getattr(_EMPTY, name) for name in _NOT_AT_ROOT):
-            field.invalid(schema, _AT_ROOT)
+            field.report_invalid(schema, _AT_ROOT)
     if schema.nullable:
         field.child("nullable").forbidden("nullable cannot be true at the root")
     checked = len(field.errors)
@@ -76,7 +76,7 @@ def validate_schema(
 
         validate_rules(schema, field, ruled, faulty if is_typed else ruled)
     if not has_errors_since(start) and _uses_dollar_schema(schema):
-        field.invalid("", "OpenAPIV3Schema 'schema' is not supported")
+        field.report_invalid("", "OpenAPIV3Schema 'schema' is not supported")
         has_errors_since(start)
 
 
@@ -165,7 +165,7 @@ def _validate_subschema(
     for part, at, around in _iter_subschemas(schema, field, place):
         _validate_subschema(part, at, faulty, around)
     if schema.x_kubernetes_preserve_unknown_fields is False:
-        field.child("x-kubernetes-preserve-unknown-fields").invalid(False, "must be true or undefined")
+        field.child("x-kubernetes-preserve-unknown-fields").report_invalid(False, "must be true or undefined")
     if schema.x_kubernetes_map_type is not None:
         _validate_extension(schema, "map", schema.x_kubernetes_map_type, field)
     if schema.x_kubernetes_list_type is not None:
@@ -204,7 +204,7 @@ def _validate_extension(schema: JSONSchemaProps, name: str, value: str, field: F
     if not schema.type:
         field.child("type").required(detail)
     elif schema.type != wanted:
-        field.child("type").invalid(schema.type, detail)
+        field.child("type").report_invalid(schema.type, detail)
     field.child(extension).check_enum(value, values, named=False)
 
 
@@ -214,13 +214,15 @@ def _validate_list(schema: JSONSchemaProps, field: Field) -> None:
     if keys and kind != "map":
         detail = "must be map if x-kubernetes-list-map-keys is non-empty"
         at = field.child("x-kubernetes-list-type")
-        at.required(detail) if kind is None else at.invalid(kind, detail)
+        at.required(detail) if kind is None else at.report_invalid(kind, detail)
     if kind == "set" and items is not None:
         detail = "must be atomic as item of a list with x-kubernetes-list-type=set"
         if items.type == "array" and items.x_kubernetes_list_type not in (None, "atomic"):
-            field.child("items", "x-kubernetes-list-type").invalid(items.x_kubernetes_list_type, detail)
+            field.child("items", "x-kubernetes-list-type").report_invalid(
+                items.x_kubernetes_list_type, detail
+            )
         if items.type == "object" and items.x_kubernetes_map_type != "atomic":
-            field.child("items", "x-kubernetes-map-type").invalid(items.x_kubernetes_list_type, detail)
+            field.child("items", "x-kubernetes-map-type").report_invalid(items.x_kubernetes_list_type, detail)
     if kind == "map":
         _validate_map_list(schema, items, field)
     if kind in ("set", "map") and items is not None and items.nullable:
@@ -238,17 +240,17 @@ def _validate_map_list(schema: JSONSchemaProps, items: JSONSchemaProps | None, f
         return
     if items.type != "object":
         detail = "must be object if parent array's x-kubernetes-list-type is map"
-        field.child("items", "type").invalid(items.type, detail)
+        field.child("items", "type").report_invalid(items.type, detail)
         return
     for i, key in enumerate(keys):
         part, place = items.properties.get(key), field.child("items", "properties").key(key)
         if part is None:
-            at.invalid(keys, "entries must all be names of item properties")
+            at.report_invalid(keys, "entries must all be names of item properties")
         elif part.type in ("array", "object"):
             detail = "must be a scalar type if parent array's x-kubernetes-list-type is map"
-            place.child("type").invalid(items.type, detail)
+            place.child("type").report_invalid(items.type, detail)
         if key in keys[:i]:
-            at.invalid(keys, "must not contain duplicate entries")
+            at.report_invalid(keys, "must not contain duplicate entries")
         if part is None:
             continue
         rule = "this property is in x-kubernetes-list-map-keys, so it"

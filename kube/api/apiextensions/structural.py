@@ -14,7 +14,7 @@ from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.api.validation_base.field import Field
 from kube.apimachinery.meta.struct import EMPTY_MAP, NO_RAW
 from kube.apimachinery.regexp import RegexpError, compile_regexp
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 Level = Literal["root", "item", "field"]
 
@@ -54,7 +54,7 @@ def validate_structural(schema: JSONSchemaProps, field: Field) -> bool:
 
 def _validate_invariants(schema: JSONSchemaProps, level: Level, field: Field) -> None:
     """Validates a schema that is not nested in allOf, anyOf, oneOf or not."""
-    spend(_COST_PER_SCHEMA)
+    charge_loop_work_budget(_COST_PER_SCHEMA)
     if schema.type == "array" and schema.items is None:
         field.child("items").required("must be specified")
     if isinstance(schema.items, JSONSchemaProps):
@@ -69,9 +69,9 @@ def _validate_invariants(schema: JSONSchemaProps, level: Level, field: Field) ->
     if schema.x_kubernetes_int_or_string:
         detail = "must be false if x-kubernetes-int-or-string is true"
         if schema.x_kubernetes_preserve_unknown_fields:
-            field.child("x-kubernetes-preserve-unknown-fields").invalid(True, detail)
+            field.child("x-kubernetes-preserve-unknown-fields").report_invalid(True, detail)
         if schema.x_kubernetes_embedded_resource:
-            field.child("x-kubernetes-embedded-resource").invalid(True, detail)
+            field.child("x-kubernetes-embedded-resource").report_invalid(True, detail)
     _validate_value_constraints(schema, field, may_say_int_or_string=True)
     _validate_type(schema, level, field)
     if schema.properties and (level == "root" or schema.x_kubernetes_embedded_resource):
@@ -84,7 +84,7 @@ def _validate_type(schema: JSONSchemaProps, level: Level, field: Field) -> None:
         if not schema.type:
             field.child("type").required(detail)
         elif schema.type != "object":
-            field.child("type").invalid(schema.type, detail)
+            field.child("type").report_invalid(schema.type, detail)
         if schema.additional_properties is not None:
             detail = "must not be used if x-kubernetes-embedded-resource is set"
             field.child("additionalProperties").forbidden(detail)
@@ -97,7 +97,7 @@ def _validate_type(schema: JSONSchemaProps, level: Level, field: Field) -> None:
     ):
         field.child("type").required(_WITHOUT_TYPE[level])
     if level == "root" and schema.type not in ("", "object"):
-        field.child("type").invalid(schema.type, "must be object at the root")
+        field.child("type").report_invalid(schema.type, "must be object at the root")
 
 
 def _validate_type_meta(schema: JSONSchemaProps, level: Level, field: Field) -> None:
@@ -105,12 +105,12 @@ def _validate_type_meta(schema: JSONSchemaProps, level: Level, field: Field) -> 
     for name in ("kind", "apiVersion"):
         part = schema.properties.get(name)
         if part is not None and part.type != "string":
-            field.key(name).child("type").invalid(part.type, "must be string")
+            field.key(name).child("type").report_invalid(part.type, "must be string")
     metadata = schema.properties.get("metadata")
     if metadata is None:
         return
     if metadata.type != "object":
-        field.key("metadata").child("type").invalid(metadata.type, "must be object")
+        field.key("metadata").child("type").report_invalid(metadata.type, "must be object")
     if level == "root":
         named = metadata.properties.keys() <= {"name", "generateName"}
         properties = EMPTY_MAP if named else metadata.properties
@@ -139,7 +139,7 @@ def _validate_value_constraints(
             compile_regexp(schema.pattern)
         except RegexpError as error:
             detail = f"must be a valid regular expression, but isn't: {error}"
-            field.child("pattern").invalid(schema.pattern, detail)
+            field.child("pattern").report_invalid(schema.pattern, detail)
 
 
 def _validate_composed_subschema(

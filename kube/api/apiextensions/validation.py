@@ -9,14 +9,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from operator import itemgetter
 from typing import Any, Final
 
-from kube.api.apiextensions.correlation import NEVER_RATCHETED, Correlation, is_unchanged
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.correlation import NEVER_RATCHETED, OldNewValuePair, is_unchanged
+from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.validation_base.field import COST_PER_ITEM
 from kube.apimachinery import field
 from kube.apimachinery.gofmt import format_number, quote
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.serializer import encode, is_same
-from kube.base.cost import spend
+from kube.apimachinery.serializer import encode, is_json_equal
+from kube.base.cost import charge_loop_work_budget
 
 _INT32: Final = range(-(2**31), 2**31)
 _INT64: Final = range(-(2**63), 2**63)
@@ -74,7 +74,11 @@ class SchemaErrors(dict[str, field.FieldError]):
 
 
 def validate(
-    value: JsonTree, schema: Schema, path: str, errors: SchemaErrors, old: Correlation | None = None
+    value: JsonTree,
+    schema: StructuralSchema,
+    path: str,
+    errors: SchemaErrors,
+    old: OldNewValuePair | None = None,
 ) -> int:
     """Adds a value's errors to ``errors``. Returns the number of checks passed, counted as upstream does.
 
@@ -84,23 +88,23 @@ def validate(
     if old is not None and is_unchanged(value, old.old, schema):
         return 1
     kind = type(value)
-    passed = _check_type(value, schema, path, errors) if schema.types or schema.format else -1
+    passed = _validate_value_type(value, schema, path, errors) if schema.types or schema.format else -1
     if value is None:
-        _check_enum(value, schema, path, errors)
+        _validate_enum_value(value, schema, path, errors)
         return abs(passed)
     passed += 5
     if schema.has_composition_keywords:
-        passed += _check_composition(value, schema, path, errors)
+        passed += _validate_schema_combinators(value, schema, path, errors)
     if kind is str:
-        passed += _check_string(value, schema, path, errors)
+        passed += _validate_string_value(value, schema, path, errors)
     elif kind is int or kind is float:
         passed += _check_number(value, schema, path, errors)
     elif kind is list:
-        passed += _check_list(value, schema, path, errors, old)
+        passed += _validate_list_value(value, schema, path, errors, old)
     if schema.source.enum:
-        _check_enum(value, schema, path, errors)
+        _validate_enum_value(value, schema, path, errors)
     if kind is dict:
-        passed += _check_object(value, schema, path, errors, old)
+        passed += _validate_object_value(value, schema, path, errors, old)
     return passed
 
 
@@ -109,7 +113,7 @@ def _report_wrong_type(path: str, wanted: str, value: str, errors: SchemaErrors)
     errors.add(path, message, value, field.FieldErrorType.TYPE_INVALID)
 
 
-def _check_type(value: JsonTree, schema: Schema, path: str, errors: SchemaErrors) -> int:
+def _validate_value_type(value: JsonTree, schema: StructuralSchema, path: str, errors: SchemaErrors) -> int:
     types, kind = schema.types, type(value)
     if value is None:
         if not types or schema.nullable:
@@ -129,22 +133,22 @@ def _check_type(value: JsonTree, schema: Schema, path: str, errors: SchemaErrors
     return 0
 
 
-def _check_enum(value: JsonTree, schema: Schema, path: str, errors: SchemaErrors) -> None:
+def _validate_enum_value(value: JsonTree, schema: StructuralSchema, path: str, errors: SchemaErrors) -> None:
     """Checks a value against the schema's enum. As upstream, null never matches."""
     allowed = schema.enum
-    if not allowed or (value is not None and any(is_same(value, each) for each in allowed)):
+    if not allowed or (value is not None and any(is_json_equal(value, each) for each in allowed)):
         return
     texts = [each if isinstance(each, str) else encode(each).decode() for each in allowed]
     errors.setdefault(f"{path} enum", field.not_supported(errors.field_path(path), value, texts))
 
 
-def _check_string(value: str, schema: Schema, path: str, errors: SchemaErrors) -> int:
+def _validate_string_value(value: str, schema: StructuralSchema, path: str, errors: SchemaErrors) -> int:
     source = schema.source
     if source.max_length is not None and len(value) > source.max_length:
         errors.setdefault(f"{path} length", field.too_long(errors.field_path(path), source.max_length))
     elif source.min_length is not None and len(value) < source.min_length:
         errors.add(path, f"{path} in body should be at least {source.min_length} chars long", value)
-    elif source.pattern and (complaint := _find_unmatched_pattern(value, schema)):
+    elif source.pattern and (complaint := _pattern_mismatch_message(value, schema)):
         errors.add(path, f"{path} in body should match '{complaint}'", value)
     if schema.format_checker is None:
         return 1
@@ -153,27 +157,27 @@ def _check_string(value: str, schema: Schema, path: str, errors: SchemaErrors) -
     return 2
 
 
-def _find_unmatched_pattern(value: str, schema: Schema) -> str:
+def _pattern_mismatch_message(value: str, schema: StructuralSchema) -> str:
     """Returns the pattern to show in the error if the value does not match, or an empty string if it matches."""
     pattern = schema.pattern
     if isinstance(pattern, str):
         return f"{schema.source.pattern}, but pattern is invalid: {pattern}"
-    spend(len(value) * pattern.size // 100)
+    charge_loop_work_budget(len(value) * pattern.size // 100)
     return "" if pattern.matches(value) else schema.source.pattern
 
 
-def _check_number(value: float, schema: Schema, path: str, errors: SchemaErrors) -> int:
+def _check_number(value: float, schema: StructuralSchema, path: str, errors: SchemaErrors) -> int:
     source, is_integer = schema.source, type(value) is int
     if _is_out_of_range(value, schema):
         form = f"with format {schema.format}" if schema.format else "(default format)"
         errors.add_without_path(f"Checked value must be of type {schema.types[0]} {form} in {path}")
 
-    def coerce_limit(limit: float) -> float:
+    def truncate_limit_if_integer(limit: float) -> float:
         """Returns the limit to compare the value with. For an integer value, the limit is truncated to an integer."""
         return int(limit) if is_integer else limit
 
     if source.multiple_of is not None:
-        factor = coerce_limit(source.multiple_of)
+        factor = truncate_limit_if_integer(source.multiple_of)
         if factor <= 0:
             errors.add(
                 path,
@@ -183,19 +187,19 @@ def _check_number(value: float, schema: Schema, path: str, errors: SchemaErrors)
         elif not _is_multiple(value, factor):
             errors.add(path, f"{path} in body should be a multiple of {format_number(factor)}", value)
     if source.minimum is not None:
-        least = coerce_limit(source.minimum)
+        least = truncate_limit_if_integer(source.minimum)
         if value < least or (source.exclusive_minimum and value == least):
             words = "greater than" if source.exclusive_minimum else "greater than or equal to"
             errors.add(path, f"{path} in body should be {words} {format_number(least)}", value)
     if source.maximum is not None:
-        most = coerce_limit(source.maximum)
+        most = truncate_limit_if_integer(source.maximum)
         if value > most or (source.exclusive_maximum and value == most):
             words = "less than" if source.exclusive_maximum else "less than or equal to"
             errors.add(path, f"{path} in body should be {words} {format_number(most)}", value)
     return 2
 
 
-def _is_out_of_range(value: float, schema: Schema) -> bool:
+def _is_out_of_range(value: float, schema: StructuralSchema) -> bool:
     if schema.types == ("integer",):
         return int(value) not in (_INT32 if schema.format == "int32" else _INT64) or value != int(value)
     return schema.format == "float" and abs(value) >= _BEYOND_FLOAT32
@@ -209,10 +213,10 @@ def _is_multiple(value: float, factor: float) -> bool:
     return abs(times) < 2**53 and abs(times - round(times)) <= 1e-9 * abs(round(times))
 
 
-def _check_list(
-    value: list[Any], schema: Schema, path: str, errors: SchemaErrors, old: Correlation | None
+def _validate_list_value(
+    value: list[Any], schema: StructuralSchema, path: str, errors: SchemaErrors, old: OldNewValuePair | None
 ) -> int:
-    spend(COST_PER_ITEM * len(value))
+    charge_loop_work_budget(COST_PER_ITEM * len(value))
     source, items, passed = schema.source, schema.items, 2
     if items is not None:
         for index, item in enumerate(value):
@@ -227,10 +231,14 @@ def _check_list(
     return passed
 
 
-def _check_object(
-    value: dict[str, Any], schema: Schema, path: str, errors: SchemaErrors, old: Correlation | None
+def _validate_object_value(
+    value: dict[str, Any],
+    schema: StructuralSchema,
+    path: str,
+    errors: SchemaErrors,
+    old: OldNewValuePair | None,
 ) -> int:
-    spend(COST_PER_ITEM * len(value))
+    charge_loop_work_budget(COST_PER_ITEM * len(value))
     source, properties, passed = schema.source, schema.source.properties, 1
     if source.min_properties is not None and len(value) < source.min_properties:
         errors.add(
@@ -254,12 +262,14 @@ def _check_object(
     return passed
 
 
-def _check_composition(value: JsonTree, schema: Schema, path: str, errors: SchemaErrors) -> int:
+def _validate_schema_combinators(
+    value: JsonTree, schema: StructuralSchema, path: str, errors: SchemaErrors
+) -> int:
     """Checks allOf, anyOf, oneOf and not. Ratcheting is disabled here, because an unchanged field would
     satisfy every alternative and fail ``not``.
     """
 
-    def validate_alternatives(alternatives: Iterable[Schema]) -> Iterator[tuple[int, SchemaErrors]]:
+    def validate_alternatives(alternatives: Iterable[StructuralSchema]) -> Iterator[tuple[int, SchemaErrors]]:
         for alternative in alternatives:
             found = SchemaErrors(errors.root)
             yield validate(value, alternative, path, found), found
@@ -293,6 +303,6 @@ def _check_composition(value: JsonTree, schema: Schema, path: str, errors: Schem
         if failed:
             how = ". None validated" if failed == len(judged) else ""
             errors.add_without_path(f"{quote(path)} must validate all the schemas (allOf){how}")
-    if schema.negated is not None and not next(validate_alternatives((schema.negated,)))[1]:
+    if schema.not_schema is not None and not next(validate_alternatives((schema.not_schema,)))[1]:
         errors.add_without_path(f"{quote(path)} must not validate the schema (not)")
     return passed

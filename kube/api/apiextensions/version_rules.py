@@ -41,16 +41,18 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
         if version.schema is None or version.schema.open_api_v3_schema is None:
             at.child("schema", "openAPIV3Schema").required()
     for at, version in field.iter_items(versions):
-        at.child("name").check_joined(version.name, names.check_dns1035_label)
+        at.child("name").check_and_join_complaints(version.name, names.check_dns1035_label)
         _validate_deprecation(version, at.child("deprecationWarning"))
         for attribute, (name, _, validate) in _VERSION_ATTRIBUTES.items():
             if attribute not in shared:
                 validate(version, at.child(name), known)
     if len({version.name for version in versions}) < len(versions):
-        field.invalid(_without_shared_attributes(versions, shared), "must contain unique version names")
+        field.report_invalid(
+            _clear_shared_version_attributes(versions, shared), "must contain unique version names"
+        )
     if sum(version.storage for version in versions) != 1:
         detail = "must have exactly one version marked as storage version"
-        field.invalid(_without_shared_attributes(versions, shared), detail)
+        field.report_invalid(_clear_shared_version_attributes(versions, shared), detail)
 
 
 def validate_shared_attributes(versions: Versions, field: Field, known: Versions) -> None:
@@ -62,13 +64,15 @@ def validate_shared_attributes(versions: Versions, field: Field, known: Versions
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:
         shared.remove("selectable_fields")
-        field.child("selectableFields").invalid("", "may only be set when validations.schema is included")
+        field.child("selectableFields").report_invalid(
+            "", "may only be set when validations.schema is included"
+        )
     for attribute, (_, name, validate) in _VERSION_ATTRIBUTES.items():
         if attribute in shared:
             validate(first, field.child(name), known)
 
 
-def _without_shared_attributes(versions: Versions, shared: set[str]) -> Versions:
+def _clear_shared_version_attributes(versions: Versions, shared: set[str]) -> Versions:
     """Returns the versions with their shared attributes cleared, as error messages display them."""
     none = {attribute: getattr(_EMPTY, attribute) for attribute in shared}
     return tuple(replace(version, **none) for version in versions)
@@ -127,10 +131,10 @@ def _validate_scale_path(path: str, roots: tuple[str, ...], field: Field) -> Non
     if not path:
         field.required()
     elif path[0] != ".":
-        field.invalid(path, "must be a simple json path starting with .")
+        field.report_invalid(path, "must be a simple json path starting with .")
     elif not path.startswith(roots):
         under = roots[0][:-1] if len(roots) == 1 else "either .spec or .status"
-        field.invalid(path, f"should be a json path under {under}")
+        field.report_invalid(path, f"should be a json path under {under}")
 
 
 def _validate_columns(version: Version, field: Field, _: Versions) -> None:
@@ -138,25 +142,25 @@ def _validate_columns(version: Version, field: Field, _: Versions) -> None:
 
 
 def _validate_column(column: CustomResourceColumnDefinition, field: Field) -> None:
-    field.require(column, "name")
+    field.require_attributes(column, "name")
     detail = f"must be one of {','.join(_COLUMN_TYPES)}"
     if not column.type:
         field.child("type").required(detail)
     elif column.type not in _COLUMN_TYPES:
-        field.child("type").invalid(column.type, detail)
+        field.child("type").report_invalid(column.type, detail)
     if column.format and column.format not in _COLUMN_FORMATS:
-        field.child("format").invalid(column.format, f"must be one of {','.join(_COLUMN_FORMATS)}")
+        field.child("format").report_invalid(column.format, f"must be one of {','.join(_COLUMN_FORMATS)}")
     if not column.json_path:
         field.child("JSONPath").required()
     elif column.json_path[0] != ".":
-        field.child("JSONPath").invalid(column.json_path, "must be a simple json path starting with .")
+        field.child("JSONPath").report_invalid(column.json_path, "must be a simple json path starting with .")
 
 
 def _validate_selectable_fields(version: Version, field: Field, known: Versions) -> None:
     schema = None if version.schema is None else version.schema.open_api_v3_schema
     if schema is None:
         if version.selectable_fields:
-            field.invalid("", "may only be set when `version.schema.openAPIV3Schema` is not included")
+            field.report_invalid("", "may only be set when `version.schema.openAPIV3Schema` is not included")
         return
     paths: set[str] = set()
     for index, selectable in field.iter_items(version.selectable_fields):
@@ -167,20 +171,20 @@ def _validate_selectable_fields(version: Version, field: Field, known: Versions)
             at.required()
     is_new = all(version.selectable_fields != old.selectable_fields for old in known)
     if len(paths) > MAX_SELECTABLE_FIELDS and is_new:
-        field.too_many(len(paths), MAX_SELECTABLE_FIELDS)
+        field.add_too_many_error(len(paths), MAX_SELECTABLE_FIELDS)
 
 
 def _validate_selectable_field(text: str, schema: JSONSchemaProps, paths: set[str], field: Field) -> None:
     try:
         path, part = resolve_field_path(text, schema, brackets=False)
     except ValueError as error:
-        field.invalid(text, f"is an invalid path: {error}")
+        field.report_invalid(text, f"is an invalid path: {error}")
         return
     if text.split(".")[1:2] == ["metadata"]:
-        field.invalid(text, "must not point to fields in metadata")
+        field.report_invalid(text, "must not point to fields in metadata")
     if part is None or part.type not in ("string", "boolean", "integer"):
         detail = "must point to a field of type string, boolean or integer. Enum string fields and strings with formats are allowed."
-        field.invalid(text, detail)
+        field.report_invalid(text, detail)
     if str(path) in paths:
         field.duplicate(text)
     paths.add(str(path))
@@ -191,16 +195,16 @@ def _validate_deprecation(version: Version, field: Field) -> None:
     if text is None:
         return
     if not version.deprecated:
-        field.invalid(text, "can only be set for deprecated versions")
+        field.report_invalid(text, "can only be set for deprecated versions")
         return
     if names.exceeds_bytes(text, 256):
-        field.invalid(text, "must be <= 256 characters long")
+        field.report_invalid(text, "must be <= 256 characters long")
     if not text:
-        field.invalid(text, "must not be an empty string")
+        field.report_invalid(text, "must not be an empty string")
     if not text.isprintable():
         at = len(text[: next(i for i, char in enumerate(text) if not char.isprintable())].encode())
         detail = "must only contain printable UTF-8 characters; non-printable character found at index"
-        field.invalid(text, f"{detail} {at}")
+        field.report_invalid(text, f"{detail} {at}")
 
 
 _VERSION_ATTRIBUTES: Final[Mapping[str, tuple[str, str, Callable[[Version, Field, Versions], Any]]]] = {

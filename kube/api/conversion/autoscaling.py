@@ -28,7 +28,7 @@ BEHAVIOR: Final = "autoscaling.alpha.kubernetes.io/behavior"
 _ANNOTATIONS: Final = (METRICS, CURRENT_METRICS, CONDITIONS, BEHAVIOR)
 
 
-def to_v1(hpa: v2.HorizontalPodAutoscaler) -> v1.HorizontalPodAutoscaler:
+def hpa_to_v1(hpa: v2.HorizontalPodAutoscaler) -> v1.HorizontalPodAutoscaler:
     spec, status = hpa.spec, hpa.status
     return v1.HorizontalPodAutoscaler(
         metadata=replace(hpa.metadata, annotations=_build_v1_annotations(hpa)),
@@ -48,7 +48,7 @@ def to_v1(hpa: v2.HorizontalPodAutoscaler) -> v1.HorizontalPodAutoscaler:
     )
 
 
-def from_v1(hpa: v1.HorizontalPodAutoscaler) -> v2.HorizontalPodAutoscaler:
+def hpa_from_v1(hpa: v1.HorizontalPodAutoscaler) -> v2.HorizontalPodAutoscaler:
     spec, status = hpa.spec, hpa.status
     stored = hpa.metadata.annotations
     metrics = tuple(
@@ -59,9 +59,9 @@ def from_v1(hpa: v1.HorizontalPodAutoscaler) -> v2.HorizontalPodAutoscaler:
         for each in _decode_annotation(stored, CURRENT_METRICS, tuple[v1.MetricStatus, ...], ())
     )
     if spec.target_cpu_utilization_percentage is not None:
-        metrics = (*metrics, _cpu_metric(spec.target_cpu_utilization_percentage))
+        metrics = (*metrics, _build_cpu_utilization_metric(spec.target_cpu_utilization_percentage))
     if not metrics:  # apply v1's default metric only if the annotation has no metrics either
-        metrics = (_cpu_metric(CPU_UTILIZATION),)
+        metrics = (_build_cpu_utilization_metric(CPU_UTILIZATION),)
     if not current and status.current_cpu_utilization_percentage is not None:
         used = v2.MetricValueStatus(average_utilization=status.current_cpu_utilization_percentage)
         current = (
@@ -90,7 +90,7 @@ def from_v1(hpa: v1.HorizontalPodAutoscaler) -> v2.HorizontalPodAutoscaler:
     )
 
 
-def _cpu_metric(percentage: int) -> v2.MetricSpec:
+def _build_cpu_utilization_metric(percentage: int) -> v2.MetricSpec:
     target = v2.MetricTarget(type="Utilization", average_utilization=percentage)
     return v2.MetricSpec(type="Resource", resource=v2.ResourceMetricSource(name="cpu", target=target))
 
@@ -128,7 +128,7 @@ def _build_v1_annotations(hpa: v2.HorizontalPodAutoscaler) -> Mapping[str, str]:
         CONDITIONS: hpa.status.conditions,
         BEHAVIOR: None
         if hpa.spec.behavior is None
-        else _change_key_case(msgspec.to_builtins(hpa.spec.behavior), str.upper),
+        else _change_first_letter_of_keys(msgspec.to_builtins(hpa.spec.behavior), str.upper),
     }
     written = {name: msgspec.json.encode(value).decode() for name, value in beyond_v1.items() if value}
     kept = {name: value for name, value in hpa.metadata.annotations.items() if name not in _ANNOTATIONS}
@@ -143,20 +143,24 @@ def _decode_annotation(annotations: Mapping[str, str], name: str, cls: Any, abse
     try:
         found = msgspec.json.decode(text)
         return msgspec.convert(
-            _change_key_case(found, str.lower) if name == BEHAVIOR else found, ensure_decoder(cls)
+            _change_first_letter_of_keys(found, str.lower) if name == BEHAVIOR else found, ensure_decoder(cls)
         )
     except (msgspec.DecodeError, msgspec.ValidationError):
         return absent
 
 
-def _change_key_case(value: Any, first: Callable[[str], str]) -> Any:
+def _change_first_letter_of_keys(value: Any, first: Callable[[str], str]) -> Any:
     """Applies the case conversion ``first`` to the first letter of every key. Upstream's behavior annotation
     uses capitalized Go field names.
     """
     if isinstance(value, dict):
         return {
-            first(name[:1]) + name[1:]: _change_key_case(each, first)
+            first(name[:1]) + name[1:]: _change_first_letter_of_keys(each, first)
             for name, each in value.items()
             if each is not None
         }
-    return [_change_key_case(each, first) for each in value] if isinstance(value, list | tuple) else value
+    return (
+        [_change_first_letter_of_keys(each, first) for each in value]
+        if isinstance(value, list | tuple)
+        else value
+    )

@@ -59,7 +59,7 @@ def metric_status_to_v1(metric: v2.MetricStatus) -> v1.MetricStatus:
 
 
 def metric_from_v1(metric: v1.MetricSpec) -> v2.MetricSpec:
-    tree = _from_v1(metric, _SPEC)
+    tree = _metric_tree_from_v1(metric, _SPEC)
     for source in _SPEC.keys() & tree.keys():
         target = tree[source].setdefault("target", {})
         if "averageUtilization" in target:
@@ -71,7 +71,7 @@ def metric_from_v1(metric: v1.MetricSpec) -> v2.MetricSpec:
 
 
 def metric_status_from_v1(metric: v1.MetricStatus) -> v2.MetricStatus:
-    return msgspec.convert(_from_v1(metric, _STATUS), ensure_decoder(v2.MetricStatus))
+    return msgspec.convert(_metric_tree_from_v1(metric, _STATUS), ensure_decoder(v2.MetricStatus))
 
 
 def _to_v1(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, Any]:
@@ -89,7 +89,7 @@ def _to_v1(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, A
     return tree
 
 
-def _from_v1(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, Any]:
+def _metric_tree_from_v1(metric: Any, sources: Mapping[str, Mapping[str, str]]) -> dict[str, Any]:
     tree: dict[str, Any] = msgspec.to_builtins(metric)
     for source in sources.keys() & tree.keys():
         found: dict[str, Any] = {}

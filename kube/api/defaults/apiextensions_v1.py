@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types import apiextensions_v1
 
 
@@ -37,10 +37,12 @@ def _default_names(
     return replace(names, singular=singular, list_kind=list_kind)
 
 
-_CONVERSION: Final = field_defaults(
-    webhook=field_defaults(client_config=field_defaults(service=field_defaults(port=443)))
+_CONVERSION: Final = make_field_defaulter(
+    webhook=make_field_defaulter(client_config=make_field_defaulter(service=make_field_defaulter(port=443)))
 )
-_DEFINITION: Final = field_defaults(spec=field_defaults(names=_default_names, conversion=_CONVERSION))
+_DEFINITION: Final = make_field_defaulter(
+    spec=make_field_defaulter(names=_default_names, conversion=_CONVERSION)
+)
 
 DEFAULTS: Final[Mapping[type, Default]] = {
     apiextensions_v1.CustomResourceDefinition: default_custom_resource_definition

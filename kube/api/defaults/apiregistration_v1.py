@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types.apiregistration_v1 import APIService
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    APIService: field_defaults(spec=field_defaults(service=field_defaults(port=443)))
+    APIService: make_field_defaulter(spec=make_field_defaulter(service=make_field_defaulter(port=443)))
 }

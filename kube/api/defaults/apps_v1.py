@@ -12,7 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.defaults.core_v1 import default_persistent_volume_claim
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.defaults.pod import default_pod_template_spec
 from kube.api.types import apps_v1
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -28,7 +28,7 @@ def _make_strategy_defaulter(empty: Any, **defaults: Any) -> Default:
     """Returns a defaulter for an update strategy. The type defaults to RollingUpdate, and ``defaults`` apply
     to its parameters.
     """
-    complete = field_defaults(**defaults)
+    complete = make_field_defaulter(**defaults)
 
     def default_strategy(strategy: Any) -> Any:
         if strategy.type not in ("", ROLLING_UPDATE):
@@ -64,9 +64,9 @@ def _default_template_generation(meta: ObjectMeta) -> ObjectMeta:
 
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    apps_v1.DaemonSet: field_defaults(
+    apps_v1.DaemonSet: make_field_defaulter(
         metadata=_default_template_generation,
-        spec=field_defaults(
+        spec=make_field_defaulter(
             update_strategy=_make_strategy_defaulter(
                 apps_v1.RollingUpdateDaemonSet(), max_unavailable=1, max_surge=0
             ),
@@ -74,8 +74,8 @@ DEFAULTS: Final[Mapping[type, Default]] = {
             template=default_pod_template_spec,
         ),
     ),
-    apps_v1.Deployment: field_defaults(
-        spec=field_defaults(
+    apps_v1.Deployment: make_field_defaulter(
+        spec=make_field_defaulter(
             replicas=1,
             strategy=_make_strategy_defaulter(
                 apps_v1.RollingUpdateDeployment(), max_unavailable="25%", max_surge="25%"
@@ -85,9 +85,11 @@ DEFAULTS: Final[Mapping[type, Default]] = {
             template=default_pod_template_spec,
         )
     ),
-    apps_v1.ReplicaSet: field_defaults(spec=field_defaults(replicas=1, template=default_pod_template_spec)),
-    apps_v1.StatefulSet: field_defaults(
-        spec=field_defaults(
+    apps_v1.ReplicaSet: make_field_defaulter(
+        spec=make_field_defaulter(replicas=1, template=default_pod_template_spec)
+    ),
+    apps_v1.StatefulSet: make_field_defaulter(
+        spec=make_field_defaulter(
             pod_management_policy="OrderedReady",
             update_strategy=_default_stateful_set_strategy,
             persistent_volume_claim_retention_policy=_RETAIN,

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types.autoscaling_v1 import HorizontalPodAutoscaler
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    HorizontalPodAutoscaler: field_defaults(spec=field_defaults(min_replicas=1))
+    HorizontalPodAutoscaler: make_field_defaulter(spec=make_field_defaulter(min_replicas=1))
 }

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types import autoscaling_v2 as v2
 
 CPU_UTILIZATION: Final = 80
@@ -29,9 +29,11 @@ flag of the controller.
 """
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    v2.HorizontalPodAutoscaler: field_defaults(
-        spec=field_defaults(
-            min_replicas=1, metrics=(_CPU,), behavior=field_defaults(scale_up=SCALE_UP, scale_down=SCALE_DOWN)
+    v2.HorizontalPodAutoscaler: make_field_defaulter(
+        spec=make_field_defaulter(
+            min_replicas=1,
+            metrics=(_CPU,),
+            behavior=make_field_defaulter(scale_up=SCALE_UP, scale_down=SCALE_DOWN),
         )
     )
 }

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.defaults.pod import default_pod_template_spec
 from kube.api.types.batch_v1 import CronJob, Job, JobSpec
 
@@ -20,9 +20,11 @@ BACKOFF_LIMIT: Final = 6
 UNLIMITED: Final = 2**31 - 1
 """The default backoffLimit of a Job that sets backoffLimitPerIndex."""
 
-_FAILURE_POLICY: Final = field_defaults(rules=field_defaults(on_pod_conditions=field_defaults(status="True")))
+_FAILURE_POLICY: Final = make_field_defaulter(
+    rules=make_field_defaulter(on_pod_conditions=make_field_defaulter(status="True"))
+)
 _PARTS: Final = {"template": default_pod_template_spec, "pod_failure_policy": _FAILURE_POLICY}
-_SPEC: Final = field_defaults(
+_SPEC: Final = make_field_defaulter(
     **_PARTS, parallelism=1, completion_mode="NonIndexed", suspend=False, manual_selector=False
 )
 
@@ -31,11 +33,11 @@ def default_job(job: Job) -> Job:
     labels = job.spec.template.metadata.labels
     if labels and not job.metadata.labels:
         job = replace(job, metadata=replace(job.metadata, labels=labels))
-    spec = _default_spec(job.spec)
+    spec = _default_job_spec(job.spec)
     return job if spec is job.spec else replace(job, spec=spec)
 
 
-def _default_spec(spec: JobSpec) -> Any:
+def _default_job_spec(spec: JobSpec) -> Any:
     """Applies a Job spec's defaults, including those that depend on other fields."""
     changes: dict[str, Any] = {}
     if spec.parallelism is None and spec.completions is None:
@@ -50,13 +52,13 @@ def _default_spec(spec: JobSpec) -> Any:
 
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    CronJob: field_defaults(
-        spec=field_defaults(
+    CronJob: make_field_defaulter(
+        spec=make_field_defaulter(
             concurrency_policy="Allow",
             suspend=False,
             successful_jobs_history_limit=3,
             failed_jobs_history_limit=1,
-            job_template=field_defaults(spec=field_defaults(**_PARTS)),
+            job_template=make_field_defaulter(spec=make_field_defaulter(**_PARTS)),
         )
     ),
     Job: default_job,

@@ -9,7 +9,7 @@ from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import default_each, field_defaults
+from kube.api.defaults.fields import apply_default_to_each, make_field_defaulter
 from kube.api.defaults.quantities import default_resource_list
 from kube.api.defaults.volumes import default_field_ref
 from kube.api.helpers.images import default_pull_policy
@@ -20,27 +20,27 @@ AnyContainer = TypeVar("AnyContainer", v1.Container, v1.EphemeralContainer)
 TERMINATION_MESSAGE_PATH: Final = "/dev/termination-log"
 TERMINATION_MESSAGE_POLICY: Final = "File"
 
-_HTTP_GET: Final = field_defaults(path="/", scheme="HTTP")
-_HOOK: Final = field_defaults(http_get=_HTTP_GET)
-_PROBE: Final = field_defaults(
+_HTTP_GET: Final = make_field_defaulter(path="/", scheme="HTTP")
+_HOOK: Final = make_field_defaulter(http_get=_HTTP_GET)
+_PROBE: Final = make_field_defaulter(
     timeout_seconds=1,
     period_seconds=10,
     success_threshold=1,
     failure_threshold=3,
     http_get=_HTTP_GET,
-    grpc=field_defaults(service=""),
+    grpc=make_field_defaulter(service=""),
 )
-_PROBES_AND_HOOKS: Final = field_defaults(
+_PROBES_AND_HOOKS: Final = make_field_defaulter(
     liveness_probe=_PROBE,
     readiness_probe=_PROBE,
     startup_probe=_PROBE,
-    lifecycle=field_defaults(post_start=_HOOK, pre_stop=_HOOK),
+    lifecycle=make_field_defaulter(post_start=_HOOK, pre_stop=_HOOK),
 )
 
 
 def default_container(container: AnyContainer) -> AnyContainer:
-    """Applies a container's defaults. This function runs on every pod write, so it avoids ``field_defaults``,
-    which would take twice as long.
+    """Applies a container's defaults. This function runs on every pod write, so it avoids
+    ``make_field_defaulter``, which would take twice as long.
     """
     changes: dict[str, Any] = {}
     if not container.image_pull_policy:
@@ -49,11 +49,14 @@ def default_container(container: AnyContainer) -> AnyContainer:
         changes["termination_message_path"] = TERMINATION_MESSAGE_PATH
     if not container.termination_message_policy:
         changes["termination_message_policy"] = TERMINATION_MESSAGE_POLICY
-    if container.ports and (ports := default_each(container.ports, _default_port)) is not container.ports:
+    if (
+        container.ports
+        and (ports := apply_default_to_each(container.ports, _default_port)) is not container.ports
+    ):
         changes["ports"] = ports
     for variable in container.env:
         if variable.value_from is not None:
-            if (env := default_each(container.env, _default_env)) is not container.env:
+            if (env := apply_default_to_each(container.env, _default_env)) is not container.env:
                 changes["env"] = env
             break
     resources = default_resources(container.resources)

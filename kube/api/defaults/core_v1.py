@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.defaults.pod import default_pod, default_pod_template_spec
 from kube.api.defaults.quantities import default_resource_list
 from kube.api.defaults.service import default_service
@@ -74,51 +74,53 @@ def default_replication_controller(
 _LIMIT_LISTS: Final = ("max", "min", "default", "default_request", "max_limit_request_ratio")
 
 
-def _default_limit(item: v1.LimitRangeItem) -> v1.LimitRangeItem:
+def _default_limit_range_item(item: v1.LimitRangeItem) -> v1.LimitRangeItem:
     lists = {name: getattr(item, name) for name in _LIMIT_LISTS}
     filled = {name: default_resource_list(each) for name, each in lists.items()}
     if item.type == "Container":
-        filled["default"] = _fill_missing(filled["default"], filled["max"])
-        filled["default_request"] = _fill_missing(filled["default_request"], filled["default"])
-        filled["default_request"] = _fill_missing(filled["default_request"], filled["min"])
+        filled["default"] = _fill_missing_quantities(filled["default"], filled["max"])
+        filled["default_request"] = _fill_missing_quantities(filled["default_request"], filled["default"])
+        filled["default_request"] = _fill_missing_quantities(filled["default_request"], filled["min"])
     changes = {name: each for name, each in filled.items() if each is not lists[name]}
     return replace(item, **changes) if changes else item
 
 
-def _fill_missing(given: Mapping[str, Any], from_: Mapping[str, Any]) -> Mapping[str, Any]:
+def _fill_missing_quantities(given: Mapping[str, Any], from_: Mapping[str, Any]) -> Mapping[str, Any]:
     missing = {name: quantity for name, quantity in from_.items() if name not in given}
     return {**given, **missing} if missing else given
 
 
-default_persistent_volume_claim: Final = field_defaults(
+default_persistent_volume_claim: Final = make_field_defaulter(
     spec=default_claim_spec,
-    status=field_defaults(
+    status=make_field_defaulter(
         phase="Pending", capacity=default_resource_list, allocated_resources=default_resource_list
     ),
 )
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    v1.Endpoints: field_defaults(subsets=field_defaults(ports=field_defaults(protocol="TCP"))),
-    v1.LimitRange: field_defaults(spec=field_defaults(limits=_default_limit)),
+    v1.Endpoints: make_field_defaulter(
+        subsets=make_field_defaulter(ports=make_field_defaulter(protocol="TCP"))
+    ),
+    v1.LimitRange: make_field_defaulter(spec=make_field_defaulter(limits=_default_limit_range_item)),
     v1.Namespace: default_namespace,
     v1.Node: default_node,
-    v1.PersistentVolume: field_defaults(
-        spec=field_defaults(
+    v1.PersistentVolume: make_field_defaulter(
+        spec=make_field_defaulter(
             persistent_volume_reclaim_policy="Retain",
             volume_mode=FILESYSTEM,
             capacity=default_resource_list,
             **SHARED_SOURCE_DEFAULTS,
         ),
-        status=field_defaults(phase="Pending"),
+        status=make_field_defaulter(phase="Pending"),
     ),
     v1.PersistentVolumeClaim: default_persistent_volume_claim,
     v1.Pod: default_pod,
-    v1.PodLogOptions: field_defaults(stream="All"),
-    v1.PodTemplate: field_defaults(template=default_pod_template_spec),
+    v1.PodLogOptions: make_field_defaulter(stream="All"),
+    v1.PodTemplate: make_field_defaulter(template=default_pod_template_spec),
     v1.ReplicationController: default_replication_controller,
-    v1.ResourceQuota: field_defaults(
-        spec=field_defaults(hard=default_resource_list),
-        status=field_defaults(hard=default_resource_list, used=default_resource_list),
+    v1.ResourceQuota: make_field_defaulter(
+        spec=make_field_defaulter(hard=default_resource_list),
+        status=make_field_defaulter(hard=default_resource_list, used=default_resource_list),
     ),
     v1.Secret: default_secret,
     v1.Service: default_service,

@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types.discovery_v1 import EndpointSlice
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    EndpointSlice: field_defaults(ports=field_defaults(name="", protocol="TCP"))
+    EndpointSlice: make_field_defaulter(ports=make_field_defaulter(name="", protocol="TCP"))
 }

@@ -1,6 +1,7 @@
 """Builds defaulting functions from field names and default values.
 
-``field_defaults(replicas=1, template=default_pod_template_spec)`` returns a function that applies defaults to
+``make_field_defaulter(replicas=1, template=default_pod_template_spec)`` returns a function that applies
+defaults to
 a struct. An attribute is unset if it has the same value as in an empty struct. Each keyword argument is one
 of:
 - a plain value, which is assigned if the attribute is unset;
@@ -17,7 +18,7 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import asdict, replace
 
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 _COST_PER_ITEM: Final = 20
 """The cost of defaulting one list item, excluding nested items, in `kube.base.cost` units."""
@@ -26,7 +27,7 @@ Default = Callable[[Any], Any]
 """A defaulting function. It returns the same object if nothing is missing."""
 
 
-def field_defaults(**defaults: Any) -> Default:
+def make_field_defaulter(**defaults: Any) -> Default:
     values = {name: default for name, default in defaults.items() if not callable(default)}
     functions = [(name, default) for name, default in defaults.items() if callable(default)]
     functions += [
@@ -34,19 +35,19 @@ def field_defaults(**defaults: Any) -> Default:
     ]
 
     @cache
-    def get_unset_values(cls: Any) -> tuple[tuple[str, Any, Any], ...]:
+    def list_unset_and_default_values(cls: Any) -> tuple[tuple[str, Any, Any], ...]:
         empty = cls()
         return tuple((name, getattr(empty, name), value) for name, value in values.items())
 
     def apply_defaults(obj: Any) -> Any:
         changes: dict[str, Any] | None = None
-        for name, nothing, value in get_unset_values(obj.__class__) if values else ():
+        for name, nothing, value in list_unset_and_default_values(obj.__class__) if values else ():
             if getattr(obj, name) == nothing:
                 changes = changes or {}
                 changes[name] = value
         for name, default in functions:
             if given := getattr(obj, name):
-                filled = default_each(given, default) if given.__class__ is tuple else default(given)
+                filled = apply_default_to_each(given, default) if given.__class__ is tuple else default(given)
                 if filled is not given:
                     changes = changes or {}
                     changes[name] = filled
@@ -59,12 +60,12 @@ def _defaulter_from_struct(default: Struct) -> Default:
     """Returns a defaulter that fills in a struct's unset attributes from ``default``."""
     empty = default.__class__()
     parts = ((name, value) for name, value in asdict(default).items() if value != getattr(empty, name))
-    return field_defaults(**dict(parts))
+    return make_field_defaulter(**dict(parts))
 
 
-def default_each(items: tuple[Any, ...], default: Default) -> tuple[Any, ...]:
+def apply_default_to_each(items: tuple[Any, ...], default: Default) -> tuple[Any, ...]:
     """Applies ``default`` to each item. Returns the same tuple if nothing changes."""
-    spend(_COST_PER_ITEM * len(items))
+    charge_loop_work_budget(_COST_PER_ITEM * len(items))
     for i, item in enumerate(items):
         filled = default(item)
         if filled is not item:

@@ -10,10 +10,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types.networking_v1 import IngressClass, NetworkPolicy, NetworkPolicySpec
 
-_PORTS: Final = field_defaults(ports=field_defaults(protocol="TCP"))
+_PORTS: Final = make_field_defaulter(ports=make_field_defaulter(protocol="TCP"))
 
 
 def _default_policy_types(spec: NetworkPolicySpec) -> NetworkPolicySpec:
@@ -22,9 +22,11 @@ def _default_policy_types(spec: NetworkPolicySpec) -> NetworkPolicySpec:
     return replace(spec, policy_types=("Ingress", "Egress") if spec.egress else ("Ingress",))
 
 
-_RULES: Final = field_defaults(ingress=_PORTS, egress=_PORTS)
+_RULES: Final = make_field_defaulter(ingress=_PORTS, egress=_PORTS)
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    IngressClass: field_defaults(spec=field_defaults(parameters=field_defaults(scope="Cluster"))),
-    NetworkPolicy: field_defaults(spec=lambda spec: _RULES(_default_policy_types(spec))),
+    IngressClass: make_field_defaulter(
+        spec=make_field_defaulter(parameters=make_field_defaulter(scope="Cluster"))
+    ),
+    NetworkPolicy: make_field_defaulter(spec=lambda spec: _RULES(_default_policy_types(spec))),
 }

@@ -13,14 +13,18 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api.defaults.containers import default_container, default_resources
-from kube.api.defaults.fields import default_each
+from kube.api.defaults.fields import apply_default_to_each
 from kube.api.defaults.quantities import default_resource_list
 from kube.api.defaults.volumes import default_volume
-from kube.api.helpers.resource_names import is_huge_page, is_overcommit_allowed, is_pod_level
+from kube.api.helpers.resource_names import (
+    is_huge_page_resource,
+    is_overcommit_allowed,
+    is_pod_level_resource,
+)
 from kube.api.helpers.resources import (
     all_containers_have_limit,
     container_limits,
-    container_requests,
+    sum_container_requests,
     to_quantities,
 )
 from kube.api.types import core_v1 as v1
@@ -86,22 +90,22 @@ def default_pod_spec(spec: v1.PodSpec) -> v1.PodSpec:
     if spec.service_account != spec.service_account_name:
         account = spec.service_account_name or spec.service_account
         changes["service_account"] = changes["service_account_name"] = account
-    _default_spec_list_fields(spec, changes)
+    _default_containers_and_volumes(spec, changes)
     return replace(spec, **changes) if changes else spec
 
 
-def _default_spec_list_fields(spec: v1.PodSpec, changes: dict[str, Any]) -> None:
-    if (containers := default_each(spec.containers, default_container)) is not spec.containers:
+def _default_containers_and_volumes(spec: v1.PodSpec, changes: dict[str, Any]) -> None:
+    if (containers := apply_default_to_each(spec.containers, default_container)) is not spec.containers:
         changes["containers"] = containers
     if spec.init_containers:
-        containers = default_each(spec.init_containers, default_container)
+        containers = apply_default_to_each(spec.init_containers, default_container)
         if containers is not spec.init_containers:
             changes["init_containers"] = containers
     if spec.ephemeral_containers:
-        containers = default_each(spec.ephemeral_containers, default_container)
+        containers = apply_default_to_each(spec.ephemeral_containers, default_container)
         if containers is not spec.ephemeral_containers:
             changes["ephemeral_containers"] = containers
-    if spec.volumes and (volumes := default_each(spec.volumes, default_volume)) is not spec.volumes:
+    if spec.volumes and (volumes := apply_default_to_each(spec.volumes, default_volume)) is not spec.volumes:
         changes["volumes"] = volumes
     if spec.overhead and (overhead := default_resource_list(spec.overhead)) is not spec.overhead:
         changes["overhead"] = overhead
@@ -115,8 +119,8 @@ def _apply_pod_only_defaults(spec: v1.PodSpec) -> v1.PodSpec:
     containers = _default_requests_from_limits(containers)
     init_containers = _default_requests_from_limits(init_containers)
     if spec.host_network:
-        containers = default_each(containers, _default_host_ports)
-        init_containers = default_each(init_containers, _default_host_ports)
+        containers = apply_default_to_each(containers, _apply_host_port_defaults)
+        init_containers = apply_default_to_each(init_containers, _apply_host_port_defaults)
     if containers is not spec.containers:
         changes["containers"] = containers
     if init_containers is not spec.init_containers:
@@ -129,7 +133,7 @@ def _apply_pod_only_defaults(spec: v1.PodSpec) -> v1.PodSpec:
 def _default_requests_from_limits(containers: tuple[v1.Container, ...]) -> tuple[v1.Container, ...]:
     for container in containers:
         if container.resources.limits:
-            return default_each(containers, _default_requests)
+            return apply_default_to_each(containers, _default_requests)
     return containers
 
 
@@ -143,8 +147,8 @@ def _default_requests(container: v1.Container) -> v1.Container:
     return replace(container, resources=replace(resources, requests={**resources.requests, **missing}))
 
 
-def _default_host_ports(container: v1.Container) -> v1.Container:
-    ports = default_each(container.ports, _default_host_port)
+def _apply_host_port_defaults(container: v1.Container) -> v1.Container:
+    ports = apply_default_to_each(container.ports, _default_host_port)
     return container if ports is container.ports else replace(container, ports=ports)
 
 
@@ -164,16 +168,16 @@ def default_pod_level_resources(spec: v1.PodSpec) -> v1.PodSpec:
         return spec
     limits, requests = dict(stated.limits), dict(stated.requests)
     for name, quantity in to_quantities(container_limits(spec)).items():
-        if is_huge_page(name) and name not in requests:
+        if is_huge_page_resource(name) and name not in requests:
             limits.setdefault(name, quantity)
-    for name, quantity in to_quantities(container_requests(spec)).items():
-        if is_pod_level(name) and is_overcommit_allowed(name):
+    for name, quantity in to_quantities(sum_container_requests(spec)).items():
+        if is_pod_level_resource(name) and is_overcommit_allowed(name):
             requests.setdefault(name, quantity)
     for name, quantity in limits.items():
-        if is_pod_level(name):
+        if is_pod_level_resource(name):
             requests.setdefault(name, quantity)
     for name, quantity in to_quantities(container_limits(spec)).items():
-        if is_pod_level(name) and name in requests and all_containers_have_limit(spec, name):
+        if is_pod_level_resource(name) and name in requests and all_containers_have_limit(spec, name):
             limits.setdefault(name, max(quantity, requests[name], key=parse_quantity))
     return replace(spec, resources=replace(stated, limits=limits, requests=requests))
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types.rbac_v1 import ClusterRoleBinding, RoleBinding, Subject
 
 GROUP: Final = "rbac.authorization.k8s.io"
@@ -22,6 +22,8 @@ def _default_subject(subject: Subject) -> Subject:
     return replace(subject, api_group=GROUP)
 
 
-_BINDING: Final = field_defaults(role_ref=field_defaults(api_group=GROUP), subjects=_default_subject)
+_BINDING: Final = make_field_defaulter(
+    role_ref=make_field_defaulter(api_group=GROUP), subjects=_default_subject
+)
 
 DEFAULTS: Final[Mapping[type, Default]] = {ClusterRoleBinding: _BINDING, RoleBinding: _BINDING}

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types.resource_v1 import (
     DeviceSubRequest,
     ExactDeviceRequest,
@@ -19,22 +19,28 @@ from kube.api.types.resource_v1 import (
 )
 
 EXACT_COUNT: Final = "ExactCount"
-_TOLERATIONS: Final = field_defaults(tolerations=field_defaults(operator="Equal"))
-_EXACT: Final = field_defaults(allocation_mode=EXACT_COUNT)
+_TOLERATIONS: Final = make_field_defaulter(tolerations=make_field_defaulter(operator="Equal"))
+_EXACT: Final = make_field_defaulter(allocation_mode=EXACT_COUNT)
 
 
-def _default_request(request: ExactDeviceRequest | DeviceSubRequest) -> ExactDeviceRequest | DeviceSubRequest:
+def _apply_device_request_defaults(
+    request: ExactDeviceRequest | DeviceSubRequest,
+) -> ExactDeviceRequest | DeviceSubRequest:
     request = _EXACT(_TOLERATIONS(request))
     return request if request.count or request.allocation_mode != EXACT_COUNT else replace(request, count=1)
 
 
-_REQUEST: Final = field_defaults(exactly=_default_request, first_available=_default_request)
-_SPEC: Final = field_defaults(devices=field_defaults(requests=_REQUEST))
+_REQUEST: Final = make_field_defaulter(
+    exactly=_apply_device_request_defaults, first_available=_apply_device_request_defaults
+)
+_SPEC: Final = make_field_defaulter(devices=make_field_defaulter(requests=_REQUEST))
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    ResourceClaim: field_defaults(
+    ResourceClaim: make_field_defaulter(
         spec=_SPEC,
-        status=field_defaults(allocation=field_defaults(devices=field_defaults(results=_TOLERATIONS))),
+        status=make_field_defaulter(
+            allocation=make_field_defaulter(devices=make_field_defaulter(results=_TOLERATIONS))
+        ),
     ),
-    ResourceClaimTemplate: field_defaults(spec=field_defaults(spec=_SPEC)),
+    ResourceClaimTemplate: make_field_defaulter(spec=make_field_defaulter(spec=_SPEC)),
 }

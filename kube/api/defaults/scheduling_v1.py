@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types.scheduling_v1 import PriorityClass
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    PriorityClass: field_defaults(preemption_policy="PreemptLowerPriority"),
+    PriorityClass: make_field_defaulter(preemption_policy="PreemptLowerPriority"),
 }

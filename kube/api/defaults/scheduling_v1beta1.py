@@ -7,7 +7,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.types.scheduling_v1beta1 import DisruptionMode, PodGroup, PodGroupSpec, SingleDisruptionMode
 
 
@@ -19,4 +19,4 @@ def _default_disruption_mode(spec: PodGroupSpec) -> PodGroupSpec:
     )
 
 
-DEFAULTS: Final[Mapping[type, Default]] = {PodGroup: field_defaults(spec=_default_disruption_mode)}
+DEFAULTS: Final[Mapping[type, Default]] = {PodGroup: make_field_defaulter(spec=_default_disruption_mode)}

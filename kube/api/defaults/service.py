@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import field_defaults
+from kube.api.defaults.fields import make_field_defaulter
 from kube.api.helpers.services import CLUSTER_IP, LOAD_BALANCER, NODE_PORT, is_externally_accessible
 from kube.api.types import core_v1 as v1
 
@@ -55,10 +55,10 @@ def _default_ip_mode(ingress: v1.LoadBalancerIngress) -> v1.LoadBalancerIngress:
     return replace(ingress, ip_mode="VIP") if ingress.ip and ingress.ip_mode is None else ingress
 
 
-_SERVICE: Final = field_defaults(
-    spec=field_defaults(session_affinity="None", type=CLUSTER_IP, ports=_default_port)
+_SERVICE: Final = make_field_defaulter(
+    spec=make_field_defaulter(session_affinity="None", type=CLUSTER_IP, ports=_default_port)
 )
-_LOAD_BALANCER: Final = field_defaults(
-    spec=field_defaults(allocate_load_balancer_node_ports=True),
-    status=field_defaults(load_balancer=field_defaults(ingress=_default_ip_mode)),
+_LOAD_BALANCER: Final = make_field_defaulter(
+    spec=make_field_defaulter(allocate_load_balancer_node_ports=True),
+    status=make_field_defaulter(load_balancer=make_field_defaulter(ingress=_default_ip_mode)),
 )

@@ -8,16 +8,16 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.defaults.quantities import default_resource_list
 from kube.api.defaults.volumes import SHARED_SOURCE_DEFAULTS
 from kube.api.types.storage_v1 import CSIDriver, StorageClass, VolumeAttachment
 
-_VOLUME: Final = field_defaults(capacity=default_resource_list, **SHARED_SOURCE_DEFAULTS)
+_VOLUME: Final = make_field_defaulter(capacity=default_resource_list, **SHARED_SOURCE_DEFAULTS)
 
 DEFAULTS: Final[Mapping[type, Default]] = {
-    CSIDriver: field_defaults(
-        spec=field_defaults(
+    CSIDriver: make_field_defaulter(
+        spec=make_field_defaulter(
             attach_required=True,
             pod_info_on_mount=False,
             volume_lifecycle_modes=("Persistent",),
@@ -27,6 +27,8 @@ DEFAULTS: Final[Mapping[type, Default]] = {
             se_linux_mount=False,
         )
     ),
-    StorageClass: field_defaults(reclaim_policy="Delete", volume_binding_mode="Immediate"),
-    VolumeAttachment: field_defaults(spec=field_defaults(source=field_defaults(inline_volume_spec=_VOLUME))),
+    StorageClass: make_field_defaulter(reclaim_policy="Delete", volume_binding_mode="Immediate"),
+    VolumeAttachment: make_field_defaulter(
+        spec=make_field_defaulter(source=make_field_defaulter(inline_volume_spec=_VOLUME))
+    ),
 }

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.defaults.fields import Default, field_defaults
+from kube.api.defaults.fields import Default, make_field_defaulter
 from kube.api.defaults.quantities import default_resource_list
 from kube.api.helpers.images import default_pull_policy
 from kube.api.types import core_v1 as v1
@@ -21,30 +21,32 @@ FILESYSTEM: Final = "Filesystem"
 
 _EMPTY_DIR: Final = v1.EmptyDirVolumeSource()
 SHARED_SOURCE_DEFAULTS: Final[Mapping[str, Default]] = {
-    "host_path": field_defaults(type=""),
-    "iscsi": field_defaults(iscsi_interface="default"),
-    "rbd": field_defaults(pool="rbd", user="admin", keyring="/etc/ceph/keyring"),
-    "azure_disk": field_defaults(caching_mode="ReadWrite", fs_type="ext4", read_only=False, kind="Shared"),
-    "scale_io": field_defaults(storage_mode="ThinProvisioned", fs_type="xfs"),
+    "host_path": make_field_defaulter(type=""),
+    "iscsi": make_field_defaulter(iscsi_interface="default"),
+    "rbd": make_field_defaulter(pool="rbd", user="admin", keyring="/etc/ceph/keyring"),
+    "azure_disk": make_field_defaulter(
+        caching_mode="ReadWrite", fs_type="ext4", read_only=False, kind="Shared"
+    ),
+    "scale_io": make_field_defaulter(storage_mode="ThinProvisioned", fs_type="xfs"),
 }
 """The volume sources whose defaults are the same in pods and in persistent volumes."""
 
-default_claim_spec: Final = field_defaults(
-    resources=field_defaults(limits=default_resource_list, requests=default_resource_list),
+default_claim_spec: Final = make_field_defaulter(
+    resources=make_field_defaulter(limits=default_resource_list, requests=default_resource_list),
     volume_mode=FILESYSTEM,
 )
-_WITH_MODE: Final = field_defaults(default_mode=DEFAULT_MODE)
-default_field_ref: Final = field_defaults(api_version="v1")
-_DOWNWARD_FILE: Final = field_defaults(field_ref=default_field_ref)
+_WITH_MODE: Final = make_field_defaulter(default_mode=DEFAULT_MODE)
+default_field_ref: Final = make_field_defaulter(api_version="v1")
+_DOWNWARD_FILE: Final = make_field_defaulter(field_ref=default_field_ref)
 
 
-_PROJECTION: Final = field_defaults(
-    service_account_token=field_defaults(expiration_seconds=TOKEN_EXPIRATION),
-    downward_api=field_defaults(items=_DOWNWARD_FILE),
+_PROJECTION: Final = make_field_defaulter(
+    service_account_token=make_field_defaulter(expiration_seconds=TOKEN_EXPIRATION),
+    downward_api=make_field_defaulter(items=_DOWNWARD_FILE),
 )
 
 
-def _default_projection(projection: v1.VolumeProjection) -> Any:
+def _default_volume_projection(projection: v1.VolumeProjection) -> Any:
     """Applies the defaults of a projected volume's source. Nearly every pod has sources that need no
     defaults, so that case is checked first.
     """
@@ -57,7 +59,7 @@ def _default_projection(projection: v1.VolumeProjection) -> Any:
     return projection
 
 
-def _default_image(source: v1.ImageVolumeSource) -> v1.ImageVolumeSource:
+def _default_image_volume_source(source: v1.ImageVolumeSource) -> v1.ImageVolumeSource:
     return (
         source if source.pull_policy else replace(source, pull_policy=default_pull_policy(source.reference))
     )
@@ -66,13 +68,13 @@ def _default_image(source: v1.ImageVolumeSource) -> v1.ImageVolumeSource:
 SOURCES: Final[Mapping[str, Default]] = {
     "secret": _WITH_MODE,
     "config_map": _WITH_MODE,
-    "projected": field_defaults(
-        sources=_default_projection,
+    "projected": make_field_defaulter(
+        sources=_default_volume_projection,
         default_mode=DEFAULT_MODE,
     ),
-    "downward_api": field_defaults(items=_DOWNWARD_FILE, default_mode=DEFAULT_MODE),
-    "ephemeral": field_defaults(volume_claim_template=field_defaults(spec=default_claim_spec)),
-    "image": _default_image,
+    "downward_api": make_field_defaulter(items=_DOWNWARD_FILE, default_mode=DEFAULT_MODE),
+    "ephemeral": make_field_defaulter(volume_claim_template=make_field_defaulter(spec=default_claim_spec)),
+    "image": _default_image_volume_source,
     **SHARED_SOURCE_DEFAULTS,
 }
 
@@ -89,10 +91,10 @@ def default_volume(volume: v1.Volume) -> v1.Volume:
         if source is not None:
             filled = SOURCES[name](source)
             return volume if filled is source else replace(volume, **{name: filled})
-    return _default_uncommon_source(volume)
+    return _default_other_volume_sources(volume)
 
 
-def _default_uncommon_source(volume: v1.Volume) -> v1.Volume:
+def _default_other_volume_sources(volume: v1.Volume) -> v1.Volume:
     for name, default in SOURCES.items():
         source = getattr(volume, name)
         if source is not None and (filled := default(source)) is not source:

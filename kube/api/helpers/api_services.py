@@ -4,7 +4,7 @@ from kube.api.types.apiregistration_v1 import APIService
 from kube.apimachinery.meta.accessor import find_condition, has_condition
 
 
-def is_available(service: APIService) -> bool:
+def is_api_service_available(service: APIService) -> bool:
     return has_condition(service.status.conditions, "Available")
 
 

@@ -21,7 +21,7 @@ class CronError(ValueError):
     """Raised for a malformed cron schedule."""
 
 
-class _Bounds(Struct, frozen=True):
+class _CronFieldBounds(Struct, frozen=True):
     least: int
     most: int
     names: tuple[str, ...] = ()
@@ -31,11 +31,11 @@ class _Bounds(Struct, frozen=True):
 _MONTHS: Final = ("jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec")
 _DAYS: Final = ("sun", "mon", "tue", "wed", "thu", "fri", "sat")
 _FIELDS: Final = (
-    _Bounds(0, 59),
-    _Bounds(0, 23),
-    _Bounds(1, 31),
-    _Bounds(1, 12, _MONTHS),
-    _Bounds(0, 6, _DAYS),
+    _CronFieldBounds(0, 59),
+    _CronFieldBounds(0, 23),
+    _CronFieldBounds(1, 31),
+    _CronFieldBounds(1, 12, _MONTHS),
+    _CronFieldBounds(0, 6, _DAYS),
 )
 
 _DESCRIPTORS: Final = {
@@ -49,7 +49,7 @@ _DESCRIPTORS: Final = {
 }
 
 
-class FieldValues(Struct, frozen=True):
+class CronFieldValues(Struct, frozen=True):
     """The values that one field of a cron schedule matches. ``any`` is true for ``*`` or ``?``."""
 
     values: frozenset[int]
@@ -59,11 +59,11 @@ class FieldValues(Struct, frozen=True):
 class SpecSchedule(Struct, frozen=True):
     """A schedule that fires at every minute that matches all five cron fields in the time zone ``zone``."""
 
-    minute: FieldValues
-    hour: FieldValues
-    day_of_month: FieldValues
-    month: FieldValues
-    day_of_week: FieldValues
+    minute: CronFieldValues
+    hour: CronFieldValues
+    day_of_month: CronFieldValues
+    month: CronFieldValues
+    day_of_week: CronFieldValues
     zone: tzinfo
 
     def next(self, after: datetime) -> datetime | None:
@@ -128,7 +128,7 @@ def load_time_zone(name: str) -> tzinfo:
         raise CronError(f"unknown time zone {name}") from error
 
 
-def parse(text: str, zone: tzinfo = UTC) -> Schedule:
+def parse_cron_schedule(text: str, zone: tzinfo = UTC) -> Schedule:
     """Parses a cron schedule. A ``TZ=`` or ``CRON_TZ=`` prefix overrides ``zone``. Raises CronError."""
     if not text:
         raise CronError("empty spec string")
@@ -161,7 +161,7 @@ def _parse_every(text: str) -> ConstantDelaySchedule:
     return ConstantDelaySchedule(timedelta(seconds=max(nanoseconds // 10**9, 1)))
 
 
-def _parse_field(text: str, bounds: _Bounds) -> FieldValues:
+def _parse_field(text: str, bounds: _CronFieldBounds) -> CronFieldValues:
     values: set[int] = set()
     any_value = False
     for expression in text.split(","):
@@ -169,10 +169,10 @@ def _parse_field(text: str, bounds: _Bounds) -> FieldValues:
             some, star = _parse_range(expression, bounds)
             values.update(some)
             any_value = any_value or star
-    return FieldValues(frozenset(values), any_value)
+    return CronFieldValues(frozenset(values), any_value)
 
 
-def _parse_range(text: str, bounds: _Bounds) -> tuple[range, bool]:
+def _parse_range(text: str, bounds: _CronFieldBounds) -> tuple[range, bool]:
     span, *steps = text.split("/")
     low, *high = span.split("-")
     star = low in ("*", "?")
@@ -201,7 +201,7 @@ def _parse_range(text: str, bounds: _Bounds) -> tuple[range, bool]:
     return range(start, end + 1, step), star
 
 
-def _parse_int_or_name(text: str, bounds: _Bounds) -> int:
+def _parse_int_or_name(text: str, bounds: _CronFieldBounds) -> int:
     if text.lower() in bounds.names:
         return bounds.least + bounds.names.index(text.lower())
     return _parse_int(text)

@@ -14,12 +14,14 @@ INGRESS_CLASS_ANNOTATION: Final = "kubernetes.io/ingress.class"
 """The legacy annotation for the class of an Ingress without ``ingressClassName``."""
 
 
-def is_default(metadata: ObjectMeta, annotations: Sequence[str]) -> bool:
+def is_default_class(metadata: ObjectMeta, annotations: Sequence[str]) -> bool:
     return any(metadata.annotations.get(name) == "true" for name in annotations)
 
 
-def default_class(classes: Iterable[ObjectMeta], annotations: Sequence[str]) -> str:
+def find_default_class_name(classes: Iterable[ObjectMeta], annotations: Sequence[str]) -> str:
     """Returns the name of the newest default class, or an empty string. Ties are broken by name."""
-    defaults = sorted((each for each in classes if is_default(each, annotations)), key=lambda each: each.name)
+    defaults = sorted(
+        (each for each in classes if is_default_class(each, annotations)), key=lambda each: each.name
+    )
     newest = max(defaults, key=lambda each: each.creation_timestamp or "", default=None)
     return "" if newest is None else newest.name

@@ -25,7 +25,9 @@ class NoClaimError(Exception):
     """Raised if a ResourceClaim does not exist yet or has the wrong owner. The messages match upstream's."""
 
 
-def claim_name(user: Pod | PodGroup, claim: PodResourceClaim | PodGroupResourceClaim) -> str | None:
+def resolve_resource_claim_name(
+    user: Pod | PodGroup, claim: PodResourceClaim | PodGroupResourceClaim
+) -> str | None:
     """Returns the ResourceClaim's name, or None if no claim is needed. Raises NoClaimError if it has not been
     created yet.
     """
@@ -39,7 +41,7 @@ def claim_name(user: Pod | PodGroup, claim: PodResourceClaim | PodGroupResourceC
     raise NoClaimError(f"{which}: ResourceClaim not created yet")
 
 
-def require_claim_owner(user: Pod | PodGroup, claim: ResourceClaim) -> None:
+def require_claim_owned_by_user(user: Pod | PodGroup, claim: ResourceClaim) -> None:
     """Raises NoClaimError unless the ResourceClaim is owned by ``user`` or by the pod's PodGroup."""
     if is_controlled_by(claim, user) or (isinstance(user, Pod) and _is_owned_by_pod_group(user, claim)):
         return

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from kube.apimachinery.time import Time, TimeError, from_seconds, to_seconds
+from kube.apimachinery.time import Time, TimeError, time_from_unix_seconds, to_seconds
 
 TYPE: Final = "kubernetes.io/service-account-token"
 ACCOUNT_NAME: Final = "kubernetes.io/service-account.name"
@@ -20,7 +20,7 @@ SINCE: Final = "since"
 
 
 def format_date(seconds: float) -> str:
-    return from_seconds(seconds)[:10]
+    return time_from_unix_seconds(seconds)[:10]
 
 
 def parse_date(day: str) -> float | None:

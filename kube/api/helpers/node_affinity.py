@@ -42,7 +42,7 @@ OPERATORS: Final[Mapping[str, Callable[[str | None, Values], bool]]] = {
 """Maps each operator to a predicate on the label's value (None if absent) and the requirement's values."""
 
 
-def matches_node(spec: PodSpec, node: Node) -> bool:
+def matches_node_selector_and_affinity(spec: PodSpec, node: Node) -> bool:
     """Whether the node meets the pod's node selector and one term of its required node affinity."""
     held = node.metadata.labels
     if any(held.get(key) != value for key, value in spec.node_selector.items()):

@@ -45,12 +45,12 @@ def is_node_ready(node: Node) -> bool:
     return has_condition(node.status.conditions, NODE_READY)
 
 
-def addresses(node: Node, address_type: str) -> tuple[str, ...]:
+def get_node_addresses_of_type(node: Node, address_type: str) -> tuple[str, ...]:
     """The node's addresses of a type, for example ``InternalIP`` or ``Hostname``."""
     return tuple(address.address for address in node.status.addresses if address.type == address_type)
 
 
-def roles(node: Node) -> tuple[str, ...]:
+def get_node_roles(node: Node) -> tuple[str, ...]:
     """Returns the node's roles from its labels, sorted."""
     found = set()
     for key, value in node.metadata.labels.items():

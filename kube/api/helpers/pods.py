@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.meta.accessor import find_condition, has_condition, set_condition
-from kube.apimachinery.time import Time, elapsed, to_seconds
+from kube.apimachinery.time import Time, elapsed_seconds, to_seconds
 
 PENDING: Final = "Pending"
 RUNNING: Final = "Running"
@@ -59,7 +59,7 @@ def is_pod_available(pod: v1.Pod, min_ready_seconds: int, now: float) -> bool:
     if min_ready_seconds == 0:
         return True
     since = condition.last_transition_time
-    return since is not None and elapsed(to_seconds(since), now) >= min_ready_seconds
+    return since is not None and elapsed_seconds(to_seconds(since), now) >= min_ready_seconds
 
 
 def is_phase_terminal(phase: str) -> bool:
@@ -111,7 +111,7 @@ def deletion_cost(annotations: Mapping[str, str]) -> int | None:
     return int(text)
 
 
-def containers(spec: v1.PodSpec) -> Iterator[tuple[str, int, v1.Container | v1.EphemeralContainer]]:
+def iter_all_containers(spec: v1.PodSpec) -> Iterator[tuple[str, int, v1.Container | v1.EphemeralContainer]]:
     """Yields (list field name, index, container) for every container, in upstream's visiting order."""
     for i, container in enumerate(spec.init_containers):
         yield "initContainers", i, container

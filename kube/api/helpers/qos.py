@@ -11,7 +11,7 @@ from kube.api.helpers.resources import is_pod_level_resources_set
 from kube.api.types.core_v1 import Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.base.cache import memoize, memoize_recent_calls
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 GUARANTEED: Final = "Guaranteed"
 BURSTABLE: Final = "Burstable"
@@ -21,7 +21,7 @@ _COST_PER_CONTAINER: Final = 20
 """The cost of processing one container, in `kube.base.cost` units."""
 
 
-def pod_qos(pod: Pod) -> str:
+def get_pod_qos_class(pod: Pod) -> str:
     """Returns the QoS class from the pod's status, or computes it from the spec if it is unset."""
     return pod.status.qos_class or compute_pod_qos(pod.spec)
 
@@ -29,10 +29,13 @@ def pod_qos(pod: Pod) -> str:
 @memoize_recent_calls
 def compute_pod_qos(spec: PodSpec) -> str:
     if spec.resources is not None and is_pod_level_resources_set(spec):
-        return _classify_qos((_cpu_and_memory(spec.resources),))
-    spend(_COST_PER_CONTAINER * (len(spec.containers) + len(spec.init_containers)))
+        return _classify_qos((_qos_requests_and_limits(spec.resources),))
+    charge_loop_work_budget(_COST_PER_CONTAINER * (len(spec.containers) + len(spec.init_containers)))
     return _classify_qos(
-        tuple(_cpu_and_memory(container.resources) for container in (*spec.containers, *spec.init_containers))
+        tuple(
+            _qos_requests_and_limits(container.resources)
+            for container in (*spec.containers, *spec.init_containers)
+        )
     )
 
 
@@ -40,7 +43,7 @@ _Compute = tuple[Quantity | None, Quantity | None]
 """A pair of CPU and memory quantities."""
 
 
-def _cpu_and_memory(requirements: ResourceRequirements) -> tuple[_Compute, _Compute]:
+def _qos_requests_and_limits(requirements: ResourceRequirements) -> tuple[_Compute, _Compute]:
     """Returns the CPU and memory requests and limits, which determine the QoS class."""
     requests, limits = requirements.requests, requirements.limits
     return (requests.get("cpu"), requests.get("memory")), (limits.get("cpu"), limits.get("memory"))

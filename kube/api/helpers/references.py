@@ -5,7 +5,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from kube.api.helpers.pods import containers
+from kube.api.helpers.pods import iter_all_containers
 from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import PersistentVolume, Pod, Volume
 
@@ -18,7 +18,7 @@ def pod_secret_names(pod: Pod) -> Iterator[str]:
     spec = pod.spec
     for reference in spec.image_pull_secrets:
         yield reference.name
-    for _, _, container in containers(pod.spec):
+    for _, _, container in iter_all_containers(pod.spec):
         for source in container.env_from:
             if source.secret_ref is not None:
                 yield source.secret_ref.name
@@ -49,7 +49,7 @@ def _volume_secret_names(volume: Volume) -> Iterator[str]:
 
 
 def pod_config_map_names(pod: Pod) -> Iterator[str]:
-    for _, _, container in containers(pod.spec):
+    for _, _, container in iter_all_containers(pod.spec):
         for source in container.env_from:
             if source.config_map_ref is not None:
                 yield source.config_map_ref.name

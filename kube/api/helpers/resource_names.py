@@ -54,62 +54,62 @@ that prefix.
 _CACHE_SIZE: Final = 4096
 
 
-def is_huge_page(name: str) -> bool:
+def is_huge_page_resource(name: str) -> bool:
     return name.startswith(HUGE_PAGES_PREFIX)
 
 
-def is_quota_huge_page(name: str) -> bool:
+def is_huge_page_quota_resource(name: str) -> bool:
     return name.startswith((HUGE_PAGES_PREFIX, "requests.hugepages-"))
 
 
-def is_native(name: str) -> bool:
+def is_native_resource(name: str) -> bool:
     """Returns whether the resource name has no domain or is under kubernetes.io."""
     return "/" not in name or "kubernetes.io/" in name
 
 
 @memoize(_CACHE_SIZE)
-def is_extended(name: str) -> bool:
+def is_extended_resource_name(name: str) -> bool:
     """Returns whether this is an extended resource, that is, a valid name outside of kubernetes.io. Extended
     resources have integer amounts, and their limits must equal their requests.
     """
-    if is_native(name) or name.startswith(REQUESTS_PREFIX):
+    if is_native_resource(name) or name.startswith(REQUESTS_PREFIX):
         return False
     return not names.check_label_key(f"{REQUESTS_PREFIX}{name}")
 
 
-def is_device(name: str) -> bool:
+def may_be_dra_resource(name: str) -> bool:
     """Returns whether the resource may be provided by DRA devices instead of a node's allocatable amounts."""
-    return name.startswith(DEVICE_CLASS_PREFIX) or is_extended(name)
+    return name.startswith(DEVICE_CLASS_PREFIX) or is_extended_resource_name(name)
 
 
-def is_integer(name: str) -> bool:
+def is_integer_resource(name: str) -> bool:
     """Returns whether quantities of the resource must be integers."""
-    return name in COUNTED_OBJECTS or is_extended(name)
+    return name in COUNTED_OBJECTS or is_extended_resource_name(name)
 
 
 def is_overcommit_allowed(name: str) -> bool:
     """Whether a request may be below the limit."""
-    return is_native(name) and not is_huge_page(name)
+    return is_native_resource(name) and not is_huge_page_resource(name)
 
 
-def is_standard(name: str) -> bool:
-    return name in STANDARD_RESOURCES or is_quota_huge_page(name)
+def is_standard_resource_name(name: str) -> bool:
+    return name in STANDARD_RESOURCES or is_huge_page_quota_resource(name)
 
 
 def is_standard_for_containers(name: str) -> bool:
-    return name in STANDARD_CONTAINER_RESOURCES or is_huge_page(name)
+    return name in STANDARD_CONTAINER_RESOURCES or is_huge_page_resource(name)
 
 
 def is_standard_for_quota(name: str) -> bool:
-    return name in STANDARD_QUOTA_RESOURCES or is_quota_huge_page(name)
+    return name in STANDARD_QUOTA_RESOURCES or is_huge_page_quota_resource(name)
 
 
-def is_pod_level(name: str) -> bool:
+def is_pod_level_resource(name: str) -> bool:
     """Whether a pod as a whole can request the resource (KEP-2837)."""
-    return name in (CPU, MEMORY) or is_huge_page(name)
+    return name in (CPU, MEMORY) or is_huge_page_resource(name)
 
 
-def is_divisible_by_page(name: str, quantity: Quantity) -> bool:
+def is_whole_number_of_huge_pages(name: str, quantity: Quantity) -> bool:
     """Whether the amount of a ``hugepages-<size>`` resource is a whole number of pages."""
     try:
         page = parse_quantity(name.removeprefix(HUGE_PAGES_PREFIX))

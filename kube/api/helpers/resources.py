@@ -10,9 +10,13 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
-from kube.api.helpers.resource_names import is_huge_page, is_overcommit_allowed, is_pod_level
+from kube.api.helpers.resource_names import (
+    is_huge_page_resource,
+    is_overcommit_allowed,
+    is_pod_level_resource,
+)
 from kube.api.types import core_v1 as v1
-from kube.apimachinery.quantity import Format, Quantity, format_quantity, parse_quantity
+from kube.apimachinery.quantity import Quantity, QuantityFormat, format_quantity, parse_quantity
 
 Amounts = dict[str, int]
 Quantities = Mapping[str, Quantity]
@@ -31,7 +35,11 @@ def to_quantities(values: Mapping[str, int]) -> dict[str, Quantity]:
     """
     result = {}
     for name, value in values.items():
-        style = Format.BINARY_SI if name in _BYTES or is_huge_page(name) else Format.DECIMAL_SI
+        style = (
+            QuantityFormat.BINARY_SI
+            if name in _BYTES or is_huge_page_resource(name)
+            else QuantityFormat.DECIMAL_SI
+        )
         result[name] = Quantity(format_quantity(value, style))
     return result
 
@@ -41,7 +49,7 @@ def add_amounts(total: Amounts, more: Mapping[str, int]) -> None:
         total[name] = total.get(name, 0) + value
 
 
-def max_amounts(total: Amounts, other: Mapping[str, int]) -> None:
+def raise_amounts_to_max(total: Amounts, other: Mapping[str, int]) -> None:
     for name, value in other.items():
         if name not in total or value > total[name]:
             total[name] = value
@@ -52,7 +60,7 @@ def is_restartable_init_container(container: v1.Container) -> bool:
     return container.restart_policy == "Always"
 
 
-def aggregate_containers(spec: v1.PodSpec, of: Callable[[v1.Container], Quantities]) -> Amounts:
+def sum_effective_container_resources(spec: v1.PodSpec, of: Callable[[v1.Container], Quantities]) -> Amounts:
     """Returns a pod's effective amount of each resource (KEP-753). This is the sum over its containers and
     sidecars, or the peak while init containers run if that is larger.
     """
@@ -64,11 +72,11 @@ def aggregate_containers(spec: v1.PodSpec, of: Callable[[v1.Container], Quantiti
         else:
             total = used
     if spec.init_containers:
-        _add_init_containers(total, spec.init_containers, of)
+        _add_init_container_resources(total, spec.init_containers, of)
     return total
 
 
-def _add_init_containers(
+def _add_init_container_resources(
     total: Amounts, containers: Iterable[v1.Container], of: Callable[[v1.Container], Quantities]
 ) -> None:
     sidecars: Amounts = {}
@@ -81,8 +89,8 @@ def _add_init_containers(
             used = sidecars
         else:
             add_amounts(used, sidecars)
-        max_amounts(peak, used)
-    max_amounts(total, peak)
+        raise_amounts_to_max(peak, used)
+    raise_amounts_to_max(total, peak)
 
 
 def _spec_requests(container: v1.Container) -> Quantities:
@@ -93,20 +101,20 @@ def _spec_limits(container: v1.Container) -> Quantities:
     return container.resources.limits
 
 
-def container_requests(spec: v1.PodSpec) -> Amounts:
-    return aggregate_containers(spec, _spec_requests)
+def sum_container_requests(spec: v1.PodSpec) -> Amounts:
+    return sum_effective_container_resources(spec, _spec_requests)
 
 
 def container_limits(spec: v1.PodSpec) -> Amounts:
-    return aggregate_containers(spec, _spec_limits)
+    return sum_effective_container_resources(spec, _spec_limits)
 
 
 def is_pod_level_requests_set(spec: v1.PodSpec) -> bool:
-    return spec.resources is not None and any(map(is_pod_level, spec.resources.requests))
+    return spec.resources is not None and any(map(is_pod_level_resource, spec.resources.requests))
 
 
 def is_pod_level_limits_set(spec: v1.PodSpec) -> bool:
-    return spec.resources is not None and any(map(is_pod_level, spec.resources.limits))
+    return spec.resources is not None and any(map(is_pod_level_resource, spec.resources.limits))
 
 
 def is_pod_level_resources_set(spec: v1.PodSpec) -> bool:
@@ -115,7 +123,7 @@ def is_pod_level_resources_set(spec: v1.PodSpec) -> bool:
 
 def _apply_pod_level_resources(total: Amounts, stated: Mapping[str, int]) -> None:
     for name, value in stated.items():
-        if is_pod_level(name):
+        if is_pod_level_resource(name):
             total[name] = value
 
 
@@ -144,7 +152,9 @@ Reader = Callable[[v1.Container], Quantities]
 def _container_requests(pod: v1.Pod, use_status: bool, non_missing: Mapping[str, int]) -> Amounts:
     spec = pod.spec
     if not use_status:
-        return aggregate_containers(spec, _with_default_requests(_spec_requests, non_missing))
+        return sum_effective_container_resources(
+            spec, _wrap_reader_with_default_requests(_spec_requests, non_missing)
+        )
     statuses = _container_statuses_by_name(pod)
     infeasible = _is_resize_infeasible(pod)
 
@@ -161,14 +171,28 @@ def _container_requests(pod: v1.Pod, use_status: bool, non_missing: Mapping[str,
         return allocated_requests(container)
 
     total = (
-        {} if infeasible else aggregate_containers(spec, _with_default_requests(_spec_requests, non_missing))
+        {}
+        if infeasible
+        else sum_effective_container_resources(
+            spec, _wrap_reader_with_default_requests(_spec_requests, non_missing)
+        )
     )
-    max_amounts(total, aggregate_containers(spec, _with_default_requests(actuated_requests, non_missing)))
-    max_amounts(total, aggregate_containers(spec, _with_default_requests(allocated_requests, non_missing)))
+    raise_amounts_to_max(
+        total,
+        sum_effective_container_resources(
+            spec, _wrap_reader_with_default_requests(actuated_requests, non_missing)
+        ),
+    )
+    raise_amounts_to_max(
+        total,
+        sum_effective_container_resources(
+            spec, _wrap_reader_with_default_requests(allocated_requests, non_missing)
+        ),
+    )
     return total
 
 
-def _with_default_requests(of: Reader, non_missing: Mapping[str, int]) -> Reader:
+def _wrap_reader_with_default_requests(of: Reader, non_missing: Mapping[str, int]) -> Reader:
     if not non_missing:
         return of
     stand_ins = {name: Quantity(format_quantity(value)) for name, value in non_missing.items()}
@@ -189,7 +213,7 @@ def pod_limits(pod: v1.Pod) -> Amounts:
         return _NOTHING if infeasible else container.resources.limits
 
     total = {} if infeasible else container_limits(spec)
-    max_amounts(total, aggregate_containers(spec, actuated_limits))
+    raise_amounts_to_max(total, sum_effective_container_resources(spec, actuated_limits))
     if spec.resources is not None and is_pod_level_resources_set(spec):
         _apply_pod_level_resources(total, to_amounts(spec.resources.limits))
     if spec.overhead:
@@ -237,5 +261,7 @@ def derive_missing_pod_limits(spec: v1.PodSpec) -> Amounts:
     return {
         name: value
         for name, value in container_limits(spec).items()
-        if is_pod_level(name) and is_overcommit_allowed(name) and all_containers_have_limit(spec, name)
+        if is_pod_level_resource(name)
+        and is_overcommit_allowed(name)
+        and all_containers_have_limit(spec, name)
     }

@@ -42,7 +42,7 @@ _STORAGE: Final = attrgetter(
 _NO_STORAGE: Final = (None,) * 9
 
 
-def uses_storage(pod: Pod) -> bool:
+def uses_pvc_or_attachable_volume(pod: Pod) -> bool:
     """Returns whether the pod uses a PVC or an attachable inline volume."""
     for volume in pod.spec.volumes:  # noqa: SIM110  # any() takes twice as long
         if _STORAGE(volume) != _NO_STORAGE:
@@ -59,7 +59,7 @@ def iter_pod_pvcs(pod: Pod) -> Iterator[tuple[str, bool]]:
             yield f"{pod.metadata.name}-{volume.name}", True
 
 
-def pvc_storage_class(claim: PersistentVolumeClaim) -> str:
+def get_pvc_storage_class_name(claim: PersistentVolumeClaim) -> str:
     return claim.metadata.annotations.get(STORAGE_CLASS, claim.spec.storage_class_name or "")
 
 
@@ -104,7 +104,7 @@ def get_mismatch_reason(volume: PersistentVolume, claim: PersistentVolumeClaim) 
         return f'the volume is marked for deletion "{volume.metadata.name}"'
     if storage_capacity(volume) < requested_storage(claim):
         return "requested PV is too small"
-    if pv_storage_class(volume) != pvc_storage_class(claim):
+    if pv_storage_class(volume) != get_pvc_storage_class_name(claim):
         return "storageClassName does not match"
     if not _has_same_attributes_class(volume, claim):
         return "volumeAttributesClassName does not match"

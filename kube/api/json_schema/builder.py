@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.api import schema
-from kube.api.descriptions import Descriptions, TypeDescription
+from kube.api.descriptions import OpenAPITypeDescriptions, TypeDescription
 from kube.api.json_schema.facts import ALSO_REQUIRED, ATOMIC, NOT_REQUIRED, UNIONS
 from kube.api.json_schema.names import META, definition_name
 from kube.api.schema import Field, GoType
@@ -100,7 +100,7 @@ class SchemaBuilder:
         self,
         *,
         v3: bool,
-        texts: Descriptions,
+        texts: OpenAPITypeDescriptions,
         group_versions: Iterable[tuple[str, str]] = (),
         omitted: Collection[str] = (),
     ) -> None:
@@ -114,7 +114,7 @@ class SchemaBuilder:
         self._seen: set[TypeKey | str] = set()
         self._custom: dict[str, Schema] = {}
 
-    def reference(self, key: TypeKey | str) -> Schema:
+    def build_ref_and_register(self, key: TypeKey | str) -> Schema:
         """Returns a ``$ref`` to a type from ``fields.tsv`` or to a special definition, and adds the type to
         the document's definitions.
         """
@@ -124,7 +124,7 @@ class SchemaBuilder:
         name = key if isinstance(key, str) else definition_name(*key)
         return {"$ref": self._root + name}
 
-    def define(self, name: str, body: Schema) -> Schema:
+    def add_prebuilt_definition(self, name: str, body: Schema) -> Schema:
         """Adds a prebuilt definition, such as a custom resource's schema, and returns a ``$ref`` to it."""
         self._custom[name] = body
         self._seen.add(name)
@@ -142,22 +142,24 @@ class SchemaBuilder:
                 found[definition_name(*key)] = self._build_definition(*key)
         return dict(sorted(found.items()))
 
-    def object_meta(self) -> Schema:
+    def object_meta_schema(self) -> Schema:
         """Returns the schema for the ``metadata`` property of a custom resource."""
         return self._metadata_schema("ObjectMeta", "Standard object's metadata", "metadata")
 
-    def list_meta(self) -> Schema:
+    def build_list_meta_schema(self) -> Schema:
         """Returns the schema for the ``metadata`` property of a custom resource list."""
         return self._metadata_schema("ListMeta", "Standard list metadata", "types-kinds")
 
     def _metadata_schema(self, kind: str, text: str, section: str) -> Schema:
         described = f"{text}. More info: {CONVENTIONS}#{section}"
-        return self._wrap_ref_in_all_of({**self.reference(("meta/v1", kind)), "description": described})
+        return self._wrap_ref_in_all_of(
+            {**self.build_ref_and_register(("meta/v1", kind)), "description": described}
+        )
 
-    def type_meta(self) -> dict[str, Schema]:
+    def build_type_meta_properties(self) -> dict[str, Schema]:
         texts = self._texts.for_type(f"{META}.Status")
         return {
-            name: _add_description({"type": "string"}, texts.for_property(name))
+            name: _add_description({"type": "string"}, texts.get_property_description(name))
             for name in ("apiVersion", "kind")
         }
 
@@ -175,7 +177,7 @@ class SchemaBuilder:
             return self._build_special_definition(full)
         texts = self._texts.for_type(full)
         is_kind = schema.is_kind(package, name)
-        properties = self.type_meta() if is_kind else {}
+        properties = self.build_type_meta_properties() if is_kind else {}
         fields = [
             each for each in schema.fields_of(package, name) if f"{key}.{each.json}" not in self._omitted
         ]
@@ -203,10 +205,10 @@ class SchemaBuilder:
 
     def _property_schema(self, field: Field, texts: TypeDescription) -> Schema:
         body = self._schema_for_go_type(field, field.type, field.type.wrappers)
-        body |= _kubernetes_extensions(field)
+        body |= _build_x_kubernetes_extensions(field)
         if self.v3:
             body |= _field_default(field, body)
-        return self._wrap_ref_in_all_of(_add_description(body, texts.for_property(field.json)))
+        return self._wrap_ref_in_all_of(_add_description(body, texts.get_property_description(field.json)))
 
     def _schema_for_go_type(self, field: Field, kind: GoType, wrappers: tuple[str, ...]) -> Schema:
         """Returns the schema of a Go type, processing its pointer, slice and map wrappers from the outside in."""
@@ -217,25 +219,27 @@ class SchemaBuilder:
             return self._schema_for_go_type(field, kind, rest)
         if outer == "[]" and kind.name == "byte" and not rest:
             return dict(_SCALARS["byte"])
-        inner = self._element_schema(
+        inner = self._build_collection_item_schema(
             self._schema_for_go_type(field, kind, rest), kind, rest, is_list=outer == "[]"
         )
         if outer == "[]":
             return {"type": "array", "items": inner}
         return {"type": "object", "additionalProperties": inner}
 
-    def _element_schema(self, inner: Schema, kind: GoType, rest: tuple[str, ...], *, is_list: bool) -> Schema:
+    def _build_collection_item_schema(
+        self, inner: Schema, kind: GoType, rest: tuple[str, ...], *, is_list: bool
+    ) -> Schema:
         if self.v3 and not rest:
-            inner |= _zero_default(kind, inner)
+            inner |= _zero_value_default_keyword(kind, inner)
         return self._wrap_ref_in_all_of(inner) if is_list or kind.is_struct else inner
 
     def _schema_for_named_type(self, field: Field, kind: GoType) -> Schema:
         if kind.is_struct:
-            return self.reference((kind.package, kind.name))
+            return self.build_ref_and_register((kind.package, kind.name))
         if kind.name in _NAMED:
-            return self.reference(_NAMED[kind.name])
+            return self.build_ref_and_register(_NAMED[kind.name])
         if kind.name == "Raw":
-            return self.reference(_RAW[field.go_type.rpartition(".")[2].strip("*[]")])
+            return self.build_ref_and_register(_RAW[field.go_type.rpartition(".")[2].strip("*[]")])
         body = dict(_SCALARS[kind.name])
         if self.v3 and field.enum:
             body["enum"] = sorted(field.enum)
@@ -265,7 +269,7 @@ def _union_extension(discriminator: str, members: Mapping[str, str]) -> Schema:
     return {"discriminator": discriminator, **union} if discriminator else union
 
 
-def _kubernetes_extensions(field: Field) -> Schema:
+def _build_x_kubernetes_extensions(field: Field) -> Schema:
     found: Schema = {}
     if field.list_type:
         found["x-kubernetes-list-type"] = field.list_type
@@ -280,7 +284,7 @@ def _kubernetes_extensions(field: Field) -> Schema:
     return found
 
 
-def _zero_default(kind: GoType, body: Schema) -> Schema:
+def _zero_value_default_keyword(kind: GoType, body: Schema) -> Schema:
     """Returns a ``default`` entry with the type's zero value, or nothing for enums and for structs with
     required fields.
     """
@@ -296,4 +300,4 @@ def _field_default(field: Field, body: Schema) -> Schema:
         return {"default": msgspec.json.decode(field.default)}
     if field.type.wrappers or not (field.type.is_struct or field.presence in _ZERO_DEFAULTS):
         return {}
-    return _zero_default(field.type, body)
+    return _zero_value_default_keyword(field.type, body)

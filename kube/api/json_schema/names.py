@@ -42,17 +42,17 @@ def split_group_name(group: str) -> tuple[str, ...]:
     return tuple(group.removesuffix(".k8s.io").replace("-", ".").split(".")) if group else ("core",)
 
 
-def upper_first(text: str) -> str:
+def capitalize_first_letter(text: str) -> str:
     return text[:1].upper() + text[1:]
 
 
 def operation_id_group(group: str, version: str) -> str:
     """Returns the group version as it appears in operation IDs, such as ``CoreV1`` or ``RbacAuthorizationV1``."""
-    return "".join(map(upper_first, (*split_group_name(group), version)))
+    return "".join(map(capitalize_first_letter, (*split_group_name(group), version)))
 
 
 def operation_tag(group: str, version: str) -> str:
     """Returns the OpenAPI tag for a group version, such as ``core_v1`` or ``rbacAuthorization_v1``."""
     first, *rest = split_group_name(group)
-    name = first + "".join(map(upper_first, rest))
+    name = first + "".join(map(capitalize_first_letter, rest))
     return f"{name}_{version}" if version else name

@@ -45,7 +45,7 @@ def _render_path_item(item: PathItem, builder: SchemaBuilder) -> dict[str, Any]:
 def _render_operation(operation: Operation, builder: SchemaBuilder) -> dict[str, Any]:
     responses: dict[str, Any] = {}
     for code, key in operation.responses:
-        schema: Schema = {"type": "string"} if key == TEXT else builder.reference(key)
+        schema: Schema = {"type": "string"} if key == TEXT else builder.build_ref_and_register(key)
         content = {"content": {kind: {"schema": schema} for kind in operation.produces}}
         responses[str(code)] = {
             "description": _REASONS[code],
@@ -59,7 +59,7 @@ def _render_operation(operation: Operation, builder: SchemaBuilder) -> dict[str,
     }
     parameters = [_render_parameter(parameter, builder.v3) for parameter in operation.parameters]
     if operation.body is not None:
-        schema = builder.reference(operation.body)
+        schema = builder.build_ref_and_register(operation.body)
         required = {"required": True} if operation.body_required else {}
         if builder.v3:
             found["requestBody"] = {

@@ -8,12 +8,12 @@ from typing import Any, Final, Literal
 import msgspec
 from msgspec import Struct
 
-from kube.api.descriptions import Descriptions, load_descriptions
+from kube.api.descriptions import OpenAPITypeDescriptions, load_descriptions
 from kube.api.json_schema.builder import CONVENTIONS, SchemaBuilder
 from kube.api.openapi import dialects, foreign, gnostic, operations
 from kube.api.openapi.foreign import ExtensionServerDocument
-from kube.api.openapi.operations import PathItem, resource_paths, resource_schema_keys
-from kube.api.releases.features import unknown_fields
+from kube.api.openapi.operations import PathItem, build_resource_path_items, resource_schema_keys
+from kube.api.releases.features import fields_added_after_version
 from kube.api.resources import Resource, ResourceTable
 from kube.base.version import minor_version
 
@@ -28,14 +28,14 @@ _FORMAT: Final = b"4"
 """Increment this whenever the generated documents change for the same input, to invalidate client caches."""
 
 
-class Document(Struct, frozen=True):
+class EncodedOpenAPIDocument(Struct, frozen=True):
     """An encoded OpenAPI document. ``etag`` has no surrounding quotes."""
 
     body: bytes
     etag: str
 
 
-class OpenAPI:
+class OpenAPIDocumentBuilder:
     """Builds and caches the OpenAPI documents for a resource table."""
 
     def __init__(
@@ -43,16 +43,16 @@ class OpenAPI:
         table: ResourceTable,
         version: str,
         *,
-        texts: Callable[[], Descriptions] = load_descriptions,
+        texts: Callable[[], OpenAPITypeDescriptions] = load_descriptions,
     ) -> None:
         """``version`` is the server's version, such as ``v1.37.0``."""
         self._table = table
         self._version = version
         self._texts = texts
         self._revision = table.revision
-        self._v2: dict[str, Document] = {}
+        self._v2: dict[str, EncodedOpenAPIDocument] = {}
         self._foreign: tuple[ExtensionServerDocument, ...] = ()
-        self._v3: dict[str, Document] = {}
+        self._v3: dict[str, EncodedOpenAPIDocument] = {}
 
     def _drop_stale_documents(self) -> None:
         """Drops the v2 document when the table has changed, and those v3 documents whose content has changed."""
@@ -65,22 +65,22 @@ class OpenAPI:
                 if kept.etag == self._hash_document_inputs(path)
             }
 
-    def v2_json(self) -> Document:
+    def v2_json(self) -> EncodedOpenAPIDocument:
         self._drop_stale_documents()
         if "json" not in self._v2:
             self._v2["json"] = _document_with_etag(msgspec.json.encode(self._v2_document()))
         return self._v2["json"]
 
-    def v2_protobuf(self) -> Document:
+    def get_v2_protobuf_document(self) -> EncodedOpenAPIDocument:
         """Returns ``/openapi/v2`` as protobuf, for clients that accept ``V2_PROTOBUF_ACCEPTED``."""
         self._drop_stale_documents()
         if "protobuf" not in self._v2:
             self._v2["protobuf"] = _document_with_etag(gnostic.encode(self._v2_document()))
         return self._v2["protobuf"]
 
-    def v2_builder(
+    def make_v2_document_builder(
         self, form: Literal["json", "protobuf"], others: Sequence[ExtensionServerDocument] = ()
-    ) -> Callable[[], Document]:
+    ) -> Callable[[], EncodedOpenAPIDocument]:
         """Returns a function that builds ``/openapi/v2``. Building can take a second with many CRDs, so the
         returned function is safe to call in another thread.
 
@@ -90,12 +90,14 @@ class OpenAPI:
         if [each.etag for each in others] != [each.etag for each in self._foreign]:
             self._foreign, self._v2 = tuple(others), {}
         kept = self._v2
-        then = OpenAPI(self._table if form in kept else self._table.copy(), self._version, texts=self._texts)
+        then = OpenAPIDocumentBuilder(
+            self._table if form in kept else self._table.copy(), self._version, texts=self._texts
+        )
         then._foreign = self._foreign
 
-        def build_document() -> Document:
+        def build_document() -> EncodedOpenAPIDocument:
             if form not in kept:
-                kept[form] = then.v2_json() if form == "json" else then.v2_protobuf()
+                kept[form] = then.v2_json() if form == "json" else then.get_v2_protobuf_document()
             return kept[form]
 
         return build_document
@@ -123,7 +125,7 @@ class OpenAPI:
             found.update(f"{root}/{version}" for version in group.versions if (group.name, version) in known)
         return tuple(sorted(found))
 
-    def v3_builder(self, path: str) -> Callable[[], Document] | None:
+    def get_v3_document_builder(self, path: str) -> Callable[[], EncodedOpenAPIDocument] | None:
         """Returns a function that builds ``/openapi/v3/PATH``, or None for an unknown path. Building is slow
         for large CRDs, so the returned function is safe to call in another thread. The document's ETag equals
         the hash that the v3 index lists for it.
@@ -134,18 +136,18 @@ class OpenAPI:
             return None
         etag = self._hash_document_inputs(path)
 
-        def build_document() -> Document:
+        def build_document() -> EncodedOpenAPIDocument:
             if path not in kept:
                 tree = dialects.build_document(
                     self._version, items, self._create_schema_builder(v3_dialect=True, rows=rows)
                 )
-                kept[path] = Document(msgspec.json.encode(tree), etag)
+                kept[path] = EncodedOpenAPIDocument(msgspec.json.encode(tree), etag)
             return kept[path]
 
         return build_document
 
     def _v2_document(self) -> dict[str, Any]:
-        parts = foreign.extract_group_versions(self._foreign)
+        parts = foreign.split_openapi_by_group_version(self._foreign)
         left_out = {f"apis/{group}/{version}" for group, version in parts}
         rows = tuple(row for row in self._table if row.group_version not in parts)
         paths = (path for path in self.v3_paths() if path not in left_out)
@@ -154,7 +156,7 @@ class OpenAPI:
             self._version, [item for path in paths for item in self._path_items(path) or ()], builder
         )
         for part in parts.values():
-            foreign.merge_into_document(document, part)
+            foreign.merge_group_version_documents(document, part)
         return document
 
     def _create_schema_builder(self, *, v3_dialect: bool, rows: tuple[Resource, ...]) -> SchemaBuilder:
@@ -162,28 +164,34 @@ class OpenAPI:
             v3=v3_dialect,
             texts=self._texts(),
             group_versions=dict.fromkeys(row.group_version for row in rows),
-            omitted=unknown_fields(minor_version(self._version)),
+            omitted=fields_added_after_version(minor_version(self._version)),
         )
         for row in rows:
             if row.is_custom:
-                self._define_custom_resource(row, builder)
+                self._add_custom_resource_definitions(row, builder)
         return builder
 
-    def _define_custom_resource(self, row: Resource, builder: SchemaBuilder) -> None:
+    def _add_custom_resource_definitions(self, row: Resource, builder: SchemaBuilder) -> None:
         """Adds the OpenAPI definitions for a custom resource and its list type."""
         name, list_name = map(str, resource_schema_keys(row))
         kind = {"group": row.group, "kind": row.kind, "version": row.version}
         kinds = "x-kubernetes-group-version-kind"
-        reference = builder.define(name, {**row.published_schema(builder), kinds: [kind]})
+        reference = builder.add_prebuilt_definition(
+            name, {**row.build_openapi_schema(builder), kinds: [kind]}
+        )
         text = f"List of {row.plural}. More info: {CONVENTIONS}"
         items = {"type": "array", "items": reference, "description": text}
-        builder.define(
+        builder.add_prebuilt_definition(
             list_name,
             {
                 "type": "object",
                 "description": f"{row.list_kind} is a list of {row.kind}",
                 "required": ["items"],
-                "properties": {**builder.type_meta(), "metadata": builder.list_meta(), "items": items},
+                "properties": {
+                    **builder.build_type_meta_properties(),
+                    "metadata": builder.build_list_meta_schema(),
+                    "items": items,
+                },
                 kinds: [{**kind, "kind": row.list_kind}],
             },
         )
@@ -191,24 +199,24 @@ class OpenAPI:
     def _resources_for_path(self, path: str) -> tuple[Resource, ...]:
         first, *rest = path.split("/")
         if first == "apis" and len(rest) == 2:
-            return self._table.in_group_version(rest[0], rest[1])
+            return self._table.resources_in_group_version(rest[0], rest[1])
         if first == "api" and len(rest) == 1:
-            return self._table.in_group_version("", rest[0])
+            return self._table.resources_in_group_version("", rest[0])
         return ()
 
     def _path_items(self, path: str) -> list[PathItem] | None:
         if path == "version":
-            return [operations.version_path()]
+            return [operations.build_version_path_item()]
         if path == "apis":
-            return [operations.groups_path()]
+            return [operations.build_api_groups_path_item()]
         for group in self._table.groups():
             if path == (f"apis/{group.name}" if group.name else "api"):
-                return [operations.group_path(group)]
+                return [operations.build_group_path_item(group)]
         rows = self._resources_for_path(path)
         if not rows:
             return None
-        discovery = operations.group_version_path(rows[0].group, rows[0].version)
-        return [discovery, *(item for row in rows for item in resource_paths(row))]
+        discovery = operations.build_group_version_path_item(rows[0].group, rows[0].version)
+        return [discovery, *(item for row in rows for item in build_resource_path_items(row))]
 
     def _hash_document_inputs(self, path: str) -> str:
         """Hashes a document's inputs, so that the index can be served without building the documents."""
@@ -216,9 +224,9 @@ class OpenAPI:
         for part in (path, self._version, self._texts().source):
             digest.update(msgspec.json.encode(part))
         for row in self._resources_for_path(path):
-            digest.update(row.fingerprint)
+            digest.update(row.openapi_fingerprint)
         return digest.hexdigest().upper()
 
 
-def _document_with_etag(body: bytes) -> Document:
-    return Document(body, sha512(body).hexdigest().upper())
+def _document_with_etag(body: bytes) -> EncodedOpenAPIDocument:
+    return EncodedOpenAPIDocument(body, sha512(body).hexdigest().upper())

@@ -30,12 +30,12 @@ class ExtensionServerDocument(msgspec.Struct, frozen=True):
     etag: str
 
     @property
-    def hash(self) -> str:
+    def etag_sha512(self) -> str:
         return sha512(self.etag.encode()).hexdigest().upper()
 
     def as_v3(self) -> bytes:
         """Returns the document converted to OpenAPI v3."""
-        part = extract_group_versions([self]).get(
+        part = split_openapi_by_group_version([self]).get(
             (self.group, self.version), {"paths": {}, "definitions": {}}
         )
         info = {"title": "Kubernetes", "version": self.version}
@@ -49,7 +49,7 @@ class _Swagger(msgspec.Struct, frozen=True):
     """Parameters that several operations share."""
 
 
-def extract_group_versions(
+def split_openapi_by_group_version(
     documents: Iterable[ExtensionServerDocument],
 ) -> dict[tuple[str, str], dict[str, Any]]:
     """Extracts the paths and definitions of each group version, skipping malformed documents."""
@@ -58,7 +58,7 @@ def extract_group_versions(
         try:
             enforce_body_limits(document.body)
             whole = msgspec.json.decode(document.body, type=ensure_decoder(_Swagger))
-            part = _extract_paths(whole, f"/apis/{document.group}/{document.version}/")
+            part = _extract_paths_and_definitions(whole, f"/apis/{document.group}/{document.version}/")
             gnostic.encode(part)  # check that it can be encoded for older clients
         except (
             ApiError,
@@ -75,7 +75,7 @@ def extract_group_versions(
     return found
 
 
-def _extract_paths(whole: _Swagger, prefix: str) -> dict[str, Any]:
+def _extract_paths_and_definitions(whole: _Swagger, prefix: str) -> dict[str, Any]:
     """Returns the paths that begin with ``prefix``, and the definitions that they reference."""
     paths = {
         path: _inline_shared_parameters(item, whole.parameters)
@@ -95,14 +95,14 @@ def _extract_paths(whole: _Swagger, prefix: str) -> dict[str, Any]:
 def _inline_shared_parameters(item: Mapping[str, Any], shared: Mapping[str, Any]) -> dict[str, Any]:
     """Returns a path item with references to shared parameters inlined, including in its operations."""
 
-    def resolve_parameters(part: Mapping[str, Any]) -> dict[str, Any]:
+    def inline_parameter_refs(part: Mapping[str, Any]) -> dict[str, Any]:
         given = part.get("parameters", ())
         own = [shared[each["$ref"].removeprefix(_PARAMETER)] if "$ref" in each else each for each in given]
         return {**part, "parameters": own} if own else dict(part)
 
     return {
-        key: resolve_parameters(part) if isinstance(part, Mapping) else part
-        for key, part in resolve_parameters(item).items()
+        key: inline_parameter_refs(part) if isinstance(part, Mapping) else part
+        for key, part in inline_parameter_refs(item).items()
     }
 
 
@@ -118,8 +118,10 @@ def _iter_refs(tree: Any) -> Iterator[str]:
             yield from _iter_refs(value)
 
 
-def merge_into_document(document: dict[str, Any], part: Mapping[str, Any]) -> None:
-    """Merges a result of ``extract_group_versions`` into a document. Definitions whose names conflict are renamed."""
+def merge_group_version_documents(document: dict[str, Any], part: Mapping[str, Any]) -> None:
+    """Merges a result of ``split_openapi_by_group_version`` into a document. Definitions whose names conflict
+    are renamed.
+    """
     definitions, names = document["definitions"], {}
     for name, definition in part["definitions"].items():
         if name in definitions and not name.startswith(_MACHINERY) and definitions[name] != definition:

@@ -227,7 +227,7 @@ def _encode_security_definitions(field: int, trees: Any) -> bytes:
     return encode_bytes_field(field, b"".join(keys))
 
 
-def _encode_security(field: int, trees: Any) -> bytes:
+def _encode_security_requirements(field: int, trees: Any) -> bytes:
     requirements = (
         b"".join(_encode_map_entry(1, name, _encode_strings(1, scopes)) for name, scopes in tree.items())
         for tree in trees
@@ -240,7 +240,7 @@ _DOCUMENT: Final[MessageFields] = {
     "info": (2, _encode_info),
     "paths": (8, _encode_paths),
     "definitions": (9, _encode_named_schemas),
-    "security": (12, _encode_security),
+    "security": (12, _encode_security_requirements),
     "securityDefinitions": (13, _encode_security_definitions),
 }
 

@@ -8,11 +8,11 @@ from msgspec import Struct
 from kube.api import schema
 from kube.api.json_schema.builder import PATCH, VERSION_INFO, TypeKey
 from kube.api.json_schema.names import (
+    capitalize_first_letter,
     custom_definition_name,
     operation_id_group,
     operation_tag,
     package_of,
-    upper_first,
 )
 from kube.api.resources import GroupInfo, Resource, Subresource
 
@@ -142,7 +142,7 @@ def resource_schema_keys(row: Resource) -> tuple[SchemaKey, SchemaKey]:
     return name, f"{name}List"
 
 
-def option_parameters(package: str, kind: str) -> tuple[Parameter, ...]:
+def query_parameters_for_options_type(package: str, kind: str) -> tuple[Parameter, ...]:
     """Returns the query parameters for the fields of an options type such as PodExecOptions, skipping
     non-scalar fields such as timestamps.
     """
@@ -175,7 +175,7 @@ class _ResourcePathBuilder:
             yield PathItem(row.path("{namespace}"), self._path_parameters(), collection)
         verbs = [verb for verb in row.verbs if verb in ("get", "update", "patch", "delete")]
         if verbs:
-            operations = tuple(self._object_operation(verb) for verb in verbs)
+            operations = tuple(self._build_single_object_operation(verb) for verb in verbs)
             yield PathItem(row.path("{namespace}", "{name}"), self._path_parameters(self._name), operations)
         for subresource in row.subresources:
             yield from self._subresource_paths(subresource)
@@ -190,7 +190,7 @@ class _ResourcePathBuilder:
         if "list" in row.verbs:
             yield self._list_operation(f"list{self._group}{name}")
         if "create" in row.verbs:
-            yield self._object_operation("create")
+            yield self._build_single_object_operation("create")
         if "deletecollection" in row.verbs:
             yield Operation(
                 method="delete",
@@ -220,7 +220,7 @@ class _ResourcePathBuilder:
             responses=((200, self._list),),
         )
 
-    def _object_operation(self, verb: str) -> Operation:
+    def _build_single_object_operation(self, verb: str) -> Operation:
         row = self._row
         returned = self._item if verb != "delete" or row.returns_deleted else _STATUS
         return self._operation_for_verb(
@@ -270,7 +270,7 @@ class _ResourcePathBuilder:
     def _subresource_paths(self, subresource: Subresource) -> Iterator[PathItem]:
         row = self._row
         path = row.path("{namespace}", "{name}", subresource.name)
-        if subresource.is_connection:
+        if subresource.is_connect_subresource:
             yield from self._connect_paths(subresource, path)
             return
         if subresource.options:
@@ -285,7 +285,7 @@ class _ResourcePathBuilder:
         if (subresource.group, subresource.version, subresource.kind) != row.gvk:
             key = (package, subresource.kind)
         kind = (subresource.group, subresource.version, subresource.kind)
-        suffix = self._operation_id_suffix(subresource)
+        suffix = self._build_operation_id_suffix(subresource)
         operations = tuple(
             self._operation_for_verb(
                 verb,
@@ -299,19 +299,19 @@ class _ResourcePathBuilder:
         )
         yield PathItem(path, self._path_parameters(self._name), operations)
 
-    def _operation_id_suffix(self, subresource: Subresource) -> str:
-        return f"{self._scope}{self._row.kind}{upper_first(subresource.name)}"
+    def _build_operation_id_suffix(self, subresource: Subresource) -> str:
+        return f"{self._scope}{self._row.kind}{capitalize_first_letter(subresource.name)}"
 
     def _build_get_operation_with_options(self, subresource: Subresource) -> Operation:
         package = package_of(subresource.module)
         return Operation(
             method="get",
-            id=f"read{self._group}{self._operation_id_suffix(subresource)}",
+            id=f"read{self._group}{self._build_operation_id_suffix(subresource)}",
             tag=self._tag,
             description=f"Read {subresource.name} of a {self._row.kind}.",
             action="get",
             kind=(subresource.group, subresource.version, subresource.kind),
-            parameters=option_parameters(package, subresource.options),
+            parameters=query_parameters_for_options_type(package, subresource.options),
             consumes=ANY_TYPES,
             produces=LOG_TYPES,
             responses=((200, TEXT),),
@@ -319,13 +319,13 @@ class _ResourcePathBuilder:
 
     def _connect_paths(self, subresource: Subresource, path: str) -> Iterator[PathItem]:
         package = package_of(subresource.module)
-        parameters = option_parameters(package, subresource.kind)
+        parameters = query_parameters_for_options_type(package, subresource.kind)
 
-        def connect_operations(suffix: str) -> tuple[Operation, ...]:
+        def build_connect_operations(suffix: str) -> tuple[Operation, ...]:
             return tuple(
                 Operation(
                     method=method.lower(),
-                    id=f"connect{self._group}{method.capitalize()}{self._operation_id_suffix(subresource)}{suffix}",
+                    id=f"connect{self._group}{method.capitalize()}{self._build_operation_id_suffix(subresource)}{suffix}",
                     tag=self._tag,
                     description=f"Connect {method} requests to {subresource.name} of a {self._row.kind}.",
                     action="connect",
@@ -338,13 +338,13 @@ class _ResourcePathBuilder:
             )
 
         shared = (*self._path_parameters(self._name, pretty=False), *parameters)
-        yield PathItem(path, shared, connect_operations(""))
+        yield PathItem(path, shared, build_connect_operations(""))
         if subresource.takes_path:
             rest = Parameter("path", "path", "string", "Path at the backend.")
-            yield PathItem(f"{path}/{{path}}", (*shared, rest), connect_operations("WithPath"))
+            yield PathItem(f"{path}/{{path}}", (*shared, rest), build_connect_operations("WithPath"))
 
 
-def resource_paths(row: Resource) -> tuple[PathItem, ...]:
+def build_resource_path_items(row: Resource) -> tuple[PathItem, ...]:
     return tuple(_ResourcePathBuilder(row).build_paths())
 
 
@@ -362,7 +362,7 @@ def _build_read_only_path_item(
     return PathItem(path, (), (operation,))
 
 
-def group_version_path(group: str, version: str) -> PathItem:
+def build_group_version_path_item(group: str, version: str) -> PathItem:
     """Returns the OpenAPI path item for a group version's discovery endpoint."""
     path = f"/apis/{group}/{version}/" if group else f"/api/{version}/"
     return _build_read_only_path_item(
@@ -374,7 +374,7 @@ def group_version_path(group: str, version: str) -> PathItem:
     )
 
 
-def group_path(group: GroupInfo) -> PathItem:
+def build_group_path_item(group: GroupInfo) -> PathItem:
     """Returns the OpenAPI path item for a group's discovery endpoint, which is ``/api/`` for the core group."""
     if not group.name:
         return _build_read_only_path_item(
@@ -389,13 +389,13 @@ def group_path(group: GroupInfo) -> PathItem:
     )
 
 
-def groups_path() -> PathItem:
+def build_api_groups_path_item() -> PathItem:
     return _build_read_only_path_item(
         "/apis/", "getAPIVersions", "apis", "Get the groups.", ("meta/v1", "APIGroupList")
     )
 
 
-def version_path() -> PathItem:
+def build_version_path_item() -> PathItem:
     return _build_read_only_path_item(
         "/version/", "getCodeVersion", "version", "Get the version of the server.", VERSION_INFO
     )

@@ -2,7 +2,7 @@
 
 from typing import Any, Final
 
-from kube.api.helpers.nodes import addresses, roles
+from kube.api.helpers.nodes import get_node_addresses_of_type, get_node_roles
 from kube.api.printers.columns import (
     AGE,
     NAME,
@@ -10,19 +10,19 @@ from kube.api.printers.columns import (
     UNKNOWN,
     Cell,
     Printers,
-    column,
+    build_column,
+    build_time_column,
     format_time_since,
-    make_printer,
-    optional_field,
+    make_optional_field_formatter,
+    make_table_printer,
     printer_with_name_and_age,
-    time_column,
 )
 from kube.api.types import core_v1 as v1
 from kube.api.types.resource_v1 import ResourceClaim
 from kube.apimachinery.meta.accessor import find_condition
 
 
-def _node_status(obj: v1.Node) -> str:
+def _format_node_status(obj: v1.Node) -> str:
     ready = find_condition(obj.status.conditions, "Ready")
     status = "Unknown" if ready is None else "Ready" if ready.status == "True" else "NotReady"
     return f"{status},SchedulingDisabled" if obj.spec.unschedulable else status
@@ -38,7 +38,7 @@ def _first_seen(obj: v1.Event, now: float) -> str:
     return format_time_since(obj.first_timestamp or obj.event_time, now)
 
 
-def _last_seen(obj: v1.Event, now: float) -> str:
+def _format_event_last_seen(obj: v1.Event, now: float) -> str:
     if obj.series is not None:
         return format_time_since(obj.series.last_observed_time, now)
     return format_time_since(obj.last_timestamp, now) if obj.last_timestamp else _first_seen(obj, now)
@@ -82,37 +82,41 @@ def _resource_claim_state(obj: ResourceClaim) -> str:
 
 
 PRINTERS: Final[Printers] = {
-    ("", "Node"): make_printer(
+    ("", "Node"): make_table_printer(
         NAME,
-        column("Status", "Whether the node is ready, and closed to new pods.", _node_status),
-        column("Roles", "What the node's labels say it is for.", lambda obj: ",".join(roles(obj)) or NONE),
+        build_column("Status", "Whether the node is ready, and closed to new pods.", _format_node_status),
+        build_column(
+            "Roles",
+            "What the node's labels say it is for.",
+            lambda obj: ",".join(get_node_roles(obj)) or NONE,
+        ),
         AGE,
-        column("Version", "Version of the node's kubelet.", "status.node_info.kubelet_version"),
-        column(
+        build_column("Version", "Version of the node's kubelet.", "status.node_info.kubelet_version"),
+        build_column(
             "Internal-IP",
             "First address inside the cluster.",
-            lambda obj: next(iter(addresses(obj, "InternalIP")), NONE),
+            lambda obj: next(iter(get_node_addresses_of_type(obj, "InternalIP")), NONE),
             wide=True,
         ),
-        column(
+        build_column(
             "External-IP",
             "First address reachable from outside.",
-            lambda obj: next(iter(addresses(obj, "ExternalIP")), NONE),
+            lambda obj: next(iter(get_node_addresses_of_type(obj, "ExternalIP")), NONE),
             wide=True,
         ),
-        column(
+        build_column(
             "OS-Image",
             "Name of the operating system.",
             lambda obj: obj.status.node_info.os_image or UNKNOWN,
             wide=True,
         ),
-        column(
+        build_column(
             "Kernel-Version",
             "Version of the kernel, and the architecture.",
             _format_kernel_version,
             wide=True,
         ),
-        column(
+        build_column(
             "Container-Runtime",
             "Name and version of the container runtime.",
             lambda obj: obj.status.node_info.container_runtime_version or UNKNOWN,
@@ -120,76 +124,86 @@ PRINTERS: Final[Printers] = {
         ),
     ),
     ("", "Namespace"): printer_with_name_and_age(
-        column("Status", "Active, or Terminating while its content is deleted.", "status.phase")
+        build_column("Status", "Active, or Terminating while its content is deleted.", "status.phase")
     ),
     ("", "ConfigMap"): printer_with_name_and_age(
-        column("Data", "Number of entries.", lambda obj: len(obj.data) + len(obj.binary_data))
+        build_column("Data", "Number of entries.", lambda obj: len(obj.data) + len(obj.binary_data))
     ),
     ("", "Secret"): printer_with_name_and_age(
-        column("Type", "What the secret is for.", "type"),
-        column("Data", "Number of entries.", lambda obj: len(obj.data)),
+        build_column("Type", "What the secret is for.", "type"),
+        build_column("Data", "Number of entries.", lambda obj: len(obj.data)),
     ),
-    ("", "Event"): make_printer(
-        time_column("Last Seen", "Time since the event was last seen.", _last_seen),
-        column("Type", "Normal or Warning.", "type"),
-        column("Reason", "Why it happened, in one word.", "reason"),
-        column("Object", "What it happened to.", _format_involved_object),
-        column(
+    ("", "Event"): make_table_printer(
+        build_time_column("Last Seen", "Time since the event was last seen.", _format_event_last_seen),
+        build_column("Type", "Normal or Warning.", "type"),
+        build_column("Reason", "Why it happened, in one word.", "reason"),
+        build_column("Object", "What it happened to.", _format_involved_object),
+        build_column(
             "Subobject", "The part of the object, as a field path.", "involved_object.field_path", wide=True
         ),
-        column("Source", "Who reports it, and from where.", _format_event_source, wide=True),
-        column("Message", "What happened.", lambda obj: obj.message.strip()),
-        time_column("First Seen", "Time since the event was first seen.", _first_seen, wide=True),
-        column(
+        build_column("Source", "Who reports it, and from where.", _format_event_source, wide=True),
+        build_column("Message", "What happened.", lambda obj: obj.message.strip()),
+        build_time_column("First Seen", "Time since the event was first seen.", _first_seen, wide=True),
+        build_column(
             "Count",
             "How often it was seen.",
             lambda obj: obj.count or 1 if obj.series is None else obj.series.count,
             wide=True,
         ),
-        column("Name", "Name of the event.", "metadata.name", format_="name", wide=True),
+        build_column("Name", "Name of the event.", "metadata.name", format_="name", wide=True),
     ),
-    ("", "ComponentStatus"): make_printer(
+    ("", "ComponentStatus"): make_table_printer(
         NAME,
-        column("Status", "Healthy or not.", _make_health_formatter("status", "Unknown")),
-        column("Message", "What the component answers.", _make_health_formatter("message")),
-        column("Error", "What is wrong.", _make_health_formatter("error")),
+        build_column("Status", "Healthy or not.", _make_health_formatter("status", "Unknown")),
+        build_column("Message", "What the component answers.", _make_health_formatter("message")),
+        build_column("Error", "What is wrong.", _make_health_formatter("error")),
     ),
     ("", "ResourceQuota"): printer_with_name_and_age(
-        column(
+        build_column(
             "Request",
             "Use and limit of what pods request and of object counts.",
             lambda obj: _format_quota_usage(obj, limits=False),
         ),
-        column("Limit", "Use and limit of pods' limits.", lambda obj: _format_quota_usage(obj, limits=True)),
+        build_column(
+            "Limit", "Use and limit of pods' limits.", lambda obj: _format_quota_usage(obj, limits=True)
+        ),
     ),
     ("coordination.k8s.io", "Lease"): printer_with_name_and_age(
-        column("Holder", "Who holds the lease.", optional_field("spec.holder_identity", ""))
+        build_column(
+            "Holder", "Who holds the lease.", make_optional_field_formatter("spec.holder_identity", "")
+        )
     ),
     ("node.k8s.io", "RuntimeClass"): printer_with_name_and_age(
-        column("Handler", "The runtime's configuration.", "handler")
+        build_column("Handler", "The runtime's configuration.", "handler")
     ),
-    ("scheduling.k8s.io", "PriorityClass"): make_printer(
+    ("scheduling.k8s.io", "PriorityClass"): make_table_printer(
         NAME,
-        column("Value", "The priority that pods of the class get.", "value", "integer"),
-        column("Global-Default", "Whether pods without a class get this one.", "global_default", "boolean"),
+        build_column("Value", "The priority that pods of the class get.", "value", "integer"),
+        build_column(
+            "Global-Default", "Whether pods without a class get this one.", "global_default", "boolean"
+        ),
         AGE,
-        column(
-            "PreemptionPolicy", "Whether its pods may evict others.", optional_field("preemption_policy", "")
+        build_column(
+            "PreemptionPolicy",
+            "Whether its pods may evict others.",
+            make_optional_field_formatter("preemption_policy", ""),
         ),
     ),
     ("resource.k8s.io", "ResourceClaim"): printer_with_name_and_age(
-        column("State", "Pending, allocated, reserved or deleted.", _resource_claim_state)
+        build_column("State", "Pending, allocated, reserved or deleted.", _resource_claim_state)
     ),
     ("resource.k8s.io", "ResourceSlice"): printer_with_name_and_age(
-        column("Node", "The node that has the devices.", optional_field("spec.node_name", "")),
-        column("Driver", "The driver that manages them.", "spec.driver"),
-        column("Pool", "The pool that they belong to.", "spec.pool.name"),
+        build_column(
+            "Node", "The node that has the devices.", make_optional_field_formatter("spec.node_name", "")
+        ),
+        build_column("Driver", "The driver that manages them.", "spec.driver"),
+        build_column("Pool", "The pool that they belong to.", "spec.pool.name"),
     ),
     ("resource.k8s.io", "DeviceTaintRule"): printer_with_name_and_age(
-        column("Key", "Key of the taint.", "spec.taint.key"),
-        column("Value", "Value of the taint.", "spec.taint.value"),
-        column("Effect", "What the taint does to pods that do not tolerate it.", "spec.taint.effect"),
-        time_column(
+        build_column("Key", "Key of the taint.", "spec.taint.key"),
+        build_column("Value", "Value of the taint.", "spec.taint.value"),
+        build_column("Effect", "What the taint does to pods that do not tolerate it.", "spec.taint.effect"),
+        build_time_column(
             "TimeAdded",
             "Time since the devices were tainted.",
             lambda obj, now: format_time_since(added, now) if (added := obj.spec.taint.time_added) else "",

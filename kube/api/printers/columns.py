@@ -27,7 +27,7 @@ def _no_conditions(_: Any) -> tuple[TableRowCondition, ...]:
     return ()
 
 
-class Printer(Struct, frozen=True):
+class TablePrinter(Struct, frozen=True):
     """The table columns of a kind, and the functions that compute their cells.
 
     ``cells`` takes an object in its storage version and the current Unix time, and returns one cell per
@@ -40,7 +40,7 @@ class Printer(Struct, frozen=True):
     cells: Callable[[Any, float], Cells]
     conditions: Callable[[Any], tuple[TableRowCondition, ...]] = _no_conditions
     order: Callable[[Any], tuple[int, str]] | None = None
-    of_list: "Callable[[Iterable[Any]], Printer] | None" = None
+    of_list: "Callable[[Iterable[Any]], TablePrinter] | None" = None
 
 
 class Column(Struct, frozen=True):
@@ -49,11 +49,11 @@ class Column(Struct, frozen=True):
     """Computes the cell from the object and the current Unix time."""
 
 
-Printers = Mapping[tuple[str, str], Printer]
+Printers = Mapping[tuple[str, str], TablePrinter]
 """Printers by group and kind."""
 
 
-def column_definition(
+def build_column_definition(
     name: str, description: str, type_: str = "string", *, format_: str = "", wide: bool = False
 ) -> TableColumnDefinition:
     """Returns a column definition. A ``wide`` column is only shown with ``-o wide``."""
@@ -62,13 +62,13 @@ def column_definition(
     )
 
 
-def time_column(
+def build_time_column(
     name: str, description: str, cell: Callable[[Any, float], Cell], *, wide: bool = False
 ) -> Column:
-    return Column(column_definition(name, description, wide=wide), cell)
+    return Column(build_column_definition(name, description, wide=wide), cell)
 
 
-def column(
+def build_column(
     name: str,
     description: str,
     value: str | Callable[[Any], Cell],
@@ -79,33 +79,35 @@ def column(
 ) -> Column:
     """Returns a column whose cells come from ``value``, a dotted attribute path or a function of the object."""
     read = attrgetter(value) if isinstance(value, str) else value
-    described = column_definition(name, description, type_, format_=format_, wide=wide)
+    described = build_column_definition(name, description, type_, format_=format_, wide=wide)
     return Column(described, lambda obj, _: read(obj))
 
 
-def optional_field(path: str, absent: str = UNSET) -> Callable[[Any], str]:
+def make_optional_field_formatter(path: str, absent: str = UNSET) -> Callable[[Any], str]:
     """Returns a function that formats the attribute at ``path``, or returns ``absent`` if it is None."""
     read = attrgetter(path)
 
-    def format_cell(obj: Any) -> str:
+    def format_optional_cell(obj: Any) -> str:
         found = read(obj)
         return absent if found is None else str(found)
 
-    return format_cell
+    return format_optional_cell
 
 
-def make_printer(*columns: Column, order: Callable[[Any], tuple[int, str]] | None = None) -> Printer:
+def make_table_printer(
+    *columns: Column, order: Callable[[Any], tuple[int, str]] | None = None
+) -> TablePrinter:
     functions = tuple(column.cell for column in columns)
 
-    def compute_cells(obj: Any, now: float) -> Cells:
+    def compute_table_cells(obj: Any, now: float) -> Cells:
         return tuple(cell(obj, now) for cell in functions)
 
-    return Printer(tuple(column.definition for column in columns), compute_cells, order=order)
+    return TablePrinter(tuple(column.definition for column in columns), compute_table_cells, order=order)
 
 
-def printer_with_name_and_age(*columns: Column) -> Printer:
+def printer_with_name_and_age(*columns: Column) -> TablePrinter:
     """Returns a printer with these columns between Name and Age."""
-    return make_printer(NAME, *columns, AGE)
+    return make_table_printer(NAME, *columns, AGE)
 
 
 def format_time_since(moment: Time | MicroTime | None, now: float) -> str:
@@ -130,30 +132,30 @@ def format_truncated_list(texts: Iterable[str]) -> str:
 
 
 _NAME: Final = "Name of the object, unique for its kind within its namespace."
-NAME: Final = column("Name", _NAME, "metadata.name", format_="name")
-PLAIN_NAME: Final = column("Name", _NAME, "metadata.name")
+NAME: Final = build_column("Name", _NAME, "metadata.name", format_="name")
+PLAIN_NAME: Final = build_column("Name", _NAME, "metadata.name")
 """A Name column without the usual ``name`` format."""
 
 
 def name_column_with_default_marker(*annotations: str) -> Column:
     """Returns a Name column that appends "(default)" if one of the annotations is "true"."""
 
-    def format_cell(obj: HasMetadata) -> str:
+    def format_name_cell(obj: HasMetadata) -> str:
         marked = any(obj.metadata.annotations.get(annotation) == "true" for annotation in annotations)
         return f"{obj.metadata.name} (default)" if marked else obj.metadata.name
 
-    return column("Name", _NAME, format_cell, format_="name")
+    return build_column("Name", _NAME, format_name_cell, format_="name")
 
 
-AGE: Final = time_column("Age", "Time since the object was created.", format_age)
-CREATED_AT: Final = column(
+AGE: Final = build_time_column("Age", "Time since the object was created.", format_age)
+CREATED_AT: Final = build_column(
     "Created At",
     "Moment when the object was created.",
     lambda obj: obj.metadata.creation_timestamp or UNKNOWN,
     "date",
 )
 
-DEFAULT: Final = make_printer(NAME, CREATED_AT)
+DEFAULT: Final = make_table_printer(NAME, CREATED_AT)
 """The fallback printer for kinds that have no specific printer."""
 
-NAME_AND_AGE: Final = make_printer(NAME, AGE)
+NAME_AND_AGE: Final = make_table_printer(NAME, AGE)

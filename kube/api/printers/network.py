@@ -9,12 +9,12 @@ from kube.api.printers.columns import (
     NAME,
     NONE,
     Printers,
-    column,
+    build_column,
     format_labels,
     format_truncated_list,
-    make_printer,
+    make_optional_field_formatter,
+    make_table_printer,
     name_column_with_default_marker,
-    optional_field,
     printer_with_name_and_age,
 )
 from kube.api.types import networking_v1
@@ -97,22 +97,22 @@ def _format_parent_ref(obj: networking_v1.IPAddress) -> str:
 
 
 PRINTERS: Final[Printers] = {
-    ("", "Service"): make_printer(
+    ("", "Service"): make_table_printer(
         NAME,
-        column("Type", "How the service is exposed.", "spec.type"),
-        column(
+        build_column("Type", "How the service is exposed.", "spec.type"),
+        build_column(
             "Cluster-IP",
             "First virtual address inside the cluster.",
             lambda obj: next(iter(obj.spec.cluster_ips), NONE),
         ),
-        column("External-IP", "Addresses from outside.", _format_external_ips),
-        column(
+        build_column("External-IP", "Addresses from outside.", _format_external_ips),
+        build_column(
             "Port(s)",
             "Port, node port if any, and protocol.",
             lambda obj: ",".join(map(_format_service_port, obj.spec.ports)) or NONE,
         ),
         AGE,
-        column(
+        build_column(
             "Selector",
             "Selects the pods that belong to the object.",
             lambda obj: format_labels(obj.spec.selector),
@@ -120,16 +120,16 @@ PRINTERS: Final[Printers] = {
         ),
     ),
     ("", "Endpoints"): printer_with_name_and_age(
-        column("Endpoints", "Ready addresses with their ports.", _format_endpoints)
+        build_column("Endpoints", "Ready addresses with their ports.", _format_endpoints)
     ),
     ("discovery.k8s.io", "EndpointSlice"): printer_with_name_and_age(
-        column("AddressType", "IPv4, IPv6 or FQDN.", "address_type"),
-        column(
+        build_column("AddressType", "IPv4, IPv6 or FQDN.", "address_type"),
+        build_column(
             "Ports",
             "The ports of every endpoint.",
             lambda obj: format_truncated_list(map(_format_endpoint_port, obj.ports)),
         ),
-        column(
+        build_column(
             "Endpoints",
             "Addresses, ready or not.",
             lambda obj: format_truncated_list(
@@ -138,36 +138,38 @@ PRINTERS: Final[Printers] = {
         ),
     ),
     ("networking.k8s.io", "Ingress"): printer_with_name_and_age(
-        column(
-            "Class", "The IngressClass that implements it.", optional_field("spec.ingress_class_name", NONE)
+        build_column(
+            "Class",
+            "The IngressClass that implements it.",
+            make_optional_field_formatter("spec.ingress_class_name", NONE),
         ),
-        column("Hosts", "Host names that the rules match.", _format_hosts),
-        column(
+        build_column("Hosts", "Host names that the rules match.", _format_hosts),
+        build_column(
             "Address",
             "Addresses of the load balancer.",
             lambda obj: _format_load_balancer_ingress(
                 (each.ip, each.hostname) for each in obj.status.load_balancer.ingress
             ),
         ),
-        column("Ports", "Ports that are open.", lambda obj: "80, 443" if obj.spec.tls else "80"),
+        build_column("Ports", "Ports that are open.", lambda obj: "80, 443" if obj.spec.tls else "80"),
     ),
-    ("networking.k8s.io", "IngressClass"): make_printer(
+    ("networking.k8s.io", "IngressClass"): make_table_printer(
         name_column_with_default_marker(*DEFAULT_INGRESS_CLASS),
-        column("Controller", "Who implements ingresses of the class.", "spec.controller"),
-        column("Parameters", "The object with its further settings.", _format_class_parameters),
+        build_column("Controller", "Who implements ingresses of the class.", "spec.controller"),
+        build_column("Parameters", "The object with its further settings.", _format_class_parameters),
         AGE,
     ),
     ("networking.k8s.io", "NetworkPolicy"): printer_with_name_and_age(
-        column(
+        build_column(
             "Pod-Selector",
             "The pods that it rules.",
             lambda obj: format_label_selector(obj.spec.pod_selector),
         )
     ),
     ("networking.k8s.io", "ServiceCIDR"): printer_with_name_and_age(
-        column("CIDRs", "Ranges of service addresses.", lambda obj: ",".join(obj.spec.cidrs))
+        build_column("CIDRs", "Ranges of service addresses.", lambda obj: ",".join(obj.spec.cidrs))
     ),
-    ("networking.k8s.io", "IPAddress"): make_printer(
-        NAME, column("ParentRef", "The object that has the address.", _format_parent_ref)
+    ("networking.k8s.io", "IPAddress"): make_table_printer(
+        NAME, build_column("ParentRef", "The object that has the address.", _format_parent_ref)
     ),
 }

@@ -9,8 +9,8 @@ from kube.api.printers.columns import (
     NAME,
     NONE,
     Cells,
-    Printer,
-    column_definition,
+    TablePrinter,
+    build_column_definition,
     format_age,
     format_time_since,
 )
@@ -81,7 +81,7 @@ class _PodSummary:
         initializing = self._process_init_containers(sidecars, sidecar_restarts)
         if not initializing or has_condition(pod.status.conditions, "Initialized"):
             self.restarts = sidecar_restarts
-            self._process_containers()
+            self._summarize_container_statuses()
         self._apply_deletion_status()
 
     def _process_init_containers(self, sidecars: set[str], sidecar_restarts: _RestartCounter) -> bool:
@@ -110,7 +110,7 @@ class _PodSummary:
             return state.waiting.reason
         return f"{index}/{len(self.pod.spec.init_containers)}"
 
-    def _process_containers(self) -> None:
+    def _summarize_container_statuses(self) -> None:
         running = False
         failure = ""
         for status in reversed(self.pod.status.container_statuses):
@@ -148,7 +148,7 @@ def _format_readiness_gates(pod: v1.Pod) -> str:
     return f"{holding}/{len(gates)}"
 
 
-def _pod_cells(pod: v1.Pod, now: float) -> Cells:
+def _pod_table_cells(pod: v1.Pod, now: float) -> Cells:
     summary = _PodSummary(pod)
     ips = pod.status.pod_ips
     return (
@@ -169,21 +169,21 @@ def _row_conditions(pod: v1.Pod) -> tuple[TableRowCondition, ...]:
     return (finished,) if finished else ()
 
 
-POD: Final = Printer(
+POD: Final = TablePrinter(
     (
         NAME.definition,
-        column_definition("Ready", "How many of the pod's containers are ready."),
-        column_definition("Status", "The phase, or what keeps the pod from it."),
-        column_definition("Restarts", "How often containers of the pod were restarted, and when last."),
+        build_column_definition("Ready", "How many of the pod's containers are ready."),
+        build_column_definition("Status", "The phase, or what keeps the pod from it."),
+        build_column_definition("Restarts", "How often containers of the pod were restarted, and when last."),
         AGE.definition,
-        column_definition("IP", "The pod's first address.", wide=True),
-        column_definition("Node", "The node that the pod is bound to.", wide=True),
-        column_definition("Nominated Node", "The node that preemption is making room on.", wide=True),
-        column_definition(
+        build_column_definition("IP", "The pod's first address.", wide=True),
+        build_column_definition("Node", "The node that the pod is bound to.", wide=True),
+        build_column_definition("Nominated Node", "The node that preemption is making room on.", wide=True),
+        build_column_definition(
             "Readiness Gates", "How many of the additional conditions for readiness hold.", wide=True
         ),
     ),
-    _pod_cells,
+    _pod_table_cells,
     _row_conditions,
 )
 """The pod printer. It computes all cells together, in one pass over the containers."""

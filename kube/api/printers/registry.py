@@ -4,7 +4,7 @@ from functools import cache
 from importlib import import_module
 from typing import Final
 
-from kube.api.printers.columns import DEFAULT, NAME_AND_AGE, Printer, Printers
+from kube.api.printers.columns import DEFAULT, NAME_AND_AGE, Printers, TablePrinter
 from kube.api.printers.pods import POD
 
 MODULES: Final = ("cluster", "extension", "network", "storage", "workloads")
@@ -29,6 +29,6 @@ def load_printers() -> Printers:
     return every
 
 
-def printer_for(group: str, kind: str) -> Printer:
+def printer_for(group: str, kind: str) -> TablePrinter:
     """The printer of a kind, or the default printer."""
     return load_printers().get((group, kind), DEFAULT)

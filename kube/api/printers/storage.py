@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.default_class import DEFAULT_STORAGE_CLASS, default_class
+from kube.api.helpers.default_class import DEFAULT_STORAGE_CLASS, find_default_class_name
 from kube.api.helpers.volumes import STORAGE_CLASS
 from kube.api.printers.columns import (
     AGE,
@@ -13,11 +13,11 @@ from kube.api.printers.columns import (
     NONE,
     PLAIN_NAME,
     UNSET,
-    Printer,
     Printers,
-    column,
-    make_printer,
-    optional_field,
+    TablePrinter,
+    build_column,
+    make_optional_field_formatter,
+    make_table_printer,
     printer_with_name_and_age,
 )
 from kube.api.types.storagemigration_v1 import StorageVersionMigration
@@ -34,7 +34,7 @@ def _format_access_modes(modes: Collection[str]) -> str:
     return ",".join(short for mode, short in _ACCESS_MODES if mode in modes)
 
 
-def _blank_unless_bound(value: Callable[[Any], str]) -> Callable[[Any], str]:
+def _blank_cell_unless_pvc_bound(value: Callable[[Any], str]) -> Callable[[Any], str]:
     """Wraps a cell function so that it returns an empty string for an unbound PVC."""
     return lambda obj: value(obj) if obj.spec.volume_name else ""
 
@@ -53,119 +53,129 @@ def _migration_status(obj: StorageVersionMigration) -> str:
 _CAPACITY: Final = ("Capacity", "Size of the volume.")
 _MODES: Final = ("Access Modes", "How the volume may be mounted.")
 _CLASSES: Final = (
-    column(
+    build_column(
         "StorageClass",
         "Class of the volume.",
         lambda obj: obj.metadata.annotations.get(STORAGE_CLASS, obj.spec.storage_class_name or ""),
     ),
-    column(
+    build_column(
         "VolumeAttributesClass",
         "Class of the attributes that can be changed.",
-        optional_field("spec.volume_attributes_class_name"),
+        make_optional_field_formatter("spec.volume_attributes_class_name"),
     ),
 )
-_STATUS: Final = column(
+_STATUS: Final = build_column(
     "Status",
     "The phase.",
     lambda obj: "Terminating" if obj.metadata.deletion_timestamp else obj.status.phase,
 )
-_VOLUME_MODE: Final = column(
-    "VolumeMode", "Filesystem or Block.", optional_field("spec.volume_mode"), wide=True
+_VOLUME_MODE: Final = build_column(
+    "VolumeMode", "Filesystem or Block.", make_optional_field_formatter("spec.volume_mode"), wide=True
 )
 
 _STORAGE_CLASS_COLUMNS: Final = (
-    column("Provisioner", "The program that makes volumes of the class.", "provisioner"),
-    column(
+    build_column("Provisioner", "The program that makes volumes of the class.", "provisioner"),
+    build_column(
         "ReclaimPolicy",
         "What happens to a volume when its claim is deleted.",
-        optional_field("reclaim_policy", "Delete"),
+        make_optional_field_formatter("reclaim_policy", "Delete"),
     ),
-    column(
+    build_column(
         "VolumeBindingMode",
         "Whether a volume is made at once or for the first pod.",
-        optional_field("volume_binding_mode", "Immediate"),
+        make_optional_field_formatter("volume_binding_mode", "Immediate"),
     ),
-    column("AllowVolumeExpansion", "Whether claims may grow.", lambda obj: bool(obj.allow_volume_expansion)),
+    build_column(
+        "AllowVolumeExpansion", "Whether claims may grow.", lambda obj: bool(obj.allow_volume_expansion)
+    ),
     AGE,
 )
 
 
-def _storage_class_list_printer(classes: Iterable[Any]) -> Printer:
+def _storage_class_list_printer(classes: Iterable[Any]) -> TablePrinter:
     """Returns a printer that marks only the effective default StorageClass, even if several have the annotation."""
-    default = default_class((each.metadata for each in classes), DEFAULT_STORAGE_CLASS)
+    default = find_default_class_name((each.metadata for each in classes), DEFAULT_STORAGE_CLASS)
 
     def format_name(obj: Any, _: float) -> str:
         return f"{default} (default)" if obj.metadata.name == default else str(obj.metadata.name)
 
-    return make_printer(replace(NAME, cell=format_name), *_STORAGE_CLASS_COLUMNS)
+    return make_table_printer(replace(NAME, cell=format_name), *_STORAGE_CLASS_COLUMNS)
 
 
 PRINTERS: Final[Printers] = {
-    ("", "PersistentVolume"): make_printer(
+    ("", "PersistentVolume"): make_table_printer(
         NAME,
-        column(*_CAPACITY, lambda obj: obj.spec.capacity.get("storage", "0")),
-        column(*_MODES, lambda obj: _format_access_modes(obj.spec.access_modes)),
-        column(
+        build_column(*_CAPACITY, lambda obj: obj.spec.capacity.get("storage", "0")),
+        build_column(*_MODES, lambda obj: _format_access_modes(obj.spec.access_modes)),
+        build_column(
             "Reclaim Policy",
             "What happens to the volume when its claim is deleted.",
             "spec.persistent_volume_reclaim_policy",
         ),
         _STATUS,
-        column(
+        build_column(
             "Claim",
             "Namespace and name of the claim that is bound to it.",
             lambda obj: f"{claim.namespace}/{claim.name}" if (claim := obj.spec.claim_ref) else "",
         ),
         *_CLASSES,
-        column("Reason", "Why the phase is Failed.", "status.reason"),
+        build_column("Reason", "Why the phase is Failed.", "status.reason"),
         AGE,
         _VOLUME_MODE,
     ),
-    ("", "PersistentVolumeClaim"): make_printer(
+    ("", "PersistentVolumeClaim"): make_table_printer(
         NAME,
         _STATUS,
-        column("Volume", "The volume that is bound to it.", "spec.volume_name"),
-        column(*_CAPACITY, _blank_unless_bound(lambda obj: obj.status.capacity.get("storage", "0"))),
-        column(*_MODES, _blank_unless_bound(lambda obj: _format_access_modes(obj.status.access_modes))),
+        build_column("Volume", "The volume that is bound to it.", "spec.volume_name"),
+        build_column(
+            *_CAPACITY, _blank_cell_unless_pvc_bound(lambda obj: obj.status.capacity.get("storage", "0"))
+        ),
+        build_column(
+            *_MODES, _blank_cell_unless_pvc_bound(lambda obj: _format_access_modes(obj.status.access_modes))
+        ),
         *_CLASSES,
         AGE,
         _VOLUME_MODE,
     ),
     ("storage.k8s.io", "StorageClass"): replace(
-        make_printer(NAME, *_STORAGE_CLASS_COLUMNS), of_list=_storage_class_list_printer
+        make_table_printer(NAME, *_STORAGE_CLASS_COLUMNS), of_list=_storage_class_list_printer
     ),
     ("storage.k8s.io", "VolumeAttributesClass"): printer_with_name_and_age(
-        column("DriverName", "The CSI driver that is meant.", "driver_name")
+        build_column("DriverName", "The CSI driver that is meant.", "driver_name")
     ),
     ("storage.k8s.io", "VolumeAttachment"): printer_with_name_and_age(
-        column("Attacher", "The driver that attaches.", "spec.attacher", format_="name"),
-        column("PV", "The volume.", optional_field("spec.source.persistent_volume_name", "")),
-        column("Node", "The node that it is attached to.", "spec.node_name"),
-        column("Attached", "Whether it is attached.", "status.attached", "boolean"),
+        build_column("Attacher", "The driver that attaches.", "spec.attacher", format_="name"),
+        build_column(
+            "PV", "The volume.", make_optional_field_formatter("spec.source.persistent_volume_name", "")
+        ),
+        build_column("Node", "The node that it is attached to.", "spec.node_name"),
+        build_column("Attached", "Whether it is attached.", "status.attached", "boolean"),
     ),
     ("storage.k8s.io", "CSINode"): printer_with_name_and_age(
-        column("Drivers", "Number of CSI drivers on the node.", lambda obj: len(obj.spec.drivers), "integer")
+        build_column(
+            "Drivers", "Number of CSI drivers on the node.", lambda obj: len(obj.spec.drivers), "integer"
+        )
     ),
     ("storage.k8s.io", "CSIDriver"): printer_with_name_and_age(
-        column(
+        build_column(
             "AttachRequired",
             "Whether volumes are attached before they are mounted.",
             lambda obj: obj.spec.attach_required is not False,
             "boolean",
         ),
-        column(
+        build_column(
             "PodInfoOnMount",
             "Whether the driver gets information about the pod.",
             lambda obj: bool(obj.spec.pod_info_on_mount),
             "boolean",
         ),
-        column(
+        build_column(
             "StorageCapacity",
             "Whether the scheduler looks at the capacity left.",
             lambda obj: bool(obj.spec.storage_capacity),
             "boolean",
         ),
-        column(
+        build_column(
             "TokenRequests",
             "Audiences of the service account tokens that the driver gets.",
             lambda obj: (
@@ -174,21 +184,21 @@ PRINTERS: Final[Printers] = {
                 else UNSET
             ),
         ),
-        column(
+        build_column(
             "RequiresRepublish",
             "Whether mounts are renewed again and again.",
             lambda obj: bool(obj.spec.requires_republish),
             "boolean",
         ),
-        column(
+        build_column(
             "Modes",
             "Persistent, Ephemeral or both.",
             lambda obj: ",".join(obj.spec.volume_lifecycle_modes) or NONE,
         ),
     ),
-    ("storagemigration.k8s.io", "StorageVersionMigration"): make_printer(
+    ("storagemigration.k8s.io", "StorageVersionMigration"): make_table_printer(
         PLAIN_NAME,
-        column("Resource", "The resource whose objects are rewritten.", _format_migrated_resource),
-        column("Status", "Running, Succeeded or Failed.", _migration_status),
+        build_column("Resource", "The resource whose objects are rewritten.", _format_migrated_resource),
+        build_column("Status", "Running, Succeeded or Failed.", _migration_status),
     ),
 }

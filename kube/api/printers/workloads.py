@@ -11,13 +11,13 @@ from kube.api.printers.columns import (
     PLAIN_NAME,
     Column,
     Printers,
-    column,
+    build_column,
+    build_time_column,
     format_labels,
     format_time_since,
-    make_printer,
-    optional_field,
+    make_optional_field_formatter,
+    make_table_printer,
     printer_with_name_and_age,
-    time_column,
 )
 from kube.api.printers.duration import human_duration
 from kube.api.types import apps_v1, autoscaling_v2
@@ -41,17 +41,20 @@ def _container_columns(template: Callable[[Any], Any], *, wide: bool = True) -> 
         return format_cell
 
     return (
-        column("Containers", "Names of the template's containers.", make_formatter("name"), wide=wide),
-        column("Images", "Images of the template's containers.", make_formatter("image"), wide=wide),
+        build_column("Containers", "Names of the template's containers.", make_formatter("name"), wide=wide),
+        build_column("Images", "Images of the template's containers.", make_formatter("image"), wide=wide),
     )
 
 
-def _selector_column(value: Callable[[Any], str]) -> Column:
-    return column("Selector", "Selects the pods that belong to the object.", value, wide=True)
+def _build_selector_column(value: Callable[[Any], str]) -> Column:
+    return build_column("Selector", "Selects the pods that belong to the object.", value, wide=True)
 
 
 _CONTAINERS: Final = _container_columns(attrgetter("spec.template"))
-_TEMPLATE: Final = (*_CONTAINERS, _selector_column(lambda obj: format_label_selector(obj.spec.selector)))
+_TEMPLATE: Final = (
+    *_CONTAINERS,
+    _build_selector_column(lambda obj: format_label_selector(obj.spec.selector)),
+)
 
 
 def _deployment_selector(obj: apps_v1.Deployment) -> str:
@@ -91,7 +94,7 @@ def _job_state(obj: Job) -> str:
     return "Running"
 
 
-def _job_completions(obj: Job) -> str:
+def _format_job_completions(obj: Job) -> str:
     if obj.spec.completions is not None:
         return f"{obj.status.succeeded}/{obj.spec.completions}"
     parallelism = obj.spec.parallelism or 0
@@ -158,45 +161,57 @@ def _format_metrics(obj: autoscaling_v2.HorizontalPodAutoscaler, limit: int = 2)
 
 
 _REPLICAS: Final = (
-    column("Desired", "Replicas that the spec asks for.", lambda obj: obj.spec.replicas or 0, "integer"),
-    column("Current", "Replicas that exist.", "status.replicas", "integer"),
-    column("Ready", "Replicas that are ready.", "status.ready_replicas", "integer"),
+    build_column(
+        "Desired", "Replicas that the spec asks for.", lambda obj: obj.spec.replicas or 0, "integer"
+    ),
+    build_column("Current", "Replicas that exist.", "status.replicas", "integer"),
+    build_column("Ready", "Replicas that are ready.", "status.ready_replicas", "integer"),
 )
-_READY: Final = column(
+_READY: Final = build_column(
     "Ready",
     "Ready replicas out of those asked for.",
     lambda obj: f"{obj.status.ready_replicas}/{obj.spec.replicas or 0}",
 )
 
 PRINTERS: Final[Printers] = {
-    ("apps", "Deployment"): make_printer(
+    ("apps", "Deployment"): make_table_printer(
         NAME,
         _READY,
-        column("Up-to-date", "Replicas of the current template.", "status.updated_replicas"),
-        column("Available", "Replicas that have been ready for long enough.", "status.available_replicas"),
+        build_column("Up-to-date", "Replicas of the current template.", "status.updated_replicas"),
+        build_column(
+            "Available", "Replicas that have been ready for long enough.", "status.available_replicas"
+        ),
         AGE,
         *_CONTAINERS,
-        _selector_column(_deployment_selector),
+        _build_selector_column(_deployment_selector),
     ),
-    ("apps", "ReplicaSet"): make_printer(NAME, *_REPLICAS, AGE, *_TEMPLATE),
-    ("", "ReplicationController"): make_printer(
-        NAME, *_REPLICAS, AGE, *_CONTAINERS, _selector_column(lambda obj: format_labels(obj.spec.selector))
-    ),
-    ("apps", "DaemonSet"): make_printer(
+    ("apps", "ReplicaSet"): make_table_printer(NAME, *_REPLICAS, AGE, *_TEMPLATE),
+    ("", "ReplicationController"): make_table_printer(
         NAME,
-        column("Desired", "Nodes that should run the daemon.", "status.desired_number_scheduled", "integer"),
-        column("Current", "Nodes that run it and should.", "status.current_number_scheduled", "integer"),
-        column("Ready", "Nodes whose daemon is ready.", "status.number_ready", "integer"),
-        column(
+        *_REPLICAS,
+        AGE,
+        *_CONTAINERS,
+        _build_selector_column(lambda obj: format_labels(obj.spec.selector)),
+    ),
+    ("apps", "DaemonSet"): make_table_printer(
+        NAME,
+        build_column(
+            "Desired", "Nodes that should run the daemon.", "status.desired_number_scheduled", "integer"
+        ),
+        build_column(
+            "Current", "Nodes that run it and should.", "status.current_number_scheduled", "integer"
+        ),
+        build_column("Ready", "Nodes whose daemon is ready.", "status.number_ready", "integer"),
+        build_column(
             "Up-to-date", "Nodes that run the current template.", "status.updated_number_scheduled", "integer"
         ),
-        column(
+        build_column(
             "Available",
             "Nodes whose daemon has been ready for long enough.",
             "status.number_available",
             "integer",
         ),
-        column(
+        build_column(
             "Node Selector",
             "Labels of the nodes that are meant.",
             lambda obj: format_labels(obj.spec.template.spec.node_selector),
@@ -204,26 +219,35 @@ PRINTERS: Final[Printers] = {
         AGE,
         *_TEMPLATE,
     ),
-    ("apps", "StatefulSet"): make_printer(NAME, _READY, AGE, *_CONTAINERS),
+    ("apps", "StatefulSet"): make_table_printer(NAME, _READY, AGE, *_CONTAINERS),
     ("apps", "ControllerRevision"): printer_with_name_and_age(
-        column("Controller", "The owner of the revision.", _format_revision_owner),
-        column("Revision", "Its number in the history.", "revision"),
+        build_column("Controller", "The owner of the revision.", _format_revision_owner),
+        build_column("Revision", "Its number in the history.", "revision"),
     ),
-    ("batch", "Job"): make_printer(
+    ("batch", "Job"): make_table_printer(
         NAME,
-        column("Status", "What the conditions add up to.", _job_state),
-        column("Completions", "Pods that succeeded out of those asked for.", _job_completions),
-        time_column("Duration", "How long the job has run, or ran.", _job_duration),
+        build_column("Status", "What the conditions add up to.", _job_state),
+        build_column("Completions", "Pods that succeeded out of those asked for.", _format_job_completions),
+        build_time_column("Duration", "How long the job has run, or ran.", _job_duration),
         AGE,
         *_TEMPLATE,
     ),
-    ("batch", "CronJob"): make_printer(
+    ("batch", "CronJob"): make_table_printer(
         NAME,
-        column("Schedule", "When jobs are started, in cron's notation.", "spec.schedule"),
-        column("Timezone", "The zone that the schedule is read in.", optional_field("spec.time_zone", NONE)),
-        column("Suspend", "Whether no further jobs are started.", optional_field("spec.suspend"), "boolean"),
-        column("Active", "Jobs that are running.", lambda obj: len(obj.status.active), "integer"),
-        time_column(
+        build_column("Schedule", "When jobs are started, in cron's notation.", "spec.schedule"),
+        build_column(
+            "Timezone",
+            "The zone that the schedule is read in.",
+            make_optional_field_formatter("spec.time_zone", NONE),
+        ),
+        build_column(
+            "Suspend",
+            "Whether no further jobs are started.",
+            make_optional_field_formatter("spec.suspend"),
+            "boolean",
+        ),
+        build_column("Active", "Jobs that are running.", lambda obj: len(obj.status.active), "integer"),
+        build_time_column(
             "Last Schedule",
             "Time since a job was last due.",
             lambda obj, now: (
@@ -232,43 +256,49 @@ PRINTERS: Final[Printers] = {
         ),
         AGE,
         *_container_columns(attrgetter("spec.job_template.spec.template")),
-        _selector_column(lambda obj: format_label_selector(obj.spec.job_template.spec.selector)),
+        _build_selector_column(lambda obj: format_label_selector(obj.spec.job_template.spec.selector)),
     ),
-    ("", "PodTemplate"): make_printer(
+    ("", "PodTemplate"): make_table_printer(
         NAME,
         *_container_columns(attrgetter("template"), wide=False),
-        column(
+        build_column(
             "Pod Labels",
             "Labels that pods of the template get.",
             lambda obj: format_labels(obj.template.metadata.labels),
         ),
     ),
     ("policy", "PodDisruptionBudget"): printer_with_name_and_age(
-        column(
-            "Min Available", "Pods that must stay available.", optional_field("spec.min_available", "N/A")
+        build_column(
+            "Min Available",
+            "Pods that must stay available.",
+            make_optional_field_formatter("spec.min_available", "N/A"),
         ),
-        column(
-            "Max Unavailable", "Pods that may be unavailable.", optional_field("spec.max_unavailable", "N/A")
+        build_column(
+            "Max Unavailable",
+            "Pods that may be unavailable.",
+            make_optional_field_formatter("spec.max_unavailable", "N/A"),
         ),
-        column(
+        build_column(
             "Allowed Disruptions", "Pods that may be evicted now.", "status.disruptions_allowed", "integer"
         ),
     ),
-    ("autoscaling", "Scale"): make_printer(
+    ("autoscaling", "Scale"): make_table_printer(
         PLAIN_NAME,
-        column("Desired", "Replicas asked for.", "spec.replicas", "integer"),
-        column("Available", "Replicas seen.", "status.replicas", "integer"),
+        build_column("Desired", "Replicas asked for.", "spec.replicas", "integer"),
+        build_column("Available", "Replicas seen.", "status.replicas", "integer"),
         AGE,
     ),
     ("autoscaling", "HorizontalPodAutoscaler"): printer_with_name_and_age(
-        column(
+        build_column(
             "Reference",
             "The object that is scaled.",
             lambda obj: f"{obj.spec.scale_target_ref.kind}/{obj.spec.scale_target_ref.name}",
         ),
-        column("Targets", "The metrics that decide, each as current and target.", _format_metrics),
-        column("MinPods", "Lower limit of replicas.", optional_field("spec.min_replicas")),
-        column("MaxPods", "Upper limit of replicas.", "spec.max_replicas"),
-        column("Replicas", "Replicas as last seen.", "status.current_replicas"),
+        build_column("Targets", "The metrics that decide, each as current and target.", _format_metrics),
+        build_column(
+            "MinPods", "Lower limit of replicas.", make_optional_field_formatter("spec.min_replicas")
+        ),
+        build_column("MaxPods", "Upper limit of replicas.", "spec.max_replicas"),
+        build_column("Replicas", "Replicas as last seen.", "status.current_replicas"),
     ),
 }

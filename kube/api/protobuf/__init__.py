@@ -8,20 +8,20 @@ An object is four magic bytes followed by a `runtime.Unknown` that wraps its mes
 from kube.api.protobuf.decoder import to_json as protobuf_to_json
 from kube.api.protobuf.encoder import (
     encode_list_item,
+    encode_list_prefix_and_suffix,
     encode_message,
     encode_watch_event,
     json_to_protobuf,
-    list_prefix_and_suffix,
     wrap_in_envelope,
 )
 from kube.api.protobuf.messages import supports_protobuf
 
 __all__ = [
     "encode_list_item",
+    "encode_list_prefix_and_suffix",
     "encode_message",
     "encode_watch_event",
     "json_to_protobuf",
-    "list_prefix_and_suffix",
     "protobuf_to_json",
     "supports_protobuf",
     "wrap_in_envelope",

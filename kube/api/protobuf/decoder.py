@@ -11,11 +11,11 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.api.protobuf.messages import MAGIC, message_type
+from kube.api.protobuf.messages import MAGIC, go_type_for_kind
 from kube.api.schema import Field, GoType, protobuf_fields
 from kube.apimachinery.json.body_limits import MAX_VALUES, too_many_values_error
 from kube.apimachinery.serializer import DecodeError
-from kube.apimachinery.time import format_duration, from_seconds, micro_from_seconds
+from kube.apimachinery.time import format_duration, micro_from_seconds, time_from_unix_seconds
 from kube.base.wire.protowire import Value, WireError, decode_varint, iter_fields, to_signed
 
 _MAX_DEPTH: Final = 100
@@ -67,7 +67,7 @@ def _decode_object(data: bytes, walk: _DecodeState) -> dict[str, Any]:
             kind = _expect_bytes(names.get(2, b"")).decode()
         elif number == 2:
             raw = _expect_bytes(value)
-    package, name = message_type(api_version, kind)
+    package, name = go_type_for_kind(api_version, kind)
     if not protobuf_fields(package, name):
         raise DecodeError(f'no kind "{kind}" is registered for version "{api_version}"')
     return {"kind": kind, "apiVersion": api_version, **_decode_message(raw, package, name, walk)}
@@ -179,7 +179,7 @@ def _decoder_for_type(kind: GoType) -> _Reader:
 
 def _decode_time(value: Value, _: _DecodeState) -> str | None:
     seconds = dict(iter_fields(_expect_bytes(value)))
-    return from_seconds(_expect_int(seconds.get(1, 0))) if seconds else None
+    return time_from_unix_seconds(_expect_int(seconds.get(1, 0))) if seconds else None
 
 
 def _decode_micro_time(value: Value, _: _DecodeState) -> str | None:
@@ -244,14 +244,14 @@ def _decode_schema(value: Value, walk: _DecodeState) -> dict[str, Any]:
     return _decode_message(_expect_bytes(value), *_PROPS, walk)
 
 
-def _decode_single_schema(parts: list[tuple[int, Value]], walk: _DecodeState) -> Any:
+def _decode_nested_json_schema(parts: list[tuple[int, Value]], walk: _DecodeState) -> Any:
     return next((_decode_schema(part, walk) for number, part in parts if number == 1), None)
 
 
 def _decode_schema_or_array(value: bytes, walk: _DecodeState) -> Any:
     parts = list(iter_fields(value))
     several = [_decode_schema(part, walk) for number, part in parts if number == 2]
-    return several or _decode_single_schema(parts, walk)
+    return several or _decode_nested_json_schema(parts, walk)
 
 
 def _decode_schema_or_bool(value: bytes, walk: _DecodeState) -> Any:
@@ -262,7 +262,7 @@ def _decode_schema_or_bool(value: bytes, walk: _DecodeState) -> Any:
 def _decode_schema_or_strings(value: bytes, walk: _DecodeState) -> Any:
     parts = list(iter_fields(value))
     names = [_expect_bytes(part).decode() for number, part in parts if number == 2]
-    return names or _decode_single_schema(parts, walk)
+    return names or _decode_nested_json_schema(parts, walk)
 
 
 _SPECIAL: Final[dict[tuple[str, str], Callable[[bytes, _DecodeState], Any]]] = {

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from kube.api.protobuf.generator import ENCODERS, LATIN_1
 from kube.api.protobuf.messages import MAGIC, struct_class_for_kind
-from kube.apimachinery.json.text import parse
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.serializer import decode
 from kube.base.cache import memoize
 from kube.base.wire.protowire import BYTES, encode_bytes_field, encode_string_field, encode_varint, field_tag
@@ -38,7 +38,7 @@ def encode_list_item(raw: bytes) -> bytes:
     return b"\x12%b%b" % (encode_varint(len(raw)), raw)
 
 
-def list_prefix_and_suffix(head: bytes, size: int) -> tuple[bytes, bytes]:
+def encode_list_prefix_and_suffix(head: bytes, size: int) -> tuple[bytes, bytes]:
     """Returns the bytes that precede and follow a list's items. ``head`` is the JSON of the empty list, and
     ``size`` the total size of the items.
     """
@@ -66,6 +66,6 @@ def _watch_event_prefix(type_: str) -> bytes:
 
 
 def _json_to_message(data: bytes) -> tuple[str, str, bytes]:
-    tree = parse(data)
+    tree = parse_json(data)
     api_version, kind = tree["apiVersion"], tree["kind"]
     return api_version, kind, encode_message(decode(struct_class_for_kind(api_version, kind), data))

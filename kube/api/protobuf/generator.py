@@ -18,7 +18,7 @@ from datetime import UTC, datetime, timedelta
 from struct import pack
 from typing import Any, Final
 
-from kube.api.protobuf.messages import package_of
+from kube.api.protobuf.messages import go_package_of_struct
 from kube.api.schema import Field, GoType, protobuf_fields
 from kube.apimachinery.time import ZERO_TIME, duration_nanoseconds
 from kube.base.cache import memoize, memoize_recent_calls
@@ -44,14 +44,17 @@ class _VarintCache(dict[int, str]):
         return text
 
 
-class _EncoderCache(dict[type[Any], Encoder]):
+class _ProtobufEncoderCache(dict[type[Any], Encoder]):
     """Maps types to their encoders. Each encoder is generated on first use, because types can be recursive
     and most types are never encoded.
     """
 
     def __missing__(self, cls: type[Any]) -> Encoder:
         attributes = dict(zip(cls.__struct_encode_fields__, cls.__struct_fields__, strict=True))
-        lines = [*_generate_message_code("out", package_of(cls), cls.__name__, attributes), "return out"]
+        lines = [
+            *_generate_message_code("out", go_package_of_struct(cls), cls.__name__, attributes),
+            "return out",
+        ]
         source = "\n".join(("def encode(obj):", *_indent_lines(lines)))
         scope: dict[str, Any] = {
             "V": _V,
@@ -225,4 +228,4 @@ _SPECIAL: Final[Mapping[str, Encoder]] = {
     "JSONSchemaPropsOrBool": _encode_schema_or_bool,
     "JSONSchemaPropsOrStringArray": _encode_schema_or_strings,
 }
-ENCODERS: Final = _EncoderCache()
+ENCODERS: Final = _ProtobufEncoderCache()

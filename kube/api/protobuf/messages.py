@@ -16,7 +16,7 @@ _META_KINDS: Final = frozenset({"Status", "APIVersions", "APIGroupList", "APIGro
 """Kinds with apiVersion v1 whose types are not in the core group's package."""
 
 
-def message_type(api_version: str, kind: str) -> tuple[str, str]:
+def go_type_for_kind(api_version: str, kind: str) -> tuple[str, str]:
     """Returns the package and name under which ``fields.tsv`` lists a kind's Go type."""
     group, slash, version = api_version.partition("/")
     group, version = (group, version) if slash else ("", group)
@@ -27,13 +27,13 @@ def message_type(api_version: str, kind: str) -> tuple[str, str]:
 
 def struct_class_for_kind(api_version: str, kind: str) -> type[Any]:
     """Returns the Struct class for a kind that supports protobuf."""
-    package, name = message_type(api_version, kind)
+    package, name = go_type_for_kind(api_version, kind)
     module = _META if package == "meta/v1" else f"kube.api.types.{package.replace('/', '_')}"
     found: type[Any] = getattr(import_module(module), name)
     return found
 
 
-def package_of(cls: type[Any]) -> str:
+def go_package_of_struct(cls: type[Any]) -> str:
     """Returns the package under which ``fields.tsv`` lists a Struct class."""
     module = cls.__module__
     return "meta/v1" if module == _META else "/".join(module.rpartition(".")[2].rsplit("_", 1))
@@ -42,4 +42,4 @@ def package_of(cls: type[Any]) -> str:
 @memoize(1024)
 def supports_protobuf(api_version: str, kind: str) -> bool:
     """Returns whether the kind can be encoded as protobuf. Custom resources can't."""
-    return bool(protobuf_fields(*message_type(api_version, kind)))
+    return bool(protobuf_fields(*go_type_for_kind(api_version, kind)))

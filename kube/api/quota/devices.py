@@ -14,7 +14,7 @@ from kube.api.helpers.resource_names import (
     EXTENDED_RESOURCE_CLAIM_ANNOTATION,
     REQUESTS_PREFIX,
 )
-from kube.api.helpers.resources import Amounts, add_amounts, max_amounts
+from kube.api.helpers.resources import Amounts, add_amounts, raise_amounts_to_max
 from kube.apimachinery.meta.accessor import controller_of, is_controlled_by
 
 if TYPE_CHECKING:
@@ -37,13 +37,13 @@ class ExtendedResourceInfo(Struct, frozen=True):
 
     def quota_names(self) -> set[str]:
         """Returns the quota resource names (``requests.*``) under which devices count as extended resources."""
-        return {name for pair in self.resources.items() for name in _quota_names(*pair)}
+        return {name for pair in self.resources.items() for name in _device_quota_resource_names(*pair)}
 
 
 UNKNOWN: Final = ExtendedResourceInfo()
 
 
-def _quota_names(device_class: str, resource: str) -> tuple[str, ...]:
+def _device_quota_resource_names(device_class: str, resource: str) -> tuple[str, ...]:
     own = f"{REQUESTS_PREFIX}{DEVICE_CLASS_PREFIX}{device_class}"
     return (own, REQUESTS_PREFIX + resource) if resource else (own,)
 
@@ -52,7 +52,7 @@ def extended_resources_by_class(classes: Iterable["DeviceClass"]) -> dict[str, s
     return {each.metadata.name: each.spec.extended_resource_name or "" for each in classes}
 
 
-def device_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -> Amounts:
+def device_quota_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -> Amounts:
     """Returns the maximum number of devices that the ResourceClaim can be allocated, by quota resource name."""
     used: Amounts = {}
     for request in claim.spec.devices.requests:
@@ -60,19 +60,19 @@ def device_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -> Amou
         most: Amounts = {}
         for each in wanted:
             count = _MAX_DEVICES_PER_CLAIM if each.allocation_mode == "All" else each.count
-            max_amounts(most, {f"{each.device_class_name}{DEVICES}": count * _ONE})
+            raise_amounts_to_max(most, {f"{each.device_class_name}{DEVICES}": count * _ONE})
         add_amounts(used, most)
     more: Amounts = {}
     for device_class, resource in extended.resources.items():
         if devices := used.get(device_class + DEVICES):
-            add_amounts(more, dict.fromkeys(_quota_names(device_class, resource), devices))
+            add_amounts(more, dict.fromkeys(_device_quota_resource_names(device_class, resource), devices))
     for name, value in more.items():
         if (left := value - extended.charged.get(name, 0)) > 0:
             used[name] = left
     return used
 
 
-def extended_claim_pod_name(claim: "ResourceClaim") -> str:
+def get_extended_claim_owner_pod_name(claim: "ResourceClaim") -> str:
     """Returns the name of the pod whose extended resources this ResourceClaim was created for, or an empty string."""
     if claim.metadata.annotations.get(EXTENDED_RESOURCE_CLAIM_ANNOTATION) != "true":
         return ""
@@ -92,7 +92,7 @@ def is_extended_claim_for_pod(claim: "ResourceClaim", pod: "Pod", others: Iterab
     return not any(
         is_controlled_by(each, pod) and _creation_order_key(each) < _creation_order_key(claim)
         for each in others
-        if extended_claim_pod_name(each)
+        if get_extended_claim_owner_pod_name(each)
     )
 
 

@@ -5,7 +5,7 @@ Source of the semantics: pkg/quota/v1/evaluator/core; the page "Resource Quotas"
 
 from typing import Any
 
-from kube.api.helpers.qos import BEST_EFFORT, pod_qos
+from kube.api.helpers.qos import BEST_EFFORT, get_pod_qos_class
 from kube.api.types import core_v1 as v1
 
 
@@ -23,15 +23,18 @@ def matches_scopes(quota: v1.ResourceQuota, obj: Any) -> bool:
 def _matches_scope_selector(selector: v1.ScopedResourceSelectorRequirement, obj: Any) -> bool:
     scope = selector.scope_name
     if isinstance(obj, v1.PersistentVolumeClaim) and scope == "VolumeAttributesClass":
-        return any(_matches_class(selector, name) for name in _volume_attributes_classes(obj) or ("",))
+        return any(
+            _matches_class_name_selector(selector, name)
+            for name in _volume_attributes_class_names(obj) or ("",)
+        )
     if not isinstance(obj, v1.Pod):
         return False
     if scope in ("Terminating", "NotTerminating"):
         return is_in_terminating_scope(obj) == (scope == "Terminating")
     if scope in ("BestEffort", "NotBestEffort"):
-        return (pod_qos(obj) == BEST_EFFORT) == (scope == "BestEffort")
+        return (get_pod_qos_class(obj) == BEST_EFFORT) == (scope == "BestEffort")
     if scope == "PriorityClass":
-        return _matches_class(selector, obj.spec.priority_class_name)
+        return _matches_class_name_selector(selector, obj.spec.priority_class_name)
     return scope == "CrossNamespacePodAffinity" and _has_cross_namespace_affinity(obj)
 
 
@@ -41,14 +44,14 @@ def is_in_terminating_scope(pod: v1.Pod) -> bool:
     return deadline is not None and deadline >= 0
 
 
-def _matches_class(selector: v1.ScopedResourceSelectorRequirement, name: str) -> bool:
+def _matches_class_name_selector(selector: v1.ScopedResourceSelectorRequirement, name: str) -> bool:
     operator = selector.operator
     if operator in ("Exists", "DoesNotExist"):
         return bool(name) == (operator == "Exists")
     return (bool(name) and name in selector.values) == (operator == "In")
 
 
-def _volume_attributes_classes(claim: v1.PersistentVolumeClaim) -> list[str]:
+def _volume_attributes_class_names(claim: v1.PersistentVolumeClaim) -> list[str]:
     """Returns the PVC's requested, current and target VolumeAttributesClass names."""
     status = claim.status
     changing = status.modify_volume_status

@@ -8,7 +8,12 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Any, Final, TypeVar
 
 from kube.api.helpers.pods import is_phase_terminal
-from kube.api.helpers.resource_names import DEVICE_CLASS_PREFIX, is_extended, is_huge_page, is_native
+from kube.api.helpers.resource_names import (
+    DEVICE_CLASS_PREFIX,
+    is_extended_resource_name,
+    is_huge_page_resource,
+    is_native_resource,
+)
 from kube.api.helpers.resources import (
     Amounts,
     add_amounts,
@@ -17,11 +22,11 @@ from kube.api.helpers.resources import (
     pod_requests,
     to_amounts,
 )
-from kube.api.helpers.volumes import pvc_storage_class
-from kube.api.quota.devices import DEVICES, UNKNOWN, ExtendedResourceInfo, device_usage
+from kube.api.helpers.volumes import get_pvc_storage_class_name
+from kube.api.quota.devices import DEVICES, UNKNOWN, ExtendedResourceInfo, device_quota_usage
 from kube.api.resources import Resource
 from kube.api.types import core_v1 as v1
-from kube.apimachinery.quantity import Format, Quantity, from_nano, quantity_format
+from kube.apimachinery.quantity import Quantity, QuantityFormat, from_nano, quantity_format
 from kube.apimachinery.time import to_seconds
 
 V = TypeVar("V")
@@ -58,7 +63,7 @@ def is_resource_claim(resource: Resource) -> bool:
     return (resource.plural, resource.group) == ("resourceclaims", "resource.k8s.io")
 
 
-def object_usage(
+def compute_object_quota_usage(
     resource: Resource, obj: Any, now: float, extended: ExtendedResourceInfo = UNKNOWN
 ) -> Amounts:
     """Returns an object's quota usage at the time ``now``, by quota resource name."""
@@ -68,11 +73,11 @@ def object_usage(
     if isinstance(obj, v1.Pod):
         add_amounts(used, pod_usage(obj, now))
     elif isinstance(obj, v1.Service):
-        add_amounts(used, _service_usage(obj))
+        add_amounts(used, _service_quota_usage(obj))
     elif isinstance(obj, v1.PersistentVolumeClaim):
         add_amounts(used, _pvc_usage(obj))
     elif is_resource_claim(resource):
-        add_amounts(used, device_usage(obj, extended))
+        add_amounts(used, device_quota_usage(obj, extended))
     return used
 
 
@@ -81,7 +86,7 @@ def pod_usage(pod: v1.Pod, now: float) -> Amounts:
     overdue = quota_release_time(pod)
     if is_phase_terminal(pod.status.phase) or (overdue is not None and now > overdue):
         return {}
-    return {"pods": ONE, **_key_by_quota_name(pod_requests(pod, use_status=True), pod_limits(pod))}
+    return {"pods": ONE, **_key_amounts_by_quota_name(pod_requests(pod, use_status=True), pod_limits(pod))}
 
 
 def quota_release_time(pod: v1.Pod) -> float | None:
@@ -101,13 +106,13 @@ def declared_quantities(obj: Any) -> Mapping[str, Quantity]:
             held.insert(0, obj.spec.resources)
         requests = {name: size for each in reversed(held) for name, size in each.requests.items()}
         limits = {name: size for each in reversed(held) for name, size in each.limits.items()}
-        return _key_by_quota_name(requests, limits)
+        return _key_amounts_by_quota_name(requests, limits)
     if isinstance(obj, v1.PersistentVolumeClaim) and (size := obj.spec.resources.requests.get("storage")):
         return dict.fromkeys(_storage_quota_names(obj), size)
     return {}
 
 
-def _key_by_quota_name(requests: Mapping[str, V], limits: Mapping[str, V]) -> dict[str, V]:
+def _key_amounts_by_quota_name(requests: Mapping[str, V], limits: Mapping[str, V]) -> dict[str, V]:
     used: dict[str, V] = {}
     for name in _COMPUTE:
         if name in requests:
@@ -115,14 +120,14 @@ def _key_by_quota_name(requests: Mapping[str, V], limits: Mapping[str, V]) -> di
         if name in limits:
             used[_LIMITS + name] = limits[name]
     for name, value in requests.items():
-        if is_huge_page(name):
+        if is_huge_page_resource(name):
             used[name] = used[_REQUESTS + name] = value
-        elif is_extended(name) or name.startswith(DEVICE_CLASS_PREFIX):
+        elif is_extended_resource_name(name) or name.startswith(DEVICE_CLASS_PREFIX):
             used[_REQUESTS + name] = value
     return used
 
 
-def _service_usage(service: v1.Service) -> Amounts:
+def _service_quota_usage(service: v1.Service) -> Amounts:
     spec = service.spec
     used: Amounts = {}
     if spec.type == "NodePort":
@@ -145,23 +150,23 @@ def _pvc_usage(claim: v1.PersistentVolumeClaim) -> Amounts:
         if (size := to_amounts(held).get("storage")) is not None
     ]
     used: Amounts = dict.fromkeys(_storage_quota_names(claim), max(sizes)) if sizes else {}
-    if storage_class := pvc_storage_class(claim):
+    if storage_class := get_pvc_storage_class_name(claim):
         used[f"{storage_class}{_CLASS_SUFFIX}persistentvolumeclaims"] = ONE
     return used
 
 
 def _storage_quota_names(claim: v1.PersistentVolumeClaim) -> tuple[str, ...]:
-    storage_class = pvc_storage_class(claim)
+    storage_class = get_pvc_storage_class_name(claim)
     own = (f"{storage_class}{_CLASS_SUFFIX}requests.storage",) if storage_class else ()
     return ("requests.storage", *own)
 
 
-def format_amounts(values: Amounts, like: Mapping[str, Quantity]) -> dict[str, Quantity]:
+def amounts_to_quantities(values: Amounts, like: Mapping[str, Quantity]) -> dict[str, Quantity]:
     """Converts amounts to quantities, using the suffix style of the matching entry in ``like``, or else
     decimal suffixes.
     """
     return {
-        name: from_nano(value, quantity_format(like[name]) if name in like else Format.DECIMAL_SI)
+        name: from_nano(value, quantity_format(like[name]) if name in like else QuantityFormat.DECIMAL_SI)
         for name, value in values.items()
     }
 
@@ -179,7 +184,7 @@ def matching_quota_names(
             or name.startswith(("hugepages-", "requests.hugepages-"))
             or (
                 name.startswith(_REQUESTS)
-                and (not is_native(name) or name.startswith(_REQUESTS + DEVICE_CLASS_PREFIX))
+                and (not is_native_resource(name) or name.startswith(_REQUESTS + DEVICE_CLASS_PREFIX))
                 and name != "requests.storage"
                 and _CLASS_SUFFIX not in name
             )
@@ -218,4 +223,4 @@ def describe_missing_resources(pod: v1.Pod, restricted: Iterable[str]) -> str:
 
 def _declared_quota_names(container: v1.Container) -> frozenset[str]:
     resources = container.resources
-    return frozenset(_key_by_quota_name(to_amounts(resources.requests), to_amounts(resources.limits)))
+    return frozenset(_key_amounts_by_quota_name(to_amounts(resources.requests), to_amounts(resources.limits)))

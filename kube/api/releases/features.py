@@ -55,7 +55,7 @@ def _read_release_table() -> Iterator[FeatureSpec]:
 CHANGES: Final = {change.name: change for change in _read_release_table()}
 
 
-class Features(frozenset[str]):
+class EnabledFeatureGates(frozenset[str]):
     """The set of enabled feature gates, plus the names of all releases up to the server's version."""
 
     __slots__ = ()
@@ -77,8 +77,10 @@ class Features(frozenset[str]):
 
 
 @cache
-def _default_features(version: str) -> Features:
-    return Features(name for name, change in CHANGES.items() if change.is_enabled_by_default(version))
+def _default_features(version: str) -> EnabledFeatureGates:
+    return EnabledFeatureGates(
+        name for name, change in CHANGES.items() if change.is_enabled_by_default(version)
+    )
 
 
 LATEST: Final = _default_features(KUBERNETES_VERSIONS[-1])
@@ -88,7 +90,7 @@ def resolve_features(
     version: str | None,
     gates: Mapping[str, bool] | None = None,
     runtime_config: Mapping[str, bool] | None = None,
-) -> Features:
+) -> EnabledFeatureGates:
     """Returns the features for a version such as ``1.34``, or the latest if None. Raises ValueError for an
     unsupported gate setting.
     """
@@ -110,7 +112,11 @@ def resolve_features(
                 f"PodGroups ({GANG_VERSION}, {GANG_GATES[0]}) need Kubernetes {LATEST.version} here"
             )
         chosen |= dict.fromkeys(GANG_GATES, True)
-    found = Features(name for name in CHANGES if chosen.get(name, name in defaults)) if chosen else defaults
+    found = (
+        EnabledFeatureGates(name for name in CHANGES if chosen.get(name, name in defaults))
+        if chosen
+        else defaults
+    )
     for name, is_on in (runtime_config or {}).items():
         if is_on and any(name in change.resources for change in found.disabled_features()):
             raise ValueError(f"Kubernetes {found.version} does not serve {name} with these feature gates")
@@ -140,7 +146,7 @@ def _validate_gate_setting(name: str, version: str, *, is_on: bool) -> None:
 
 
 @memoize(16)
-def unknown_fields(version: str) -> frozenset[str]:
+def fields_added_after_version(version: str) -> frozenset[str]:
     """Returns the API fields that were introduced after this version."""
     return frozenset(
         name
@@ -159,7 +165,7 @@ a function one release after adding it.
 """
 
 
-def unavailable_cel_functions(features: Features) -> tuple[str, ...]:
+def unavailable_cel_functions(features: EnabledFeatureGates) -> tuple[str, ...]:
     return tuple(
         name for release, names in _CEL_FUNCTIONS.items() if release not in features for name in names
     )

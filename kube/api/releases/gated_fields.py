@@ -9,9 +9,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api import schema
-from kube.api.releases.features import Features, unknown_fields
+from kube.api.releases.features import EnabledFeatureGates, fields_added_after_version
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.serializer import Decoded
+from kube.apimachinery.serializer import DecodeResult
 from kube.base.cache import memoize
 
 _IMAGE: Final = "core/v1.Volume.image"
@@ -53,7 +53,7 @@ def _build_field_tree(
     return known[key]
 
 
-def _generate_check_code(steps: tuple[_FieldNode, ...], depth: int) -> Iterator[str]:
+def _generate_gated_field_check_code(steps: tuple[_FieldNode, ...], depth: int) -> Iterator[str]:
     indent, value = " " * (depth + 1), f"v{depth + 1}"
     for step in steps:
         read = f"v{depth}.{step.attribute}"
@@ -66,12 +66,12 @@ def _generate_check_code(steps: tuple[_FieldNode, ...], depth: int) -> Iterator[
             yield f"{indent}for {value} in {read}{'.values()' if step.container == 'map' else ''}:"
         else:
             yield f"{indent}if ({value} := {read}) is not None:"
-        yield from _generate_check_code(step.inner, depth + 1)
+        yield from _generate_gated_field_check_code(step.inner, depth + 1)
 
 
-def _iter_leaves(steps: tuple[_FieldNode, ...]) -> Iterator[_FieldNode]:
+def _iter_leaf_field_nodes(steps: tuple[_FieldNode, ...]) -> Iterator[_FieldNode]:
     for step in steps:
-        yield from _iter_leaves(step.inner) if step.inner else (step,)
+        yield from _iter_leaf_field_nodes(step.inner) if step.inner else (step,)
 
 
 def _find_set_fields(obj: Any, steps: tuple[_FieldNode, ...], path: str) -> Iterator[tuple[str, str]]:
@@ -92,7 +92,7 @@ def _find_set_fields(obj: Any, steps: tuple[_FieldNode, ...], path: str) -> Iter
             yield from _find_set_fields(value, step.inner, at)
 
 
-def _drop_fields(obj: Any, steps: tuple[_FieldNode, ...], names: Collection[str]) -> Any:
+def _drop_gated_fields(obj: Any, steps: tuple[_FieldNode, ...], names: Collection[str]) -> Any:
     if _IMAGE in names and hasattr(obj, "ephemeral_containers"):
         obj = _without_image_volumes(obj)
     if _RESTART_POLICY in names and hasattr(obj, "ephemeral_containers"):
@@ -105,11 +105,11 @@ def _drop_fields(obj: Any, steps: tuple[_FieldNode, ...], names: Collection[str]
         if not step.inner:
             new = step.default if step.name in names else value
         elif step.container == "[]":
-            new = tuple(_drop_fields(each, step.inner, names) for each in value)
+            new = tuple(_drop_gated_fields(each, step.inner, names) for each in value)
         elif step.container:
-            new = {key: _drop_fields(each, step.inner, names) for key, each in value.items()}
+            new = {key: _drop_gated_fields(each, step.inner, names) for key, each in value.items()}
         else:
-            new = _drop_fields(value, step.inner, names)
+            new = _drop_gated_fields(value, step.inner, names)
         if new != value:
             is_emptied = step.attribute == "lifecycle" and new == new.__class__()
             changes[step.attribute] = None if is_emptied else new
@@ -149,8 +149,11 @@ class FieldMatcher:
         package = "/".join(kind.__module__.rpartition(".")[2].rsplit("_", 1))
         self._steps = _build_field_tree(package, kind.__name__, wanted, {})
         # This check runs on every write and rarely matches, so it is compiled into a single function.
-        scope: dict[str, Any] = {"defaults": {step.name: step.default for step in _iter_leaves(self._steps)}}
-        exec("\n".join(("def occur_in(v0):", *_generate_check_code(self._steps, 0), " return False")), scope)  # noqa: S102  # generated from fields.tsv
+        scope: dict[str, Any] = {
+            "defaults": {step.name: step.default for step in _iter_leaf_field_nodes(self._steps)}
+        }
+        lines = ("def occur_in(v0):", *_generate_gated_field_check_code(self._steps, 0), " return False")
+        exec("\n".join(lines), scope)  # noqa: S102  # generated from fields.tsv
         self.occur_in: Callable[[Any], bool] = scope["occur_in"]
 
     def find_paths(self, obj: Any) -> list[str]:
@@ -159,13 +162,13 @@ class FieldMatcher:
     def drop_from(self, obj: Any, old: Any = None) -> Any:
         """Returns ``obj`` without these fields, except for any that ``old`` already uses."""
         kept = () if old is None else {name for name, _ in _find_set_fields(old, self._steps, "")}
-        return _drop_fields(
+        return _drop_gated_fields(
             obj, self._steps, {name for name, _ in _find_set_fields(obj, self._steps, "")}.difference(kept)
         )
 
 
 @memoize(512)
-def disabled_field_matcher(kind: type, features: Features) -> FieldMatcher:
+def disabled_field_matcher(kind: type, features: EnabledFeatureGates) -> FieldMatcher:
     names = {name for change in features.disabled_features() for name in change.fields}
     # 1.33 rejects the field instead of dropping it.
     if "1.34" in features and "ContainerRestartRules" not in features:
@@ -176,13 +179,13 @@ def disabled_field_matcher(kind: type, features: Features) -> FieldMatcher:
 @cache
 def unknown_field_matcher(kind: type, version: str) -> FieldMatcher:
     """Returns a matcher for the fields that don't exist in this Kubernetes version."""
-    return FieldMatcher(kind, unknown_fields(version))
+    return FieldMatcher(kind, fields_added_after_version(version))
 
 
-def drop_fields_unknown_to_version(version: str, decoded: Decoded[Any]) -> Decoded[Any]:
+def drop_fields_unknown_to_version(version: str, decoded: DecodeResult[Any]) -> DecodeResult[Any]:
     """Drops the fields that this Kubernetes version lacks from a decoded built-in object, and reports them as
     unknown.
     """
     fields = unknown_field_matcher(decoded.object.__class__, version)
     problems = (f"unknown field {quote(path)}" for path in fields.find_paths(decoded.object))
-    return Decoded(fields.drop_from(decoded.object), (*decoded.problems, *problems))
+    return DecodeResult(fields.drop_from(decoded.object), (*decoded.problems, *problems))

@@ -9,10 +9,10 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.releases.features import Features
+from kube.api.releases.features import EnabledFeatureGates
 from kube.apimachinery import names
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.field import aggregate
+from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause
 
@@ -67,7 +67,7 @@ _VALUE: Final = re.compile(
 )
 
 
-def warnings_for_version(warnings: list[str], features: Features) -> list[str]:
+def adapt_warnings_to_version(warnings: list[str], features: EnabledFeatureGates) -> list[str]:
     later = [part for release, part in _WARNINGS if release not in features]
     kept = [text for text in warnings if not any(part in text for part in later)]
     if "1.36" in features:
@@ -78,7 +78,7 @@ def warnings_for_version(warnings: list[str], features: Features) -> list[str]:
     ]
 
 
-def reword_error_for_version(error: ApiError, features: Features, *, is_custom: bool) -> ApiError:
+def reword_error_for_version(error: ApiError, features: EnabledFeatureGates, *, is_custom: bool) -> ApiError:
     """Rewrites a validation error in the wording of the server's version. Other errors, including webhook
     errors, are unchanged.
     """
@@ -99,10 +99,10 @@ def reword_error_for_version(error: ApiError, features: Features, *, is_custom: 
 
 
 def _join_causes(causes: tuple[StatusCause, ...]) -> str:
-    return aggregate(f"{cause.field}: {cause.message}" for cause in causes)
+    return aggregate_error_messages(f"{cause.field}: {cause.message}" for cause in causes)
 
 
-def _reword_cause(cause: StatusCause, features: Features, *, is_custom: bool) -> StatusCause:
+def _reword_cause(cause: StatusCause, features: EnabledFeatureGates, *, is_custom: bool) -> StatusCause:
     text = given = f"{cause.field}: {cause.message}"
     for release, pattern, before in _ERRORS:
         # Reword only the metadata errors of a custom resource, because its other messages come from its CRD.

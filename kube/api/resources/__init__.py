@@ -6,11 +6,18 @@ entry, ``builtin`` lists the built-in resources, and ``table`` is a cluster's ta
 selectors.
 """
 
-from kube.api.resources.builtin import BUILTIN, FOLDERS, GROUPS, OPTIONAL_VERSIONS, POD_GROUPS, Group
+from kube.api.resources.builtin import (
+    BUILTIN,
+    FOLDERS,
+    GROUPS,
+    OPTIONAL_VERSIONS,
+    POD_GROUPS,
+    BuiltinApiGroup,
+)
 from kube.api.resources.objects import ObjectHandler
 from kube.api.resources.record import Resource, Subresource
 from kube.api.resources.selectable import SelectableField
-from kube.api.resources.table import GroupInfo, ResourceTable, builtin_table
+from kube.api.resources.table import GroupInfo, ResourceTable, build_builtin_resource_table
 
 __all__ = [
     "BUILTIN",
@@ -18,12 +25,12 @@ __all__ = [
     "GROUPS",
     "OPTIONAL_VERSIONS",
     "POD_GROUPS",
-    "Group",
+    "BuiltinApiGroup",
     "GroupInfo",
     "ObjectHandler",
     "Resource",
     "ResourceTable",
     "SelectableField",
     "Subresource",
-    "builtin_table",
+    "build_builtin_resource_table",
 ]

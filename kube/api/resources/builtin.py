@@ -22,7 +22,7 @@ EVENT_TTL: Final = 3600
 """Seconds that an event lives after its last write (``--event-ttl``)."""
 
 
-class Group(Struct, frozen=True):
+class BuiltinApiGroup(Struct, frozen=True):
     """An API group. ``folder`` is the name prefix of its type modules, and ``priority`` orders groups,
     highest first.
 
@@ -38,28 +38,28 @@ class Group(Struct, frozen=True):
 
 
 GROUPS: Final = (
-    Group("", "core", 18000, {"v1": 1}),
-    Group("apiregistration.k8s.io", "apiregistration", 18000, {"v1": 18}),
-    Group("apps", "apps", 17800, {"v1": 15}),
-    Group("events.k8s.io", "events", 17750, {"v1": 15}),
-    Group("authentication.k8s.io", "authentication", 17700, {"v1": 15}),
-    Group("authorization.k8s.io", "authorization", 17600, {"v1": 15}),
-    Group("autoscaling", "autoscaling", 17500, {"v2": 30, "v1": 15}),
-    Group("batch", "batch", 17400, {"v1": 15}),
-    Group("certificates.k8s.io", "certificates", 17300, {"v1": 15}),
-    Group("networking.k8s.io", "networking", 17200, {"v1": 15}),
-    Group("policy", "policy", 17100, {"v1": 15}),
-    Group("rbac.authorization.k8s.io", "rbac", 17000, {"v1": 15}),
-    Group("storage.k8s.io", "storage", 16800, {"v1": 15}),
-    Group("admissionregistration.k8s.io", "admissionregistration", 16700, {"v1": 15}),
-    Group("apiextensions.k8s.io", "apiextensions", 16700, {"v1": 15}),
-    Group("scheduling.k8s.io", "scheduling", 16600, {"v1": 15, "v1beta1": 9}, ("v1beta1",)),
-    Group("coordination.k8s.io", "coordination", 16500, {"v1": 15}),
-    Group("node.k8s.io", "node", 16300, {"v1": 15}),
-    Group("discovery.k8s.io", "discovery", 16200, {"v1": 15}),
-    Group("resource.k8s.io", "resource", 16200, {"v1": 21}),
-    Group("flowcontrol.apiserver.k8s.io", "flowcontrol", 16100, {"v1": 21}),
-    Group("storagemigration.k8s.io", "storagemigration", 15800, {"v1": 15}),
+    BuiltinApiGroup("", "core", 18000, {"v1": 1}),
+    BuiltinApiGroup("apiregistration.k8s.io", "apiregistration", 18000, {"v1": 18}),
+    BuiltinApiGroup("apps", "apps", 17800, {"v1": 15}),
+    BuiltinApiGroup("events.k8s.io", "events", 17750, {"v1": 15}),
+    BuiltinApiGroup("authentication.k8s.io", "authentication", 17700, {"v1": 15}),
+    BuiltinApiGroup("authorization.k8s.io", "authorization", 17600, {"v1": 15}),
+    BuiltinApiGroup("autoscaling", "autoscaling", 17500, {"v2": 30, "v1": 15}),
+    BuiltinApiGroup("batch", "batch", 17400, {"v1": 15}),
+    BuiltinApiGroup("certificates.k8s.io", "certificates", 17300, {"v1": 15}),
+    BuiltinApiGroup("networking.k8s.io", "networking", 17200, {"v1": 15}),
+    BuiltinApiGroup("policy", "policy", 17100, {"v1": 15}),
+    BuiltinApiGroup("rbac.authorization.k8s.io", "rbac", 17000, {"v1": 15}),
+    BuiltinApiGroup("storage.k8s.io", "storage", 16800, {"v1": 15}),
+    BuiltinApiGroup("admissionregistration.k8s.io", "admissionregistration", 16700, {"v1": 15}),
+    BuiltinApiGroup("apiextensions.k8s.io", "apiextensions", 16700, {"v1": 15}),
+    BuiltinApiGroup("scheduling.k8s.io", "scheduling", 16600, {"v1": 15, "v1beta1": 9}, ("v1beta1",)),
+    BuiltinApiGroup("coordination.k8s.io", "coordination", 16500, {"v1": 15}),
+    BuiltinApiGroup("node.k8s.io", "node", 16300, {"v1": 15}),
+    BuiltinApiGroup("discovery.k8s.io", "discovery", 16200, {"v1": 15}),
+    BuiltinApiGroup("resource.k8s.io", "resource", 16200, {"v1": 21}),
+    BuiltinApiGroup("flowcontrol.apiserver.k8s.io", "flowcontrol", 16100, {"v1": 21}),
+    BuiltinApiGroup("storagemigration.k8s.io", "storagemigration", 15800, {"v1": 15}),
 )
 """The built-in API groups, in discovery order."""
 PRIORITIES: Final = {
@@ -105,7 +105,7 @@ class _FieldLabels(Struct, frozen=True):
     error: str
 
 
-def _field_labels(
+def _build_field_selector_labels(
     *labels: str, error: str = "field label not supported: {label}", **paths: str
 ) -> _FieldLabels:
     fields = [SelectableField(label) for label in labels]
@@ -118,7 +118,7 @@ SCALE: Final = _SubresourceTemplate(name="scale", kind="Scale", home=("autoscali
 PROXY_VERBS: Final = ("create", "delete", "get", "patch", "update")
 
 
-def _proxy_subresource(kind: str) -> _SubresourceTemplate:
+def _build_proxy_subresource(kind: str) -> _SubresourceTemplate:
     return _SubresourceTemplate(
         name="proxy", kind=kind, verbs=PROXY_VERBS, methods=ALL_METHODS, takes_path=True
     )
@@ -190,7 +190,7 @@ class _ResourceFactory:
 
 
 _INVOLVED = ("kind", "namespace", "name", "uid", "apiVersion", "resourceVersion", "fieldPath")
-_POD_LABELS = _field_labels(
+_POD_LABELS = _build_field_selector_labels(
     "spec.nodeName",
     "spec.restartPolicy",
     "spec.schedulerName",
@@ -200,26 +200,26 @@ _POD_LABELS = _field_labels(
     "status.podIP",
     "status.nominatedNodeName",
 )
-_EVENT_LABELS = _field_labels(
+_EVENT_LABELS = _build_field_selector_labels(
     *(f"involvedObject.{name}" for name in _INVOLVED),
     "reason",
     "reportingComponent",
     "type",
     source="source.component reportingComponent",
 )
-_NEW_EVENT_LABELS = _field_labels(
+_NEW_EVENT_LABELS = _build_field_selector_labels(
     "reason",
     "type",
     reportingController="reportingComponent reportingController",
     **{f"regarding.{name}": f"involvedObject.{name} regarding.{name}" for name in _INVOLVED},
 )
-_JOB_LABELS = _field_labels(
+_JOB_LABELS = _build_field_selector_labels(
     error='field label "{label}" not supported for Job',
     **{"status.successful": "status.succeeded"},
 )
-_SIGNER_LABELS = _field_labels("spec.signerName")
-_POD_CERTIFICATE_LABELS = _field_labels("spec.signerName", "spec.podName", "spec.nodeName")
-_SLICE_LABELS = _field_labels(
+_SIGNER_LABELS = _build_field_selector_labels("spec.signerName")
+_POD_CERTIFICATE_LABELS = _build_field_selector_labels("spec.signerName", "spec.podName", "spec.nodeName")
+_SLICE_LABELS = _build_field_selector_labels(
     "spec.nodeName",
     "spec.driver",
     "spec.pool.name",
@@ -245,7 +245,7 @@ _POD_SUBRESOURCES = (
     _streaming_subresource("exec", "PodExecOptions"),
     _SubresourceTemplate(name="log", verbs=("get",), options="PodLogOptions"),
     _streaming_subresource("portforward", "PodPortForwardOptions"),
-    _proxy_subresource("PodProxyOptions"),
+    _build_proxy_subresource("PodProxyOptions"),
     _SubresourceTemplate(name="resize"),
     STATUS,
 )
@@ -253,7 +253,7 @@ _FINALIZE = _SubresourceTemplate(name="finalize", verbs=("update",))
 _NAMESPACE_VERBS = tuple(verb for verb in ALL_VERBS if verb != "deletecollection")
 
 
-def _core_resources() -> tuple[Resource, ...]:
+def _core_group_resources() -> tuple[Resource, ...]:
     row = _ResourceFactory("", "v1")
     return (
         row("Binding", "bindings", verbs=CREATE, stored=False),
@@ -273,11 +273,11 @@ def _core_resources() -> tuple[Resource, ...]:
         row("LimitRange", "limitranges", "limits", created_by_update=True),
         row(
             "Namespace", "namespaces", "ns", _FINALIZE, STATUS,
-            namespaced=False, verbs=_NAMESPACE_VERBS, labels=_field_labels("status.phase"),
+            namespaced=False, verbs=_NAMESPACE_VERBS, labels=_build_field_selector_labels("status.phase"),
         ),
         row(
-            "Node", "nodes", "no", _proxy_subresource("NodeProxyOptions"), STATUS,
-            namespaced=False, labels=_field_labels("spec.unschedulable"), prefix="minions",
+            "Node", "nodes", "no", _build_proxy_subresource("NodeProxyOptions"), STATUS,
+            namespaced=False, labels=_build_field_selector_labels("spec.unschedulable"), prefix="minions",
         ),
         row("PersistentVolumeClaim", "persistentvolumeclaims", "pvc", STATUS, returns_deleted=True),
         row("PersistentVolume", "persistentvolumes", "pv", STATUS, namespaced=False, returns_deleted=True),
@@ -289,15 +289,15 @@ def _core_resources() -> tuple[Resource, ...]:
         row("PodTemplate", "podtemplates", generation=True, returns_deleted=True),
         row(
             "ReplicationController", "replicationcontrollers", "rc", SCALE, STATUS,
-            categories=_ALL, labels=_field_labels("status.replicas"), generation=True, prefix="controllers",
+            categories=_ALL, labels=_build_field_selector_labels("status.replicas"), generation=True, prefix="controllers",
             garbage_collection="OrphanDependents",
         ),
         row("ResourceQuota", "resourcequotas", "quota", STATUS, returns_deleted=True),
-        row("Secret", "secrets", labels=_field_labels("type")),
+        row("Secret", "secrets", labels=_build_field_selector_labels("type")),
         row("ServiceAccount", "serviceaccounts", "sa", _TOKEN, returns_deleted=True),
         row(
-            "Service", "services", "svc", _proxy_subresource("ServiceProxyOptions"), STATUS,
-            categories=_ALL, labels=_field_labels("spec.clusterIP", "spec.type"), returns_deleted=True,
+            "Service", "services", "svc", _build_proxy_subresource("ServiceProxyOptions"), STATUS,
+            categories=_ALL, labels=_build_field_selector_labels("spec.clusterIP", "spec.type"), returns_deleted=True,
             created_by_update=True, prefix="services/specs",
         ),
     )  # fmt: skip
@@ -314,7 +314,7 @@ def _apps_resources() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _batch_resources() -> tuple[Resource, ...]:
+def _batch_group_resources() -> tuple[Resource, ...]:
     row = _ResourceFactory("batch", "v1")
     return (
         row("CronJob", "cronjobs", "cj", STATUS, categories=_ALL, generation=True),
@@ -325,7 +325,7 @@ def _batch_resources() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _review_resources() -> tuple[Resource, ...]:
+def _build_review_resources() -> tuple[Resource, ...]:
     authentication = _ResourceFactory("authentication.k8s.io", "v1")
     authorization = _ResourceFactory("authorization.k8s.io", "v1")
     return (
@@ -341,7 +341,7 @@ def _review_resources() -> tuple[Resource, ...]:
     )
 
 
-def _autoscaling_resources() -> tuple[Resource, ...]:
+def _build_autoscaling_resources() -> tuple[Resource, ...]:
     return tuple(
         _ResourceFactory("autoscaling", version)(
             "HorizontalPodAutoscaler",
@@ -356,7 +356,7 @@ def _autoscaling_resources() -> tuple[Resource, ...]:
     )
 
 
-def _api_extension_resources() -> tuple[Resource, ...]:
+def _build_apiextensions_resources() -> tuple[Resource, ...]:
     admission = _ResourceFactory("admissionregistration.k8s.io", "v1")
     definition = _ResourceFactory("apiextensions.k8s.io", "v1")
     service = _ResourceFactory("apiregistration.k8s.io", "v1")
@@ -388,7 +388,7 @@ def _api_extension_resources() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _certificate_resources() -> tuple[Resource, ...]:
+def _build_certificate_resources() -> tuple[Resource, ...]:
     row = _ResourceFactory("certificates.k8s.io", "v1")
     return (
         row(
@@ -416,7 +416,7 @@ def _networking_resources() -> tuple[Resource, ...]:
     )
 
 
-def _policy_resources() -> tuple[Resource, ...]:
+def _build_policy_group_resources() -> tuple[Resource, ...]:
     flow = _ResourceFactory("flowcontrol.apiserver.k8s.io", "v1")
     policy = _ResourceFactory("policy", "v1")
     rbac = _ResourceFactory("rbac.authorization.k8s.io", "v1")
@@ -434,7 +434,7 @@ def _policy_resources() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _node_and_scheduling_resources() -> tuple[Resource, ...]:
+def _build_node_and_scheduling_resources() -> tuple[Resource, ...]:
     """Returns the resources for leases, runtime classes, devices and scheduling."""
     device = _ResourceFactory("resource.k8s.io", "v1")
     scheduling = _ResourceFactory("scheduling.k8s.io", "v1")
@@ -460,7 +460,7 @@ def _node_and_scheduling_resources() -> tuple[Resource, ...]:
     )  # fmt: skip
 
 
-def _storage_resources() -> tuple[Resource, ...]:
+def _storage_group_resources() -> tuple[Resource, ...]:
     row = _ResourceFactory("storage.k8s.io", "v1")
     migration = _ResourceFactory("storagemigration.k8s.io", "v1")
     return (
@@ -483,19 +483,19 @@ def _storage_resources() -> tuple[Resource, ...]:
 
 
 BUILTIN: Final[tuple[Resource, ...]] = (
-    *_core_resources(),
+    *_core_group_resources(),
     *_apps_resources(),
     _ResourceFactory("events.k8s.io", "v1")(
         "Event", "events", "ev", labels=_NEW_EVENT_LABELS, storage=("", "v1"), prefix="events"
     ),
-    *_batch_resources(),
-    *_review_resources(),
-    *_autoscaling_resources(),
-    *_api_extension_resources(),
-    *_certificate_resources(),
+    *_batch_group_resources(),
+    *_build_review_resources(),
+    *_build_autoscaling_resources(),
+    *_build_apiextensions_resources(),
+    *_build_certificate_resources(),
     *_networking_resources(),
-    *_policy_resources(),
-    *_node_and_scheduling_resources(),
-    *_storage_resources(),
+    *_build_policy_group_resources(),
+    *_build_node_and_scheduling_resources(),
+    *_storage_group_resources(),
 )
 """Every built-in resource, including those of versions that are off by default."""

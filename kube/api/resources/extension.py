@@ -7,12 +7,12 @@ from msgspec.structs import replace
 from kube.api.resources.record import Resource
 
 
-class _ResourceList(Resource, frozen=True, kw_only=True):
+class _DiscoveryListPseudoResource(Resource, frozen=True, kw_only=True):
     def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # has no subresources
         return f"/apis/{namespace}/{name}"
 
 
-RESOURCE_LIST: Final = _ResourceList(
+RESOURCE_LIST: Final = _DiscoveryListPseudoResource(
     group="",
     version="v1",
     kind="APIResourceList",
@@ -57,14 +57,14 @@ NODE_METRICS: Final = replace(
 )
 
 
-def _to_v1_resource(row: Resource) -> Resource:
+def _to_metrics_v1_resource(row: Resource) -> Resource:
     reference = f"kube.api.types.metrics_v1:{row.kind}"
     return replace(row, version="v1", storage_version="v1", type_reference=reference)
 
 
-POD_METRICS_V1: Final = _to_v1_resource(POD_METRICS)
+POD_METRICS_V1: Final = _to_metrics_v1_resource(POD_METRICS)
 RESOURCE_METRICS: Final = (
-    _to_v1_resource(NODE_METRICS),
+    _to_metrics_v1_resource(NODE_METRICS),
     NODE_METRICS,
     POD_METRICS_V1,
     POD_METRICS,

@@ -8,18 +8,18 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import astuple, replace
 
-from kube.api.changes import find_replaced_values
+from kube.api.changes import find_changed_value_paths
 from kube.api.defaults import apply_defaults, get_defaulter
-from kube.api.merge_schema import merge_schema
-from kube.api.patch_schema import patch_schema, type_key
+from kube.api.merge_schema import get_builtin_merge_schema
+from kube.api.patch_schema import go_package_and_type_name, patch_schema
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_OBJECTS, MAX_OBJECTS_OF_PODS
-from kube.apimachinery.json.text import JsonTree, parse
+from kube.apimachinery.json.text import JsonTree, parse_json
 from kube.apimachinery.managedfields.fieldsets import FieldSet
-from kube.apimachinery.managedfields.schema import Node
+from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.apimachinery.managedfields.updater import MissingVersionError
 from kube.apimachinery.patch.strategic import PatchSchema
-from kube.apimachinery.serializer import IGNORE, Decoded, DecodeError, decode, decode_strict, encode
+from kube.apimachinery.serializer import IGNORE, DecodeError, DecodeResult, decode, decode_strict, encode
 from kube.base.cost import sort_in_chunks
 from kube.base.on_demand import cached_property
 
@@ -79,11 +79,11 @@ class ObjectHandler:
     def _can_read_version(self, api_version: str) -> bool:
         return bool(api_version == self.zero.api_version)
 
-    def convert(self, obj: Any) -> Any:
+    def convert_to_own_version(self, obj: Any) -> Any:
         """Converts ``obj`` from another version to this one. Raises LookupError if there is no conversion."""
-        from kube.api.conversion.convert import convert  # noqa: PLC0415  # imports API types
+        from kube.api.conversion.convert import convert_api_version  # noqa: PLC0415  # imports API types
 
-        return convert(obj, self.type)
+        return convert_api_version(obj, self.type)
 
     def decode(self, data: bytes) -> Any:
         """Decodes an object from JSON without applying defaults. Raises DecodeError."""
@@ -94,7 +94,7 @@ class ObjectHandler:
 
     def decode_strict(
         self, data: bytes, mode: str = IGNORE, *, encoded: bool = False, converts: bool = False
-    ) -> Decoded[Any]:
+    ) -> DecodeResult[Any]:
         """Decodes an object from JSON, and reports unknown and duplicate fields unless ``mode`` is Ignore.
         Raises DecodeError.
 
@@ -118,7 +118,7 @@ class ObjectHandler:
         """Returns ``obj`` with defaults applied, or the same object if nothing was missing."""
         return apply_defaults(obj)
 
-    def default_merged(self, obj: Any) -> Any:
+    def apply_defaults_after_merge(self, obj: Any) -> Any:
         """Applies defaults to the result of server-side apply or mutating admission. Unlike ``default``, it
         keeps invalid nulls.
         """
@@ -130,16 +130,16 @@ class ObjectHandler:
         return patch_schema(self.type)
 
     @cached_property
-    def merge_schema(self) -> Node:
+    def merge_schema(self) -> SchemaNode:
         """The schema that server-side apply uses to merge fields and track their ownership."""
-        return merge_schema(*type_key(self.type))
+        return get_builtin_merge_schema(*go_package_and_type_name(self.type))
 
     def copy_fields_from(self, obj: Any, source: Any, names: Iterable[str]) -> Any:
         """Returns ``obj`` with the named top-level fields copied from ``source``. ``names`` are JSON names."""
         return copy_fields_from(obj, source, names)
 
     def to_json_tree(self, obj: Any) -> JsonTree:
-        return parse(encode(obj))
+        return parse_json(encode(obj))
 
     def for_unserved_version(self, api_version: str) -> "ObjectHandler":
         """Returns the ``ObjectHandler`` for an unserved version that managedFields still refers to. Raises
@@ -147,14 +147,14 @@ class ObjectHandler:
         """
         raise MissingVersionError(api_version)
 
-    def convert_tree(self, tree: JsonTree, source: "ObjectHandler") -> JsonTree:
+    def with_target_api_version(self, tree: JsonTree, source: "ObjectHandler") -> JsonTree:
         """Converts a JSON tree from the version of ``source`` to this version, without applying defaults."""
-        return self.to_json_tree(self.convert(source.decode(encode(tree))))
+        return self.to_json_tree(self.convert_to_own_version(source.decode(encode(tree))))
 
     @cached_property
-    def replaced_values(self) -> Callable[[Any, Any], FieldSet | None]:
+    def replaced_fields_finder(self) -> Callable[[Any, Any], FieldSet | None]:
         """A function that returns the fields changed between two objects, or None if any field was added or removed."""
-        return partial(find_replaced_values, self.merge_schema)
+        return partial(find_changed_value_paths, self.merge_schema)
 
     def encode_changes(self, old: Any, new: Any) -> bytes:
         """Returns JSON with the old and new values of the fields that differ. Identical changes give

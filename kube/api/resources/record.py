@@ -11,7 +11,7 @@ from kube.api.resources.selectable import SelectableField
 
 if TYPE_CHECKING:
     from kube.api.json_schema.builder import SchemaBuilder
-    from kube.api.printers.columns import Printer
+    from kube.api.printers.columns import TablePrinter
 
 Method = Literal["GET", "PUT", "POST", "PATCH", "DELETE", "HEAD", "OPTIONS"]
 GarbageCollection = Literal["DeleteDependents", "OrphanDependents", "Unsupported"]
@@ -50,7 +50,7 @@ class Subresource(Struct, frozen=True, kw_only=True):
         return f"{self.group}/{self.version}" if self.group else self.version
 
     @property
-    def is_connection(self) -> bool:
+    def is_connect_subresource(self) -> bool:
         return bool(self.methods)
 
     @property
@@ -180,18 +180,18 @@ class Resource(Struct, frozen=True, kw_only=True):
         return get_object_handler(self.type_reference).type
 
     @property
-    def printer(self) -> "Printer":
+    def printer(self) -> "TablePrinter":
         """The table printer for ``kubectl get``. Custom resources override this."""
         from kube.api.printers.registry import printer_for  # noqa: PLC0415  # imports API types
 
         return printer_for(self.group, self.kind)
 
     @property
-    def fingerprint(self) -> bytes:
+    def openapi_fingerprint(self) -> bytes:
         """A value that changes whenever the resource's OpenAPI documents would change."""
         return json.encode(self)
 
-    def published_schema(self, _: "SchemaBuilder") -> dict[str, Any]:
+    def build_openapi_schema(self, _: "SchemaBuilder") -> dict[str, Any]:
         """Returns the OpenAPI schema of a custom resource. The schemas of built-in kinds are built from
         ``fields.tsv`` instead.
         """

@@ -16,7 +16,7 @@ class SelectableField(Struct, frozen=True):
     paths: tuple[str, ...] = ()
 
     @property
-    def sources(self) -> tuple[str, ...]:
+    def source_field_paths(self) -> tuple[str, ...]:
         return self.paths or (self.label,)
 
 
@@ -52,9 +52,9 @@ def format_field_value(value: Any) -> str:
     return str(value)
 
 
-def field_value(field: SelectableField, obj: Any) -> str:
+def get_selectable_field_value(field: SelectableField, obj: Any) -> str:
     text = ""
-    for path in field.sources:
+    for path in field.source_field_paths:
         text = format_field_value(value_at(obj, path))
         if text:
             break

@@ -7,7 +7,7 @@ from functools import cache
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.api.releases.features import GANG_VERSION, Features
+from kube.api.releases.features import GANG_VERSION, EnabledFeatureGates
 from kube.api.resources.builtin import BUILTIN, GROUPS, PRIORITIES
 from kube.api.resources.record import Resource
 from kube.apimachinery.version import version_priority
@@ -105,7 +105,7 @@ class ResourceTable:
             self._words = {name: tuple(rows.values()) for name, rows in words.items()}
         return self._words.get(word.lower(), ())
 
-    def in_group_version(self, group: str, version: str) -> tuple[Resource, ...]:
+    def resources_in_group_version(self, group: str, version: str) -> tuple[Resource, ...]:
         rows = [row for row in self._rows.values() if row.group_version == (group, version)]
         return tuple(sorted(rows, key=lambda row: row.plural))
 
@@ -136,7 +136,7 @@ class ResourceTable:
             return None
         return self._kinds.get(resource.storage_gvk, resource)
 
-    def storage_resources(self) -> tuple[Resource, ...]:
+    def list_storage_version_resources(self) -> tuple[Resource, ...]:
         """Returns the storage version of every stored resource. Each has its own watch cache."""
         found: dict[str, Resource] = {}
         for row in self._rows.values():
@@ -195,18 +195,22 @@ class ResourceTable:
         self._words = None
         self._groups = None
 
-    def _priority(self, group: str, version: str) -> tuple[int, int]:
+    def _group_and_version_priority(self, group: str, version: str) -> tuple[int, int]:
         return self._priorities.get((group, version), (CUSTOM_GROUP_PRIORITY, CUSTOM_VERSION_PRIORITY))
 
     def _sorted_versions(self, group: str, versions: Collection[str]) -> tuple[str, ...]:
         return tuple(
             sorted(
-                versions, key=lambda version: (-self._priority(group, version)[1], version_priority(version))
+                versions,
+                key=lambda version: (
+                    -self._group_and_version_priority(group, version)[1],
+                    version_priority(version),
+                ),
             )
         )
 
     def _group_sort_key(self, group: GroupInfo) -> tuple[bool, int, str]:
-        priority = max(self._priority(group.name, version)[0] for version in group.versions)
+        priority = max(self._group_and_version_priority(group.name, version)[0] for version in group.versions)
         return (group.name != "", -priority, group.name)
 
     def _sorted_resources(self) -> list[Resource]:
@@ -214,21 +218,23 @@ class ResourceTable:
         return sorted(self._rows.values(), key=lambda row: (order[row.group_version], row.plural))
 
 
-def builtin_table(runtime_config: Mapping[str, bool] | None = None) -> ResourceTable:
+def build_builtin_resource_table(runtime_config: Mapping[str, bool] | None = None) -> ResourceTable:
     """A fresh table of the built-in resources.
 
     ``runtime_config`` switches group versions on and off as kube-apiserver's flag of that name does:
     ``{"scheduling.k8s.io/v1beta1": True}``, and ``api/all`` for all. Beta versions are off by default.
     """
-    return _table_for_runtime_config(tuple((runtime_config or {}).items())).copy()
+    return _build_served_resource_table(tuple((runtime_config or {}).items())).copy()
 
 
-def stored_resources_table(features: Features) -> ResourceTable:
+def stored_resources_table(features: EnabledFeatureGates) -> ResourceTable:
     """Returns a table of all resources that an API server with these features stores, including unserved ones."""
-    return builtin_table({GANG_VERSION: True} if "GenericWorkload" in features else None)
+    return build_builtin_resource_table({GANG_VERSION: True} if "GenericWorkload" in features else None)
 
 
-def make_served_predicate(features: Features, runtime_config: Mapping[str, bool]) -> Callable[[str], bool]:
+def make_is_resource_served_check(
+    features: EnabledFeatureGates, runtime_config: Mapping[str, bool]
+) -> Callable[[str], bool]:
     """Returns the predicate for ``ResourceTable.hide``. The most specific entry in ``runtime_config`` wins."""
     absent = {name for change in features.disabled_features() for name in change.resources}
 
@@ -242,7 +248,7 @@ def make_served_predicate(features: Features, runtime_config: Mapping[str, bool]
     return is_served
 
 
-def runtime_config_keys() -> set[str]:
+def list_runtime_config_keys() -> set[str]:
     """Returns the valid keys for ``--runtime-config``."""
     versions = {row: f"{row.group or 'api'}/{row.version}" for row in BUILTIN}
     resources = (f"{version}/{row.plural}" for row, version in versions.items())
@@ -250,7 +256,7 @@ def runtime_config_keys() -> set[str]:
 
 
 @cache
-def _table_for_runtime_config(runtime_config: tuple[tuple[str, bool], ...]) -> ResourceTable:
+def _build_served_resource_table(runtime_config: tuple[tuple[str, bool], ...]) -> ResourceTable:
     config = dict(runtime_config)
     off = {(group.name, version) for group in GROUPS for version in group.off_by_default}
 

@@ -1,7 +1,7 @@
 """Validation of objects, kind by kind, with upstream's paths, messages and their order.
 
-Each group version has a module, named like its types module, whose ``RULES`` maps types to ``Rules``. Kinds
-with many rules, such as pods and Services, have separate modules.
+Each group version has a module, named like its types module, whose ``RULES`` maps types to
+``KindValidators``. Kinds with many rules, such as pods and Services, have separate modules.
 
 Every function is pure and expects a defaulted object. It reports errors to the given ``Field`` (see
 ``kube.api.validation_base.field``). Checks that depend on other objects belong to admission and the registry.
@@ -14,29 +14,29 @@ from importlib import import_module
 from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
-from kube.api.validation.rules import Rules
+from kube.api.validation.rules import KindValidators
 from kube.api.validation_base.field import collect_errors
 
 if TYPE_CHECKING:
     from kube.apimachinery.field import FieldError
 
-__all__ = ["Rules", "collect_errors", "get_rules", "validate", "validate_update"]
+__all__ = ["KindValidators", "collect_errors", "get_validators_for_type", "validate", "validate_update"]
 
 
 @cache
-def get_rules(cls: type) -> Rules | None:
+def get_validators_for_type(cls: type) -> KindValidators | None:
     """Returns the validation rules for a type, or None if it has no rules."""
     module = f"{__name__}.{cls.__module__.rpartition('.')[2]}"
     if find_spec(module) is None:
         return None
-    found: Rules | None = import_module(module).RULES.get(cls)
+    found: KindValidators | None = import_module(module).RULES.get(cls)
     return found
 
 
 def validate(obj: Any) -> list[FieldError]:
     """Validates an object that is being created, and returns the errors."""
     cls: type = type(obj)
-    found = get_rules(cls)
+    found = get_validators_for_type(cls)
     return [] if found is None else collect_errors(found.create, obj)
 
 
@@ -47,7 +47,7 @@ def validate_update(new: Any, old: Any, subresource: str = "") -> list[FieldErro
     kinds for which upstream validates them. Other subresources are not validated.
     """
     cls: type = type(new)
-    found = get_rules(cls)
+    found = get_validators_for_type(cls)
     if found is None:
         return []
     check = found.subresources.get(subresource) if subresource else found.update

@@ -9,7 +9,7 @@ from kube.api.releases.features import unavailable_cel_functions
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from kube.api.admission.expressions import Compiler, Expression
+    from kube.api.admission.expressions import AdmissionCelCompiler, CompiledExpression
     from kube.api.validation_base.field import Field
     from kube.cel.types import Type
 
@@ -22,14 +22,14 @@ class ExpressionValidator:
     def __init__(self, *, params: bool, composed: bool = False) -> None:
         self._params = params
         self._composed = composed
-        self._cached_compiler: Compiler | None = None
+        self._cached_compiler: AdmissionCelCompiler | None = None
 
-    def _get_compiler(self, field: Field) -> Compiler:
+    def _get_compiler(self, field: Field) -> AdmissionCelCompiler:
         # Imported here because the CEL compiler takes 50 ms, and most webhooks have no expressions.
-        from kube.api.admission.expressions import Compiler  # noqa: PLC0415
+        from kube.api.admission.expressions import AdmissionCelCompiler  # noqa: PLC0415
 
         if self._cached_compiler is None:
-            self._cached_compiler = Compiler(
+            self._cached_compiler = AdmissionCelCompiler(
                 params=self._params,
                 composed=self._composed,
                 without=unavailable_cel_functions(field.features),
@@ -55,6 +55,6 @@ class ExpressionValidator:
         _report_compile_error(self._get_compiler(field).compile_patch(source, kind), source, field)
 
 
-def _report_compile_error(expression: Expression, source: str, field: Field) -> None:
+def _report_compile_error(expression: CompiledExpression, source: str, field: Field) -> None:
     if expression.fault:
-        field.invalid(source, expression.fault)
+        field.report_invalid(source, expression.fault)

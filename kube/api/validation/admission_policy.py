@@ -57,7 +57,7 @@ def validate_policy_status_update(
     if status.type_checking is not None:
         warnings = status.type_checking.expression_warnings
         for warning_at, warning in at.child("typeChecking", "expressionWarnings").iter_items(warnings):
-            warning_at.require(warning, "warning", "field_ref")
+            warning_at.require_attributes(warning, "warning", "field_ref")
     validate_conditions(status.conditions, at.child("conditions"))
 
 
@@ -74,7 +74,7 @@ def validate_shared_spec(spec: Spec, old: Spec | None, field: Field) -> Expressi
         at.required()
     else:
         _validate_match_resources(spec.match_constraints, at)
-        at.require(spec.match_constraints, "resource_rules")
+        at.require_attributes(spec.match_constraints, "resource_rules")
         if is_mutating:
             validate_mutable_operations(spec.match_constraints, at)
     if old is None or (spec.param_kind, spec.match_conditions) != (old.param_kind, old.match_conditions):
@@ -113,15 +113,15 @@ def _validate_param_kind(kind: admission.ParamKind, field: Field) -> None:
     if not text:
         at.required()
     elif text.count("/") > 1:
-        at.invalid(text, f"unexpected GroupVersion string: {text}")
+        at.report_invalid(text, f"unexpected GroupVersion string: {text}")
     else:
         if group:
-            at.check_joined(group, names.check_dns1123_subdomain)
+            at.check_and_join_complaints(group, names.check_dns1123_subdomain)
         if version:
-            at.check_joined(version, names.check_dns1035_label)
+            at.check_and_join_complaints(version, names.check_dns1035_label)
         else:
-            at.invalid(text, "version must be specified")
-    field.require(kind, "kind")
+            at.report_invalid(text, "version must be specified")
+    field.require_attributes(kind, "kind")
     admission_rules.validate_kind(kind.kind, field.child("kind"))
 
 
@@ -140,7 +140,7 @@ def _validate_variable(variable: admission.Variable, expressions: ExpressionVali
     if not variable.name.strip():
         field.child("name").required("name is not specified")
     elif not _IDENTIFIER.fullmatch(variable.name) or variable.name in WORDS:
-        field.child("name").invalid(variable.name, "must be a valid CEL identifier")
+        field.child("name").report_invalid(variable.name, "must be a valid CEL identifier")
     if not variable.expression.strip():
         field.child("expression").required("expression is not specified")
     else:
@@ -156,14 +156,14 @@ def _validate_validation(
         expressions.check(validation.expression, (BOOL,), field.child("expression"))
     text, at = validation.message_expression, field.child("messageExpression")
     if text and not text.strip():
-        at.invalid(text, "must be non-empty if specified")
+        at.report_invalid(text, "must be non-empty if specified")
     elif text:
         expressions.check(text, (STRING,), at, authorizer=False)
     message, at = validation.message, field.child("message")
     if message and not message.strip():
-        at.invalid(message, "must be non-empty if specified")
+        at.report_invalid(message, "must be non-empty if specified")
     elif set("\n\r").intersection(message.strip()):
-        at.invalid(message, "must not contain line breaks")
+        at.report_invalid(message, "must not contain line breaks")
     field.check_enum_members(validation, reason=_REASONS)
 
 
@@ -172,14 +172,14 @@ def _validate_annotations(
 ) -> None:
     annotations, name = policy.spec.audit_annotations, policy.metadata.name
     if len(annotations) > MAX_AUDIT_ANNOTATIONS:
-        field.invalid(annotations, f"must not have more than {MAX_AUDIT_ANNOTATIONS} auditAnnotations")
+        field.report_invalid(annotations, f"must not have more than {MAX_AUDIT_ANNOTATIONS} auditAnnotations")
     seen: set[str] = set()
     for annotation_field, annotation in field.iter_items(annotations):
         at = annotation_field.child("key")
         if name:
             at.check(f"{name}/{annotation.key}", names.check_label_key)
         else:
-            at.invalid(annotation.key, "requires metadata.name be non-empty")
+            at.report_invalid(annotation.key, "requires metadata.name be non-empty")
         expression, place = annotation.value_expression.strip(), annotation_field.child("valueExpression")
         if not expression:
             place.required("valueExpression is not specified")
@@ -227,7 +227,7 @@ def _validate_param_ref(ref: admission.ParamRef, field: Field) -> None:
 def _validate_actions(actions: Sequence[str], field: Field) -> None:
     for i, action in enumerate(actions):
         if action not in _ACTIONS:
-            field.index(i).not_supported(action, _ACTIONS)
+            field.index(i).add_not_supported_error(action, _ACTIONS)
         if action in actions[:i]:
             field.index(i).duplicate(action)
     if "Deny" in actions and "Warn" in actions:
@@ -235,6 +235,6 @@ def _validate_actions(actions: Sequence[str], field: Field) -> None:
             "must not contain both Deny and Warn (repeating the same validation failure information in the API "
             "response and headers serves no purpose)"
         )
-        field.invalid(actions, detail)
+        field.report_invalid(actions, detail)
     if not actions:
         field.required("at least one validation action is required")

@@ -13,8 +13,7 @@ from kube.api.types import admissionregistration_v1, apiextensions_v1
 from kube.api.validation.admission_expressions import ExpressionValidator
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
-from kube.apimachinery.url import UrlError
-from kube.apimachinery.url import parse as parse_url
+from kube.apimachinery.url import UrlError, parse_url
 from kube.cel.types import BOOL
 
 REVIEW_VERSIONS: Final = ("v1", "v1beta1")
@@ -49,7 +48,7 @@ def _validate_wildcard(values: Sequence[str], others: str, field: Field) -> None
     if not values:
         field.required()
     if len(values) > 1 and "*" in values:
-        field.invalid(values, f"if '*' is present, must not specify other {others}")
+        field.report_invalid(values, f"if '*' is present, must not specify other {others}")
 
 
 def _validate_resources(resources: Sequence[str], field: Field) -> None:
@@ -70,17 +69,19 @@ def _validate_resources(resources: Sequence[str], field: Field) -> None:
             plain = text != "*"
             continue
         if resource in whole:
-            at.invalid(text, f"if '{resource}/*' is present, must not specify {text}")
+            at.report_invalid(text, f"if '{resource}/*' is present, must not specify {text}")
         if subresource in everywhere:
-            at.invalid(text, f"if '*/{subresource}' is present, must not specify {text}")
+            at.report_invalid(text, f"if '*/{subresource}' is present, must not specify {text}")
         if subresource == "*":
             whole.add(resource)
         if resource == "*":
             everywhere.add(subresource)
     if len(resources) > 1 and "*/*" in resources:
-        field.invalid(resources, "if '*/*' is present, must not specify other resources")
+        field.report_invalid(resources, "if '*/*' is present, must not specify other resources")
     if plain and "*" in resources:
-        field.invalid(resources, "if '*' is present, must not specify other resources without subresources")
+        field.report_invalid(
+            resources, "if '*' is present, must not specify other resources without subresources"
+        )
 
 
 def validate_named_rule(rule: admissionregistration_v1.NamedRuleWithOperations, field: Field) -> None:
@@ -122,17 +123,17 @@ def has_supported_review_version(versions: Sequence[str]) -> bool:
 def validate_review_versions(versions: Sequence[str], field: Field, *, needs_known: bool = True) -> None:
     for i, version in enumerate(versions):
         if version in versions[:i]:
-            field.index(i).invalid(version, "duplicate version")
+            field.index(i).report_invalid(version, "duplicate version")
         else:
             field.index(i).check(version, names.check_dns1035_label)
     if needs_known and not has_supported_review_version(versions):
-        field.invalid(versions, f"must include at least one of {', '.join(REVIEW_VERSIONS)}")
+        field.report_invalid(versions, f"must include at least one of {', '.join(REVIEW_VERSIONS)}")
 
 
 def validate_kind(kind: str, field: Field) -> None:
     if kind:
         prefix = "may have mixed case, but should otherwise match: "
-        field.check_joined(kind, lambda text: names.check_dns1035_label(text.lower()), prefix)
+        field.check_and_join_complaints(kind, lambda text: names.check_dns1035_label(text.lower()), prefix)
 
 
 def validate_client_config(
@@ -153,15 +154,15 @@ def _validate_url(text: str, field: Field) -> None:
         field.required(f"url must be a valid URL: {error}{_URL_FORM}")
         return
     if url.scheme != "https":
-        field.invalid(url.scheme, f"'https' is the only allowed URL scheme{_URL_FORM}")
+        field.report_invalid(url.scheme, f"'https' is the only allowed URL scheme{_URL_FORM}")
     if not url.host:
-        field.invalid(url.host, f"host must be specified{_URL_FORM}")
+        field.report_invalid(url.host, f"host must be specified{_URL_FORM}")
     if url.user is not None:
-        field.invalid(":".join(url.user), "user information is not permitted in the URL")
+        field.report_invalid(":".join(url.user), "user information is not permitted in the URL")
     if url.fragment:
-        field.invalid(url.fragment, "fragments are not permitted in the URL")
+        field.report_invalid(url.fragment, "fragments are not permitted in the URL")
     if url.query:
-        field.invalid(url.query, "query parameters are not permitted in the URL")
+        field.report_invalid(url.query, "query parameters are not permitted in the URL")
 
 
 def _validate_service(
@@ -172,20 +173,20 @@ def _validate_service(
     if not service.name:
         field.child("namespace").required()
     port = 443 if service.port is None else service.port
-    field.child("port").check_joined(port, names.check_port_number, "port is not valid: ")
+    field.child("port").check_and_join_complaints(port, names.check_port_number, "port is not valid: ")
     if service.path and service.path != "/":
         _validate_url_path(service.path, field.child("path"))
 
 
 def _validate_url_path(text: str, field: Field) -> None:
     if text == "//":
-        field.invalid(text, "segment[0] may not be empty")
+        field.report_invalid(text, "segment[0] may not be empty")
         return
     if not text.startswith("/"):
-        field.invalid(text, "must start with a '/'")
+        field.report_invalid(text, "must start with a '/'")
     for i, segment in enumerate(text[1:].removesuffix("/").split("/")):
         if not segment:
-            field.invalid(text, f"segment[{i}] may not be empty")
+            field.report_invalid(text, f"segment[{i}] may not be empty")
             continue
         for complaint in names.check_dns1123_subdomain(segment):
-            field.invalid(text, f"segment[{i}]: {complaint}")
+            field.report_invalid(text, f"segment[{i}]: {complaint}")

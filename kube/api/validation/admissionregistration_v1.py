@@ -7,29 +7,29 @@ from typing import Final
 
 from kube.api.types import admissionregistration_v1 as admission
 from kube.api.validation import admission_policy, mutating_policy, webhooks
-from kube.api.validation.rules import Rules, make_update_validator_from_create
+from kube.api.validation.rules import KindValidators, make_update_validator_from_create
 
-RULES: Final[Mapping[type, Rules]] = {
-    admission.MutatingAdmissionPolicy: Rules(
+RULES: Final[Mapping[type, KindValidators]] = {
+    admission.MutatingAdmissionPolicy: KindValidators(
         mutating_policy.validate_policy, mutating_policy.validate_policy_update
     ),
-    admission.MutatingAdmissionPolicyBinding: Rules(
+    admission.MutatingAdmissionPolicyBinding: KindValidators(
         mutating_policy.validate_binding,
         make_update_validator_from_create(mutating_policy.validate_binding, any_finalizer=True),
     ),
-    admission.MutatingWebhookConfiguration: Rules(
+    admission.MutatingWebhookConfiguration: KindValidators(
         webhooks.validate_configuration, webhooks.validate_configuration_update
     ),
-    admission.ValidatingAdmissionPolicy: Rules(
+    admission.ValidatingAdmissionPolicy: KindValidators(
         admission_policy.validate_policy,
         admission_policy.validate_policy_update,
         {"status": admission_policy.validate_policy_status_update},
     ),
-    admission.ValidatingAdmissionPolicyBinding: Rules(
+    admission.ValidatingAdmissionPolicyBinding: KindValidators(
         admission_policy.validate_binding,
         make_update_validator_from_create(admission_policy.validate_binding, any_finalizer=True),
     ),
-    admission.ValidatingWebhookConfiguration: Rules(
+    admission.ValidatingWebhookConfiguration: KindValidators(
         webhooks.validate_configuration, webhooks.validate_configuration_update
     ),
 }

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from kube.api.apiextensions.approval import APPROVED, get_approval_status
-from kube.api.apiextensions.conditions import conversion_ca_bundle
+from kube.api.apiextensions.conditions import get_conversion_webhook_ca_bundle
 from kube.api.apiextensions.version_rules import validate_shared_attributes, validate_versions
 from kube.api.types import apiextensions_v1
 from kube.api.validation.admission_rules import (
@@ -17,7 +17,7 @@ from kube.api.validation.admission_rules import (
     validate_kind,
     validate_review_versions,
 )
-from kube.api.validation.rules import Rules
+from kube.api.validation.rules import KindValidators
 from kube.api.validation_base.ca_bundle import ca_bundle_error
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
@@ -82,9 +82,9 @@ def _validate_ca_bundle(
     field: Field,
 ) -> None:
     """Rejects an invalid CA bundle on an established CRD, unless the old bundle was invalid too."""
-    bundle, before = conversion_ca_bundle(new), conversion_ca_bundle(old)
+    bundle, before = get_conversion_webhook_ca_bundle(new), get_conversion_webhook_ca_bundle(old)
     if bundle != before and (why := ca_bundle_error(bundle)) and not ca_bundle_error(before):
-        field.invalid(bundle, why)
+        field.report_invalid(bundle, why)
 
 
 def _validate_status(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
@@ -92,15 +92,15 @@ def _validate_status(definition: apiextensions_v1.CustomResourceDefinition, fiel
     _validate_names(definition.status.accepted_names, field.child("acceptedNames"))
     stored, at = definition.status.stored_versions, field.child("storedVersions")
     if not stored:
-        at.invalid(stored, "must have at least one stored version")
+        at.report_invalid(stored, "must have at least one stored version")
         return
     versions = {version.name: version.storage for version in definition.spec.versions}
     for name, is_storage in versions.items():
         if is_storage and name not in stored:
-            at.invalid(stored, f"must have the storage version {name}")
+            at.report_invalid(stored, f"must have the storage version {name}")
     for i, name in enumerate(stored):
         if name not in versions:
-            at.index(i).invalid(
+            at.index(i).report_invalid(
                 name,
                 f"missing from spec.versions; {name} was previously a storage version, and must remain in spec.versions "
                 f"until a storage migration ensures no data remains persisted in {name} and removes {name} from "
@@ -115,13 +115,13 @@ def _validate_approval(definition: apiextensions_v1.CustomResourceDefinition, fi
     if state == "MissingAnnotation":
         at.required(text)
     elif state == "InvalidAnnotation":
-        at.invalid(definition.metadata.annotations[APPROVED], text)
+        at.report_invalid(definition.metadata.annotations[APPROVED], text)
 
 
 def _validate_pruning(spec: apiextensions_v1.CustomResourceDefinitionSpec, field: Field) -> None:
     if spec.preserve_unknown_fields:
         detail = "cannot set to true, set x-kubernetes-preserve-unknown-fields to true in spec.versions[*].schema instead"
-        field.invalid(True, detail)
+        field.report_invalid(True, detail)
 
 
 def _validate_spec(
@@ -133,34 +133,34 @@ def _validate_spec(
     at = field.child("group")
     if not spec.group:
         at.required()
-    elif at.check_joined(spec.group, names.check_dns1123_subdomain) and "." not in spec.group:
-        at.invalid(spec.group, "should be a domain with at least one dot")
+    elif at.check_and_join_complaints(spec.group, names.check_dns1123_subdomain) and "." not in spec.group:
+        at.report_invalid(spec.group, "should be a domain with at least one dot")
     field.child("scope").require_one_of(spec.scope, _SCOPES, named=False)
     validate_versions(spec.versions, field.child("versions"), known)
     if spec.versions and spec.versions[0].name:  # upstream also validates the legacy spec.version
-        field.child("version").check_joined(spec.versions[0].name, names.check_dns1035_label)
-    field.child("names").require(spec.names, "plural", "singular", "kind", "list_kind")
+        field.child("version").check_and_join_complaints(spec.versions[0].name, names.check_dns1035_label)
+    field.child("names").require_attributes(spec.names, "plural", "singular", "kind", "list_kind")
     _validate_names(spec.names, field.child("names"))
     validate_shared_attributes(spec.versions, field, known)
     if spec.conversion is not None:
         at = field.child("conversion")
         if spec.preserve_unknown_fields and spec.conversion.strategy != "None":
             detail = "must be None if spec.preserveUnknownFields is true"
-            at.child("strategy").invalid(spec.conversion.strategy, detail)
+            at.child("strategy").report_invalid(spec.conversion.strategy, detail)
         _validate_conversion(spec.conversion, at)
 
 
 def _validate_names(given: apiextensions_v1.CustomResourceDefinitionNames, field: Field) -> None:
     for at, name in field.iter_members(given, "plural", "singular"):
         if name:
-            at.check_joined(name, names.check_dns1035_label)
+            at.check_and_join_complaints(name, names.check_dns1035_label)
     for at, name in field.iter_members(given, "kind", "list_kind"):
         validate_kind(name, at)
     for wire, listed in (("shortNames", given.short_names), ("categories", given.categories)):
         for at, name in field.child(wire).iter_items(listed):
-            at.check_joined(name, names.check_dns1035_label)
+            at.check_and_join_complaints(name, names.check_dns1035_label)
         if wire == "shortNames" and given.kind and given.kind == given.list_kind:
-            field.child("listKind").invalid(given.list_kind, "kind and listKind may not be the same")
+            field.child("listKind").report_invalid(given.list_kind, "kind and listKind may not be the same")
 
 
 def _validate_conversion(conversion: apiextensions_v1.CustomResourceConversion, field: Field) -> None:
@@ -184,8 +184,8 @@ def _validate_conversion(conversion: apiextensions_v1.CustomResourceConversion, 
         versions.forbidden(_NOT_WEBHOOK)
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    apiextensions_v1.CustomResourceDefinition: Rules(
+RULES: Final[Mapping[type, KindValidators]] = {
+    apiextensions_v1.CustomResourceDefinition: KindValidators(
         validate_crd,
         validate_crd_update,
         {"status": validate_crd_status_update},

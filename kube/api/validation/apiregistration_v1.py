@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
-from kube.api.validation.rules import Rules, make_update_validator_from_create
+from kube.api.validation.rules import KindValidators, make_update_validator_from_create
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -37,7 +37,7 @@ def validate_api_service(api_service: APIService, field: Field) -> None:
         _validate_service(spec.service, field.child("spec", "service"))
         if spec.insecure_skip_tls_verify and spec.ca_bundle:
             detail = "may not be true if caBundle is present"
-            field.child("spec", "insecureSkipTLSVerify").invalid(True, detail)
+            field.child("spec", "insecureSkipTLSVerify").report_invalid(True, detail)
 
 
 def _validate_group_version(spec: APIServiceSpec, field: Field) -> None:
@@ -52,29 +52,31 @@ def _validate_group_version(spec: APIServiceSpec, field: Field) -> None:
         ("versionPriority", spec.version_priority, MAX_VERSION_PRIORITY),
     ):
         if not 0 < priority <= most:
-            field.child(name).invalid(priority, f"must be positive and less than {most}")
+            field.child(name).report_invalid(priority, f"must be positive and less than {most}")
 
 
 def _validate_local_api_service(spec: APIServiceSpec, field: Field) -> None:
     if spec.ca_bundle:
         detail = "local APIServices may not have a caBundle"
-        field.child("caBundle").invalid(f"{len(spec.ca_bundle)} bytes", detail)
+        field.child("caBundle").report_invalid(f"{len(spec.ca_bundle)} bytes", detail)
     if spec.insecure_skip_tls_verify:
         detail = "local APIServices may not have insecureSkipTLSVerify"
-        field.child("insecureSkipTLSVerify").invalid(True, detail)
+        field.child("insecureSkipTLSVerify").report_invalid(True, detail)
 
 
 def _validate_service(service: ServiceReference, field: Field) -> None:
-    field.require(service, "namespace", "name")
-    field.child("port").check_joined(service.port or 0, names.check_port_number, "port is not valid: ")
+    field.require_attributes(service, "namespace", "name")
+    field.child("port").check_and_join_complaints(
+        service.port or 0, names.check_port_number, "port is not valid: "
+    )
 
 
 def validate_api_service_status_update(new: APIService, old: APIService, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    APIService: Rules(
+RULES: Final[Mapping[type, KindValidators]] = {
+    APIService: KindValidators(
         validate_api_service,
         make_update_validator_from_create(validate_api_service, any_finalizer=True),
         {"status": validate_api_service_status_update},

@@ -93,13 +93,13 @@ def _validate_target(target: autoscaling_v2.MetricTarget, field: Field) -> None:
     if not target.type:
         at.required("must specify a metric target type")
     if target.type not in _TARGET_TYPES:
-        at.invalid(target.type, "must be either Utilization, Value, or AverageValue", named=True)
+        at.report_invalid(target.type, "must be either Utilization, Value, or AverageValue", named=True)
     for at, quantity in field.iter_members(target, "value", "average_value"):
         if quantity is not None and parse_quantity(quantity) <= 0:
-            at.invalid(quantity, "must be positive")
+            at.report_invalid(quantity, "must be positive")
     utilization = target.average_utilization
     if utilization is not None and utilization < 1:
-        field.child("averageUtilization").invalid(utilization, "must be greater than 0")
+        field.child("averageUtilization").report_invalid(utilization, "must be greater than 0")
 
 
 _SOURCES: Final[Mapping[str, tuple[str, Validator]]] = {

@@ -12,7 +12,7 @@ from typing import Final
 from kube.api.types import autoscaling_v2
 from kube.api.validation import autoscaling_metrics
 from kube.api.validation.checks import NOT_POSITIVE
-from kube.api.validation.rules import Rules
+from kube.api.validation.rules import KindValidators
 from kube.api.validation_base.field import NEGATIVE, Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -49,7 +49,7 @@ def _validate_target_version(target: autoscaling_v2.CrossVersionObjectReference,
     if not fault and target.kind != "ReplicationController" and not target.api_version.rpartition("/")[0]:
         fault = "apiVersion must specify API group"
     if fault and "1.34" in field.features:
-        field.invalid(target.api_version, fault)
+        field.report_invalid(target.api_version, fault)
 
 
 def _validate_metric_api_versions(metrics: Sequence[autoscaling_v2.MetricSpec], field: Field) -> None:
@@ -57,7 +57,7 @@ def _validate_metric_api_versions(metrics: Sequence[autoscaling_v2.MetricSpec], 
         described = metric.object.described_object if metric.object is not None else None
         if described is not None and (fault := autoscaling_metrics.api_version_error(described.api_version)):
             at = metric_field.child("object", "describedObject", "apiVersion")
-            at.invalid(described.api_version, fault)
+            at.report_invalid(described.api_version, fault)
 
 
 def _validate_spec(
@@ -67,14 +67,14 @@ def _validate_spec(
     if "HPAScaleToZero" in field.features:
         field.check_non_negative_members(spec, "min_replicas")
     elif least is not None and least < 1:
-        field.child("minReplicas").invalid(least, "must be greater than or equal to 1")
+        field.child("minReplicas").report_invalid(least, "must be greater than or equal to 1")
     at = field.child("maxReplicas")
     if most == 0:
         at.required("must be set and greater than 0")
     elif most < 0:
-        at.invalid(most, "must be greater than or equal to 1")
+        at.report_invalid(most, "must be greater than or equal to 1")
     if least is not None and most < least:
-        at.invalid(most, "must be greater than or equal to `minReplicas`")
+        at.report_invalid(most, "must be greater than or equal to `minReplicas`")
     target, target_field = spec.scale_target_ref, field.child("scaleTargetRef")
     autoscaling_metrics.validate_reference(target, target_field)
     if has_new_kind:
@@ -100,26 +100,26 @@ def _validate_scaling_rules(rules: autoscaling_v2.HPAScalingRules | None, field:
         return
     window, at = rules.stabilization_window_seconds, field.child("stabilizationWindowSeconds")
     if window is not None and window < 0:
-        at.invalid(window, "must be greater than or equal to zero")
+        at.report_invalid(window, "must be greater than or equal to zero")
     if window is not None and window > MAX_STABILIZATION_WINDOW:
-        at.invalid(window, f"must be less than or equal to {MAX_STABILIZATION_WINDOW}")
+        at.report_invalid(window, f"must be less than or equal to {MAX_STABILIZATION_WINDOW}")
     field.check_enum_members(rules, select_policy=_SELECT_POLICIES)
     if not rules.policies:
         field.child("policies").required("must specify at least one Policy")
     field.child("policies").validate_each(rules.policies, _validate_policy)
     if rules.tolerance is not None and parse_quantity(rules.tolerance) < 0:
-        field.child("tolerance").invalid(rules.tolerance, NEGATIVE)
+        field.child("tolerance").report_invalid(rules.tolerance, NEGATIVE)
 
 
 def _validate_policy(policy: autoscaling_v2.HPAScalingPolicy, field: Field) -> None:
     field.check_enum_members(policy, type=_POLICY_TYPES)
     if policy.value <= 0:
-        field.child("value").invalid(policy.value, NOT_POSITIVE)
+        field.child("value").report_invalid(policy.value, NOT_POSITIVE)
     at = field.child("periodSeconds")
     if policy.period_seconds <= 0:
-        at.invalid(policy.period_seconds, NOT_POSITIVE)
+        at.report_invalid(policy.period_seconds, NOT_POSITIVE)
     if policy.period_seconds > MAX_PERIOD:
-        at.invalid(policy.period_seconds, f"must be less than or equal to {MAX_PERIOD}")
+        at.report_invalid(policy.period_seconds, f"must be less than or equal to {MAX_PERIOD}")
 
 
 def validate_autoscaler_status_update(
@@ -129,8 +129,8 @@ def validate_autoscaler_status_update(
     field.child("status").check_non_negative_members(new.status, "current_replicas", "desired_replicas")
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    autoscaling_v2.HorizontalPodAutoscaler: Rules(
+RULES: Final[Mapping[type, KindValidators]] = {
+    autoscaling_v2.HorizontalPodAutoscaler: KindValidators(
         validate_autoscaler, validate_autoscaler_update, {"status": validate_autoscaler_status_update}
     ),
 }

@@ -11,7 +11,7 @@ from typing import Final
 from kube.api.types.resource_v1 import CapacityRequestPolicy, CapacityRequestPolicyRange
 from kube.api.validation.device_fields import validate_list
 from kube.api.validation_base.field import NEGATIVE, Field
-from kube.apimachinery.quantity import NANO, Quantity, add, compare, parse_quantity
+from kube.apimachinery.quantity import NANO, Quantity, add, compare_quantities, parse_quantity
 
 _MAX_VALID_VALUES: Final = 10
 _MILLI: Final = NANO // 1000
@@ -39,16 +39,18 @@ def _validate_valid_values(
     default: Quantity, capacity: Quantity, options: tuple[Quantity, ...], field: Field
 ) -> None:
     for index in range(1, len(options)):
-        if compare(options[index - 1], options[index]) > 0:
-            field.index(index).invalid(options[index], "values must be sorted in ascending order")
+        if compare_quantities(options[index - 1], options[index]) > 0:
+            field.index(index).report_invalid(options[index], "values must be sorted in ascending order")
 
     def validate_value(amount: Quantity, at: Field) -> None:
-        if compare(amount, capacity) > 0:
-            at.invalid(amount, f"option is larger than capacity value: {capacity}")
+        if compare_quantities(amount, capacity) > 0:
+            at.report_invalid(amount, f"option is larger than capacity value: {capacity}")
 
     validate_list(options, field, validate_value, most=_MAX_VALID_VALUES, key=_format_decimal)
-    if len(options) > _MAX_VALID_VALUES or not any(compare(each, default) == 0 for each in options):
-        field.invalid(default, "default value is not valid according to the requestPolicy")
+    if len(options) > _MAX_VALID_VALUES or not any(
+        compare_quantities(each, default) == 0 for each in options
+    ):
+        field.report_invalid(default, "default value is not valid according to the requestPolicy")
 
 
 def _validate_range(
@@ -58,18 +60,18 @@ def _validate_range(
     if least is None:
         field.child("min").required("required when validRange is defined")
         return
-    if compare(least, capacity) > 0:
-        field.child("min").invalid(least, f"min is larger than capacity value: {capacity}")
-    if compare(default, least) < 0:
-        field.child("default").invalid(default, f"default is less than min: {least}")
+    if compare_quantities(least, capacity) > 0:
+        field.child("min").report_invalid(least, f"min is larger than capacity value: {capacity}")
+    if compare_quantities(default, least) < 0:
+        field.child("default").report_invalid(default, f"default is less than min: {least}")
     if most is not None:
         at = field.child("max")
-        if compare(least, most) > 0:
-            at.invalid(least, f"min is larger than max: {most}")
-        if compare(most, capacity) > 0:
-            at.invalid(most, f"max is larger than capacity value: {capacity}")
-        if compare(default, most) > 0:
-            field.child("default").invalid(default, f"default is more than max: {most}")
+        if compare_quantities(least, most) > 0:
+            at.report_invalid(least, f"min is larger than max: {most}")
+        if compare_quantities(most, capacity) > 0:
+            at.report_invalid(most, f"max is larger than capacity value: {capacity}")
+        if compare_quantities(default, most) > 0:
+            field.child("default").report_invalid(default, f"default is more than max: {most}")
     given = {"default": default, "min": least, "max": most, "step": step}
     amounts = {name: amount for name, amount in given.items() if amount is not None}
     is_fractional = any(parse_quantity(amount) % NANO for amount in amounts.values())
@@ -77,14 +79,14 @@ def _validate_range(
         return
     at, first = field.child("step"), add(least, step)
     if parse_quantity(step) <= 0:
-        at.invalid(step, "must be greater than zero")
+        at.report_invalid(step, "must be greater than zero")
         return
-    if compare(first, capacity) > 0:
-        at.invalid(step, f"one step {first} is larger than capacity value: {capacity}")
+    if compare_quantities(first, capacity) > 0:
+        at.report_invalid(step, f"one step {first} is larger than capacity value: {capacity}")
     if is_fractional or _validate_amounts(amounts, _integer_value_error, field):
         for amount in (default, most):
             if amount is not None and (parse_quantity(amount) - parse_quantity(least)) % parse_quantity(step):
-                at.invalid(amount, f"value is not a multiple of a given step ({step}) from ({least})")
+                at.report_invalid(amount, f"value is not a multiple of a given step ({step}) from ({least})")
 
 
 def _validate_amounts(amounts: Mapping[str, Quantity], complaint: Callable[[int], str], field: Field) -> bool:
@@ -93,7 +95,7 @@ def _validate_amounts(amounts: Mapping[str, Quantity], complaint: Callable[[int]
     """
     found = {name: text for name, amount in amounts.items() if (text := complaint(parse_quantity(amount)))}
     for name, text in found.items():
-        field.child(name).invalid(amounts[name], text)
+        field.child(name).report_invalid(amounts[name], text)
     return not found
 
 

@@ -15,8 +15,8 @@ from functools import partial
 from typing import Final
 
 from kube.api.types.certificates_v1 import CertificateSigningRequest, CertificateSigningRequestCondition
-from kube.api.validation.diff import diff
-from kube.api.validation.rules import Rules
+from kube.api.validation.diff import format_object_diff
+from kube.api.validation.rules import KindValidators
 from kube.api.validation.signers import validate_signer_name
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
@@ -68,17 +68,17 @@ def _validate_csr(
     validate_object_meta(request.metadata, False, _allow_any_name, field)
     spec, at = request.spec, field.child("spec", "request")
     if _pem_block_types(spec.request)[:1] != ["CERTIFICATE REQUEST"]:
-        at.invalid(spec.request or None, "PEM block type must be CERTIFICATE REQUEST")
+        at.report_invalid(spec.request or None, "PEM block type must be CERTIFICATE REQUEST")
     _validate_usages(spec.usages, () if old is None else old.spec.usages, field.child("spec", "usages"))
     at = field.child("spec", "signerName")
     if spec.signer_name == _LEGACY_SIGNER and (old is None or old.spec.signer_name != _LEGACY_SIGNER):
-        at.invalid(spec.signer_name, "the legacy signerName is not allowed via this API version")
+        at.report_invalid(spec.signer_name, "the legacy signerName is not allowed via this API version")
     else:
         validate_signer_name(spec.signer_name, at)
     seconds = spec.expiration_seconds
     if seconds is not None and seconds < MIN_EXPIRATION_SECONDS:
         detail = "may not specify a duration less than 600 seconds (10 minutes)"
-        field.child("spec", "expirationSeconds").invalid(seconds, detail)
+        field.child("spec", "expirationSeconds").report_invalid(seconds, detail)
     _validate_conditions(
         request, () if old is None else old.status.conditions, field.child("status", "conditions")
     )
@@ -113,7 +113,7 @@ def _validate_conditions(request: CertificateSigningRequest, stored: Conditions,
         at.child("status").require_one_of(condition.status, allowed)
         opposite = {"Approved": "Denied", "Denied": "Approved"}.get(condition.type)
         if opposite in seen and not {"Approved", "Denied"}.issubset(had):
-            field.invalid(condition.type, "Approved and Denied conditions are mutually exclusive")
+            field.report_invalid(condition.type, "Approved and Denied conditions are mutually exclusive")
         if condition.type in seen and len(set(had)) == len(had):
             at.child("type").duplicate(condition.type)
         seen.append(condition.type)
@@ -123,9 +123,11 @@ def _validate_certificate(certificate: bytes, field: Field) -> None:
     types = _pem_block_types(certificate)
     other = next((kind for kind in types if kind != "CERTIFICATE"), None)
     if other is not None:
-        field.invalid("<certificate data>", f"only CERTIFICATE PEM blocks are allowed, found {quote(other)}")
+        field.report_invalid(
+            "<certificate data>", f"only CERTIFICATE PEM blocks are allowed, found {quote(other)}"
+        )
     elif not types:
-        field.invalid("<certificate data>", "must contain at least one CERTIFICATE PEM block")
+        field.report_invalid("<certificate data>", "must contain at least one CERTIFICATE PEM block")
 
 
 def _validate_update(
@@ -170,11 +172,13 @@ def _validate_conditions_unchanged(new: Conditions, old: Conditions, kind: str, 
     if len(new) > len(old):
         field.forbidden(f"updates may not add a condition of type {quote(kind)}")
     elif len(new) == len(old) and new != old:
-        field.forbidden(f"updates may not modify a condition of type {quote(kind)}\n{diff(old, new)}")
+        field.forbidden(
+            f"updates may not modify a condition of type {quote(kind)}\n{format_object_diff(old, new)}"
+        )
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    CertificateSigningRequest: Rules(
+RULES: Final[Mapping[type, KindValidators]] = {
+    CertificateSigningRequest: KindValidators(
         validate_request,
         _validate_update,
         {

@@ -32,13 +32,13 @@ def validate_port_number_or_name(port: int | str, field: Field) -> None:
 def validate_no_backsteps(target: str, field: Field) -> None:
     """Rejects a path that has a ``..`` element."""
     if ".." in target and ".." in target.split("/"):
-        field.invalid(target, "must not contain '..'")
+        field.report_invalid(target, "must not contain '..'")
 
 
 def validate_local_descending_path(target: str, field: Field) -> None:
     """Requires a relative path without ``..`` elements."""
     if target.startswith("/"):
-        field.invalid(target, "must be a relative path")
+        field.report_invalid(target, "must be a relative path")
     validate_no_backsteps(target, field)
 
 
@@ -46,10 +46,10 @@ def validate_local_non_reserved_path(target: str, field: Field) -> None:
     """Requires a relative path that does not start with ``..``, a prefix that volumes reserve for internal files."""
     validate_local_descending_path(target, field)
     if target.startswith("..") and not target.startswith("../"):
-        field.invalid(target, "must not start with '..'")
+        field.report_invalid(target, "must not start with '..'")
 
 
-def service_name_validator(field: Field) -> Callable[..., Any]:
+def get_service_name_validator(field: Field) -> Callable[..., Any]:
     """Returns the validator for Service names, which depends on a feature gate."""
     return (
         names.name_is_dns_label
@@ -60,7 +60,7 @@ def service_name_validator(field: Field) -> Callable[..., Any]:
 
 def validate_file_mode(mode: int | None, field: Field) -> None:
     if mode is not None and not 0 <= mode <= 0o777:
-        field.invalid(mode, FILE_MODE)
+        field.report_invalid(mode, FILE_MODE)
 
 
 # IP address validation, which follows upstream's StrictIPCIDRValidation.
@@ -110,7 +110,7 @@ def is_ipv6(text: str) -> bool:
     return address is not None and address.version == 6 and address.ipv4_mapped is None
 
 
-def ip_errors(text: str) -> tuple[str, ...]:
+def ip_validation_errors(text: str) -> tuple[str, ...]:
     if is_plain_ipv4(text):
         return ()
     address = parse_ip(text)
@@ -140,12 +140,12 @@ def cidr_errors(text: str) -> tuple[str, ...]:
     return ()
 
 
-def legacy_ip_validator(field: Field) -> Callable[[str], tuple[str, ...]]:
+def make_legacy_ip_validator(field: Field) -> Callable[[str], tuple[str, ...]]:
     """Returns the validator for legacy IP fields. Without the StrictIPCIDRValidation feature gate, any
     parsable address is accepted.
     """
     if "StrictIPCIDRValidation" in field.features:
-        return ip_errors
+        return ip_validation_errors
     return lambda text: () if parse_ip(text) else (_NOT_AN_IP,)
 
 
@@ -158,7 +158,7 @@ def legacy_cidr_validator(field: Field) -> Callable[[str], tuple[str, ...]]:
 @memoize(_CACHE_SIZE)
 def strict_ip_errors(text: str) -> tuple[str, ...]:
     """Returns the errors for an IP address in a newer API field, which requires the canonical form."""
-    return ip_errors(text) or _non_canonical_errors(text, str(parse_ip(text)))
+    return ip_validation_errors(text) or _non_canonical_errors(text, str(parse_ip(text)))
 
 
 def strict_cidr_errors(text: str) -> tuple[str, ...]:
@@ -178,16 +178,16 @@ def validate_non_special_ip(text: str, field: Field) -> None:
     """Rejects unspecified, loopback and link-local addresses, which cannot be endpoints."""
     address = parse_ip(text)
     if address is None:
-        field.invalid(text, "must be a valid IP address")
+        field.report_invalid(text, "must be a valid IP address")
         return
     if address.is_unspecified:
-        field.invalid(text, f"may not be unspecified ({text})")
+        field.report_invalid(text, f"may not be unspecified ({text})")
     if address.is_loopback:
-        field.invalid(text, "may not be in the loopback range (127.0.0.0/8, ::1/128)")
+        field.report_invalid(text, "may not be in the loopback range (127.0.0.0/8, ::1/128)")
     if address.is_link_local:
-        field.invalid(text, "may not be in the link-local range (169.254.0.0/16, fe80::/10)")
+        field.report_invalid(text, "may not be in the link-local range (169.254.0.0/16, fe80::/10)")
     if any(address in network for network in _LINK_LOCAL_MULTICAST if network.version == address.version):
-        field.invalid(text, "may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)")
+        field.report_invalid(text, "may not be in the link-local multicast range (224.0.0.0/24, ff02::/10)")
 
 
 _LINK_LOCAL_MULTICAST: Final = (ipaddress.ip_network("224.0.0.0/24"), ipaddress.ip_network("ff02::/16"))

@@ -43,7 +43,7 @@ def _validate_condition(condition: Condition, field: Field) -> None:
     field.check_enum_members(condition, status=_STATUSES)
     if condition.observed_generation < 0:
         at = field.child("observedGeneration")
-        at.invalid(condition.observed_generation, "must be greater than or equal to zero")
+        at.report_invalid(condition.observed_generation, "must be greater than or equal to zero")
     if condition.last_transition_time is None:
         field.child("lastTransitionTime").required()
     at = field.child("reason")
@@ -51,6 +51,6 @@ def _validate_condition(condition: Condition, field: Field) -> None:
         at.required()
     else:
         if not _REASON_RE.fullmatch(condition.reason):
-            at.invalid(condition.reason, _REASON_ERROR)
+            at.report_invalid(condition.reason, _REASON_ERROR)
         at.check_max_bytes(condition.reason, _REASON_MAX)
     field.child("message").check_max_bytes(condition.message, _MESSAGE_MAX)

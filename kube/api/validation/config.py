@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import ConfigMap, Secret
 from kube.api.validation_base import metadata
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 MAX_SIZE: Final = 1024 * 1024
 """The maximum total size of all values, in bytes."""
@@ -30,12 +30,12 @@ _JSON_KEYS: Final = {
 
 def validate_config_map(config_map: ConfigMap, field: Field) -> None:
     metadata.validate_object_meta(config_map.metadata, True, names.name_is_dns_subdomain, field)
-    spend(_COST_PER_KEY * len(config_map.data))
+    charge_loop_work_budget(_COST_PER_KEY * len(config_map.data))
     size = 0
     for key, text in config_map.data.items():
         field.child("data").key(key).check(key, names.check_config_map_key)
         if key in config_map.binary_data:
-            field.child("data").key(key).invalid(key, "duplicate of key present in binaryData")
+            field.child("data").key(key).report_invalid(key, "duplicate of key present in binaryData")
         size += len(text) if text.isascii() else len(text.encode(errors="surrogatepass"))
     size += _validate_binary_data(config_map.binary_data, field.child("binaryData"))
     if size > MAX_SIZE:
@@ -43,7 +43,7 @@ def validate_config_map(config_map: ConfigMap, field: Field) -> None:
 
 
 def _validate_binary_data(data: Mapping[str, bytes], field: Field) -> int:
-    spend(_COST_PER_KEY * len(data))
+    charge_loop_work_budget(_COST_PER_KEY * len(data))
     size = 0
     for key, value in data.items():
         field.key(key).check(key, names.check_config_map_key)
@@ -96,7 +96,7 @@ def _validate_json(secret: Secret, key: str, field: Field) -> None:
     if content is None:
         field.key(key).required()
     elif fault := _json_object_error(content):
-        field.key(key).invalid("<secret contents redacted>", fault)
+        field.key(key).report_invalid("<secret contents redacted>", fault)
 
 
 _GO_KINDS: Final = {str: "string", bool: "bool", int: "number", float: "number", list: "array"}

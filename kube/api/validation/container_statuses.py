@@ -53,9 +53,9 @@ def _validate_user(user: v1.LinuxContainerUser, os_name: str, field: Field) -> N
     if os_name == "windows":
         field.forbidden("cannot be set for a windows pod")
         return
-    field.child("uid").invalid(user.uid, *names.check_in_range(user.uid, 0, _MAX_LINUX_ID))
+    field.child("uid").report_invalid(user.uid, *names.check_in_range(user.uid, 0, _MAX_LINUX_ID))
     field.child("gid").check(user.gid, names.check_group_id)
-    field.child("supplementalGroups").check_each(user.supplemental_groups, names.check_group_id)
+    field.child("supplementalGroups").validate_each_item(user.supplemental_groups, names.check_group_id)
 
 
 def _validate_resource_status(
@@ -76,7 +76,7 @@ def _validate_resource_status(
             known = status.name in container.resources.requests
             detail = "must match one of the container's resource requests"
         if not known:
-            field.child("name").invalid(status.name, detail)
+            field.child("name").report_invalid(status.name, detail)
     seen: set[str] = set()
     for at, resource in field.child("resources").iter_items(status.resources):
         at.check_enum_members(resource, health=_HEALTHS)
@@ -95,7 +95,7 @@ def validate_claim_statuses(
     for status_field, status in field.iter_items(statuses):
         at = status_field.child("name")
         if status.name not in known:
-            at.invalid(status.name, "must match the name of an entry in `spec.resourceClaims`")
+            at.report_invalid(status.name, "must match the name of an entry in `spec.resourceClaims`")
         at.check_unique(status.name, seen)
         if (name := status.resource_claim_name) is not None:
             status_field.child("resourceClaimName").check(name, names.name_is_dns_subdomain)
@@ -113,9 +113,9 @@ def validate_extended_claim(
         container = containers.get(mapping.container_name)
         if container is None:
             detail = "must match the name of an entry in spec.initContainers.name or spec.containers.name"
-            at.child("containerName").invalid(mapping.container_name, detail)
+            at.child("containerName").report_invalid(mapping.container_name, detail)
         elif mapping.resource_name not in container.resources.requests:
-            at.child("resourceName").invalid(mapping.resource_name, _NOT_REQUESTED)
+            at.child("resourceName").report_invalid(mapping.resource_name, _NOT_REQUESTED)
         field.child("requestName").check(mapping.request_name, names.check_dns1123_label)
         if mapping in status.request_mappings[:i]:
             at.child("containerName").duplicate(mapping.container_name)

@@ -37,7 +37,7 @@ _NOT_FOR_INIT: Final = "may not be set for init containers without restartPolicy
 _NOT_FOR_EPHEMERAL: Final = "cannot be set for an Ephemeral Container"
 
 
-class PodContext(Struct, frozen=True, gc=False):
+class PodValidationContext(Struct, frozen=True, gc=False):
     """The pod-level settings that container validation depends on."""
 
     volumes: Mapping[str, v1.Volume]
@@ -48,7 +48,7 @@ class PodContext(Struct, frozen=True, gc=False):
     os_name: str
 
     @classmethod
-    def from_spec(cls, spec: v1.PodSpec, volumes: Mapping[str, v1.Volume]) -> PodContext:
+    def from_spec(cls, spec: v1.PodSpec, volumes: Mapping[str, v1.Volume]) -> PodValidationContext:
         return cls(
             volumes,
             frozenset(claim.name for claim in spec.resource_claims if claim.name)
@@ -61,7 +61,7 @@ class PodContext(Struct, frozen=True, gc=False):
         )
 
 
-def validate_containers(containers: Sequence[v1.Container], pod: PodContext, field: Field) -> None:
+def validate_containers(containers: Sequence[v1.Container], pod: PodValidationContext, field: Field) -> None:
     if not containers:
         field.required()
         return
@@ -80,7 +80,10 @@ def validate_containers(containers: Sequence[v1.Container], pod: PodContext, fie
 
 
 def validate_init_containers(
-    containers: Sequence[v1.Container], regular: Sequence[v1.Container], pod: PodContext, field: Field
+    containers: Sequence[v1.Container],
+    regular: Sequence[v1.Container],
+    pod: PodValidationContext,
+    field: Field,
 ) -> None:
     seen = {container.name for container in regular}
     for at, container in field.iter_items(containers):
@@ -99,7 +102,7 @@ def validate_init_containers(
             value_field.forbidden(_NOT_FOR_INIT)
         for policy_field, policy in at.child("resizePolicy").iter_items(container.resize_policy):
             if policy.restart_policy == "RestartContainer" and "1.36" in field.features:
-                policy_field.child("restartPolicy").invalid(policy.restart_policy, _NO_RESTART_OF_INIT)
+                policy_field.child("restartPolicy").report_invalid(policy.restart_policy, _NO_RESTART_OF_INIT)
 
 
 _NO_RESTART_OF_INIT: Final = "must not be set to 'RestartContainer' for non-sidecar initContainers"
@@ -111,7 +114,7 @@ _EMPTY_VALUES: Final = (None, (), v1.ResourceRequirements())
 
 
 def validate_ephemeral_containers(
-    containers: Sequence[v1.EphemeralContainer], spec: v1.PodSpec, pod: PodContext, field: Field
+    containers: Sequence[v1.EphemeralContainer], spec: v1.PodSpec, pod: PodValidationContext, field: Field
 ) -> None:
     others = {container.name for container in (*spec.containers, *spec.init_containers)}
     seen = set(others)
@@ -132,12 +135,12 @@ def validate_ephemeral_containers(
                 mount_at.child("subPathExpr").forbidden(_NOT_FOR_EPHEMERAL)
 
 
-def _validate_container_common(container: AnyContainer, pod: PodContext, field: Field) -> None:
+def _validate_container_common(container: AnyContainer, pod: PodValidationContext, field: Field) -> None:
     name = container.name
     if not name:
         field.child("name").required()
     elif complaints := names.check_dns1123_label(name):
-        field.child("name").invalid(name, *complaints)
+        field.child("name").report_invalid(name, *complaints)
     if not container.image:
         field.child("image").required()
     policy = container.termination_message_policy
@@ -162,7 +165,7 @@ def _validate_container_common(container: AnyContainer, pod: PodContext, field: 
         validate_security_context(container.security_context, pod.host_users, field.child("securityContext"))
 
 
-def _validate_hooks_and_probes(container: v1.Container, pod: PodContext, field: Field) -> None:
+def _validate_hooks_and_probes(container: v1.Container, pod: PodValidationContext, field: Field) -> None:
     if container.lifecycle is not None:
         validate_lifecycle(container.lifecycle, pod.grace_period, pod.os_name, field.child("lifecycle"))
     if container.liveness_probe is not None:
@@ -178,7 +181,7 @@ def _validate_ports(ports: Sequence[v1.ContainerPort], field: Field) -> None:
     for at, port in field.iter_items(ports):
         if name := port.name:
             if complaints := names.check_port_name(name):
-                at.child("name").invalid(name, *complaints)
+                at.child("name").report_invalid(name, *complaints)
             elif name in seen:
                 at.child("name").duplicate(name)
             seen.add(name)
@@ -236,9 +239,11 @@ def _validate_resize_policy(
         field.require_one_of(policy.resource_name, _RESIZABLE)
         field.require_one_of(policy.restart_policy, _RESIZE_POLICIES)
         if restart_policy == "Never" and policy.restart_policy != "NotRequired":
-            field.invalid(policy.restart_policy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'")
+            field.report_invalid(
+                policy.restart_policy, "must be 'NotRequired' when pod `restartPolicy` is 'Never'"
+            )
 
 
 def validate_image_whitespace(container: AnyContainer, field: Field) -> None:
     if container.image != container.image.strip():
-        field.child("image").invalid(container.image, "must not have leading or trailing whitespace")
+        field.child("image").report_invalid(container.image, "must not have leading or trailing whitespace")

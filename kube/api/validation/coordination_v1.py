@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
-from kube.api.validation.rules import Rules
+from kube.api.validation.rules import KindValidators
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -30,7 +30,7 @@ def validate_lease_update(new: Lease, old: Lease, field: Field) -> None:
 def _validate_spec(spec: LeaseSpec, field: Field) -> None:
     duration = spec.lease_duration_seconds
     if duration is not None and duration <= 0:
-        field.child("leaseDurationSeconds").invalid(duration, "must be greater than 0")
+        field.child("leaseDurationSeconds").report_invalid(duration, "must be greater than 0")
     field.child("leaseTransitions").check_non_negative(spec.lease_transitions)
     strategy = spec.strategy
     if strategy is not None:
@@ -38,9 +38,9 @@ def _validate_spec(spec: LeaseSpec, field: Field) -> None:
         if "/" in strategy:
             at.check(strategy, names.check_label_key)
         elif strategy not in _STRATEGIES:
-            at.not_supported(strategy, _STRATEGIES)
+            at.add_not_supported_error(strategy, _STRATEGIES)
     if spec.preferred_holder and not strategy:
         field.child("preferredHolder").forbidden("may only be specified if `strategy` is defined")
 
 
-RULES: Final[Mapping[type, Rules]] = {Lease: Rules(validate_lease, validate_lease_update)}
+RULES: Final[Mapping[type, KindValidators]] = {Lease: KindValidators(validate_lease, validate_lease_update)}

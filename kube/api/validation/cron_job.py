@@ -29,7 +29,7 @@ def validate_cron_job(cron_job: CronJob, field: Field) -> None:
     _validate_spec(cron_job.spec, None, field.child("spec"))
     if names.exceeds_bytes(cron_job.metadata.name, NAME_MAX):
         at, detail = field.child("metadata", "name"), f"must be no more than {NAME_MAX} characters"
-        at.invalid(cron_job.metadata.name, detail)
+        at.report_invalid(cron_job.metadata.name, detail)
 
 
 def validate_cron_job_update(new: CronJob, old: CronJob, field: Field) -> None:
@@ -57,39 +57,41 @@ def _validate_schedule(spec: CronJobSpec, zone_allowed: bool, field: Field) -> N
     existed.
     """
     try:
-        cron.parse(spec.schedule)
+        cron.parse_cron_schedule(spec.schedule)
     except cron.CronError as error:
-        field.invalid(spec.schedule, str(error))
+        field.report_invalid(spec.schedule, str(error))
     if "TZ" not in spec.schedule:
         return
     if not zone_allowed:
-        field.invalid(spec.schedule, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead")
+        field.report_invalid(
+            spec.schedule, "cannot use TZ or CRON_TZ in schedule, use timeZone field instead"
+        )
     elif spec.time_zone is not None:
-        field.invalid(spec.schedule, "cannot use both timeZone field and TZ or CRON_TZ in schedule")
+        field.report_invalid(spec.schedule, "cannot use both timeZone field and TZ or CRON_TZ in schedule")
 
 
 def _validate_time_zone(name: str, field: Field) -> None:
     if not name:
-        field.invalid(name, "timeZone must be nil or non-empty string")
+        field.report_invalid(name, "timeZone must be nil or non-empty string")
         return
     for part in name.split("/"):
         if part in (".", "..") or part.startswith("-") or not _ZONE_PART.fullmatch(part):
-            field.invalid(name, f"unknown time zone {name}")
+            field.report_invalid(name, f"unknown time zone {name}")
             return
     if name.lower() == "local":
         detail = "timeZone must be an explicit time zone as defined in https://www.iana.org/time-zones"
-        field.invalid(name, detail)
+        field.report_invalid(name, detail)
     if name == "Local":
         return
     try:
         cron.load_time_zone(name)
     except cron.CronError as error:
-        field.invalid(name, str(error))
+        field.report_invalid(name, str(error))
 
 
 def _validate_job_template(template: JobTemplateSpec, accepted: PodTemplateSpec | None, field: Field) -> None:
     validate_job_spec(template.spec, accepted, field)
     if template.spec.selector is not None:
-        field.child("selector").invalid(template.spec.selector, "`selector` will be auto-generated")
+        field.child("selector").report_invalid(template.spec.selector, "`selector` will be auto-generated")
     if template.spec.manual_selector:
-        field.child("manualSelector").not_supported(True, ("nil", "false"))
+        field.child("manualSelector").add_not_supported_error(True, ("nil", "false"))

@@ -58,11 +58,11 @@ def _validate_driver_spec(spec: storage_v1.CSIDriverSpec, field: Field) -> None:
     period = spec.node_allocatable_update_period_seconds
     if period is not None and period < _MIN_UPDATE_PERIOD:
         at = field.child("nodeAllocatableUpdatePeriodSeconds")
-        at.invalid(period, "must be greater than or equal to 10 seconds")
+        at.report_invalid(period, "must be greater than or equal to 10 seconds")
     in_secrets = spec.service_account_token_in_secrets
     if in_secrets is not None and not spec.token_requests:
         detail = "serviceAccountTokenInSecrets is set but no tokenRequests are specified"
-        field.child("serviceAccountTokenInSecrets").invalid(in_secrets, detail)
+        field.child("serviceAccountTokenInSecrets").report_invalid(in_secrets, detail)
 
 
 def _validate_token_requests(requests: Sequence[storage_v1.TokenRequest], field: Field) -> None:
@@ -100,7 +100,7 @@ def _validate_node_driver(driver: storage_v1.CSINodeDriver, seen: set[str], fiel
     if not driver.node_id:
         at.required()
     if names.exceeds_bytes(driver.node_id, NODE_ID_MAX):
-        at.invalid(driver.node_id, f"must be {NODE_ID_MAX} characters or less")
+        at.report_invalid(driver.node_id, f"must be {NODE_ID_MAX} characters or less")
     if driver.allocatable is not None and driver.allocatable.count is not None:
         field.child("allocatable", "count").check_non_negative(driver.allocatable.count)
     field.child("name").check_unique(driver.name, seen)
@@ -117,7 +117,7 @@ def validate_storage_capacity(capacity: storage_v1.CSIStorageCapacity, field: Fi
     validate_label_selector(capacity.node_topology, field.child("nodeTopology"))
     field.child("storageClassName").check(capacity.storage_class_name, names.name_is_dns_subdomain)
     if capacity.capacity is not None and parse_quantity(capacity.capacity) < 0:
-        field.child("capacity").invalid(capacity.capacity, NEGATIVE)
+        field.child("capacity").report_invalid(capacity.capacity, NEGATIVE)
 
 
 def validate_storage_capacity_update(
@@ -125,6 +125,6 @@ def validate_storage_capacity_update(
 ) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     if new.node_topology != old.node_topology:
-        field.child("nodeTopology").invalid(new.node_topology, IMMUTABLE)
+        field.child("nodeTopology").report_invalid(new.node_topology, IMMUTABLE)
     if new.storage_class_name != old.storage_class_name:
-        field.child("storageClassName").invalid(new.storage_class_name, IMMUTABLE)
+        field.child("storageClassName").report_invalid(new.storage_class_name, IMMUTABLE)

@@ -41,7 +41,7 @@ def _validate_spec(spec: apps_v1.DaemonSetSpec, accepted: PodTemplateSpec | None
     if selects is not None:
         workload.validate_template_labels(spec.template, selects, field.child("template"))
     if selector is not None and not selector.match_labels and not selector.match_expressions:
-        field.child("selector").invalid(selector, "empty selector is invalid for daemonset")
+        field.child("selector").report_invalid(selector, "empty selector is invalid for daemonset")
     workload.validate_template(spec.template, accepted, field.child("template"))
     workload.validate_long_running_template(spec.template, "DaemonSet", field.child("template"))
     field.check_non_negative_members(spec, "min_ready_seconds")
@@ -60,7 +60,7 @@ def _validate_strategy(strategy: apps_v1.DaemonSetUpdateStrategy, field: Field) 
             else:
                 _validate_rolling_update(rolling, at)
         case _:
-            field.not_supported(strategy, _STRATEGIES)
+            field.add_not_supported_error(strategy, _STRATEGIES)
 
 
 def _validate_rolling_update(rolling: apps_v1.RollingUpdateDaemonSet, field: Field) -> None:
@@ -76,7 +76,7 @@ def _validate_rolling_update(rolling: apps_v1.RollingUpdateDaemonSet, field: Fie
         int_or_percent.int_or_percent_value(surge) != 0,
     )
     if has_unavailable and has_surge:
-        field.child("maxSurge").invalid(surge, "may not be set when maxUnavailable is non-zero")
+        field.child("maxSurge").report_invalid(surge, "may not be set when maxUnavailable is non-zero")
     elif not has_unavailable and not has_surge:
         field.child("maxUnavailable").required("cannot be 0 when maxSurge is 0")
 

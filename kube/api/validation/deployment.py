@@ -40,7 +40,7 @@ def _validate_spec(spec: apps_v1.DeploymentSpec, accepted: PodTemplateSpec | Non
         at = field.child("progressDeadlineSeconds")
         at.check_non_negative(deadline)
         if deadline <= spec.min_ready_seconds:
-            at.invalid(deadline, "must be greater than minReadySeconds")
+            at.report_invalid(deadline, "must be greater than minReadySeconds")
 
 
 def _validate_selector_and_template(
@@ -49,7 +49,7 @@ def _validate_selector_and_template(
     workload.validate_workload_selector(selector, field.child("selector"), _EMPTY_SELECTOR)
     selects = workload.try_parse_selector(selector)
     if selects is None:
-        field.child("selector").invalid(selector, "invalid label selector")
+        field.child("selector").report_invalid(selector, "invalid label selector")
         return
     workload.validate_template_labels(template, selects, field.child("template"))
     workload.validate_template(template, accepted, field.child("template"))
@@ -68,7 +68,7 @@ def _validate_strategy(strategy: apps_v1.DeploymentStrategy, field: Field) -> No
             else:
                 _validate_rolling_update(rolling, at)
         case _:
-            field.not_supported(strategy, _STRATEGIES)
+            field.add_not_supported_error(strategy, _STRATEGIES)
 
 
 def _validate_rolling_update(rolling: apps_v1.RollingUpdateDeployment, field: Field) -> None:
@@ -81,7 +81,7 @@ def _validate_rolling_update(rolling: apps_v1.RollingUpdateDeployment, field: Fi
         int_or_percent.int_or_percent_value(unavailable) == 0
         and int_or_percent.int_or_percent_value(surge) == 0
     ):
-        at.invalid(unavailable, "may not be 0 when `maxSurge` is 0")
+        at.report_invalid(unavailable, "may not be 0 when `maxSurge` is 0")
     int_or_percent.validate_not_more_than_100_percent(unavailable, at)
 
 

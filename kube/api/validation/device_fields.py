@@ -48,7 +48,7 @@ def validate_list(
 ) -> None:
     """Validates each element and checks that ``key`` is unique. If the list is too long, reports only that error."""
     if len(values) > most:
-        field.too_many(len(values), most)
+        field.add_too_many_error(len(values), most)
         return
     field.validate_each(values, validate)
     if key is None:
@@ -77,23 +77,23 @@ def validate_qualified_name(name: str, field: Field) -> None:
         if domain:
             validate_driver(domain, field)
         else:
-            field.invalid("", "the domain must not be empty")
+            field.report_invalid("", "the domain must not be empty")
         if identifier:
             _validate_identifier(identifier, field)
         else:
-            field.invalid("", "the name must not be empty")
+            field.report_invalid("", "the name must not be empty")
 
 
 def validate_fully_qualified_name(name: str, field: Field) -> None:
     validate_qualified_name(name, field)
     if "/" not in name:
-        field.invalid(name, "a fully qualified name must be a domain and a name separated by a slash")
+        field.report_invalid(name, "a fully qualified name must be a domain and a name separated by a slash")
 
 
 def _validate_identifier(name: str, field: Field) -> None:
     field.check_max_bytes(name, _MAX_IDENTIFIER_LENGTH)
     if not _IS_IDENTIFIER.fullmatch(name):
-        field.invalid(name, _IDENTIFIER_ERROR)
+        field.report_invalid(name, _IDENTIFIER_ERROR)
 
 
 def validate_opaque_configuration(opaque: OpaqueDeviceConfiguration | None, field: Field) -> None:
@@ -112,7 +112,7 @@ def validate_json_object(raw: msgspec.Raw, field: Field) -> None:
     elif len(data) > MAX_PARAMETERS_BYTES:
         field.too_long(MAX_PARAMETERS_BYTES)
     elif not data.startswith(b"{"):
-        field.invalid("<value omitted>", "must be a valid JSON object")
+        field.report_invalid("<value omitted>", "must be a valid JSON object")
 
 
 def validate_taint_effect(effect: str, field: Field) -> None:
@@ -128,9 +128,11 @@ def validate_binding_conditions(device: Any, field: Field) -> None:
     _validate_unique(wanted, for_wanted)
     _validate_unique(failures, for_failures, wanted)
     if failures and not wanted:
-        for_wanted.invalid(wanted, "bindingConditions are required to use bindingFailureConditions")
+        for_wanted.report_invalid(wanted, "bindingConditions are required to use bindingFailureConditions")
     if wanted and not failures:
-        for_failures.invalid(failures, "bindingFailureConditions are required to use bindingConditions")
+        for_failures.report_invalid(
+            failures, "bindingFailureConditions are required to use bindingConditions"
+        )
 
 
 def _validate_condition(name: str, field: Field) -> None:
@@ -143,4 +145,4 @@ def _validate_unique(conditions: Sequence[str], field: Field, others: Sequence[s
             field.index(index).duplicate(condition)
         if condition in others:
             why = "bindingFailureConditions must not overlap with bindingConditions"
-            field.index(index).invalid(condition, why)
+            field.index(index).report_invalid(condition, why)

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from kube.api.types.resource_v1 import DeviceSelector
 from kube.api.validation_base.field import Field
-from kube.cel.costs import estimate
+from kube.cel.costs import estimate_expression_cost
 from kube.cel.environment import Environment
 from kube.cel.errors import CompileError
 from kube.cel.library.quantity import QUANTITY
@@ -24,7 +24,7 @@ MAX_COST: Final = 1_000_000
 _MAX_ENTRIES: Final = 32
 
 
-class _WildcardFields(dict[str, Member]):
+class _AnyNameFieldMap(dict[str, Member]):
     """A mapping of CEL fields that returns the same type for any name, so that cost estimation can look up
     any map key.
     """
@@ -56,14 +56,14 @@ _DEVICE: Final = Type(
         "allowMultipleAllocations": Member(
             Type(Kind.BOOL, "bool", max_elements=1), "allowMultipleAllocations"
         ),
-        "attributes": Member(_domain_map_type(_ATTRIBUTE, _WildcardFields(_ATTRIBUTE)), "attributes"),
+        "attributes": Member(_domain_map_type(_ATTRIBUTE, _AnyNameFieldMap(_ATTRIBUTE)), "attributes"),
         "capacity": Member(_domain_map_type(QUANTITY), "capacity"),
     },
 )
 
 
 @cache
-def cel_environment() -> Environment:
+def device_selector_cel_environment() -> Environment:
     return Environment({"device": _DEVICE}, {_DEVICE.name: _DEVICE}, binds=True)
 
 
@@ -76,11 +76,11 @@ def validate_selector(selector: DeviceSelector, field: Field) -> None:
         at.too_long(_MAX_EXPRESSION_BYTES)
         return
     try:
-        program = cel_environment().compile(source)
+        program = device_selector_cel_environment().compile(source)
     except CompileError as error:
-        at.invalid(source, f"compilation failed: {error}")
+        at.report_invalid(source, f"compilation failed: {error}")
         return
     if program.result_type not in (BOOL, DYN):
-        at.invalid(source, f"must evaluate to bool or the unknown type, not {program.result_type}")
-    elif estimate(program.tree, _DEVICE).most > MAX_COST:
+        at.report_invalid(source, f"must evaluate to bool or the unknown type, not {program.result_type}")
+    elif estimate_expression_cost(program.tree, _DEVICE).most > MAX_COST:
         at.forbidden("too complex, exceeds cost limit")

@@ -20,7 +20,7 @@ _MAX_LINES: Final = 2_000
 _FIRST_LINE: Final = re.compile(r"([-+])(\d+)")
 
 
-def diff(old: Any, new: Any) -> str:
+def format_object_diff(old: Any, new: Any) -> str:
     """Returns a unified diff with three lines of context, or an empty string if the values are equal.
 
     For long values, only a limited number of lines are compared, starting at the first difference.

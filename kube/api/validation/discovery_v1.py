@@ -11,7 +11,7 @@ from typing import Final
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.types import discovery_v1
 from kube.api.validation import checks
-from kube.api.validation.rules import Rules
+from kube.api.validation.rules import KindValidators
 from kube.api.validation_base import metadata
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
@@ -32,7 +32,7 @@ def validate_endpoint_slice(endpoint_slice: discovery_v1.EndpointSlice, field: F
     field.child("addressType").require_one_of(family, _ADDRESS_TYPES)
     endpoints = endpoint_slice.endpoints
     if len(endpoints) > MAX_ENDPOINTS:
-        field.child("endpoints").too_many(len(endpoints), MAX_ENDPOINTS)
+        field.child("endpoints").add_too_many_error(len(endpoints), MAX_ENDPOINTS)
     else:
         for at, endpoint in field.child("endpoints").iter_items(endpoints):
             _validate_endpoint(endpoint, family, at)
@@ -52,17 +52,17 @@ def _validate_endpoint(endpoint: discovery_v1.Endpoint, family: str, field: Fiel
     if not endpoint.addresses:
         at.required("must contain at least 1 address")
     elif len(endpoint.addresses) > MAX_ADDRESSES:
-        at.too_many(len(endpoint.addresses), MAX_ADDRESSES)
+        at.add_too_many_error(len(endpoint.addresses), MAX_ADDRESSES)
     for address_field, address in at.iter_items(endpoint.addresses):
         if not _is_valid_address(address, family):
             _validate_address(address, family, address_field, at)
-    field.check_members(endpoint, node_name=names.name_is_dns_subdomain)
+    field.check_non_default_attributes(endpoint, node_name=names.name_is_dns_subdomain)
     topology, at = endpoint.deprecated_topology, field.child("deprecatedTopology")
     at.check_max_items(topology, _MAX_TOPOLOGY_LABELS)
     metadata.validate_labels(topology, at)
     if ZONE_LABEL in topology:
         at.key(ZONE_LABEL).internal_error(ValueError("reserved key was not removed in conversion"))
-    field.check_members(endpoint, hostname=names.check_dns1123_label)
+    field.check_non_default_attributes(endpoint, hostname=names.check_dns1123_label)
     if endpoint.hints is not None:
         _validate_hints(endpoint.hints, field.child("hints"))
 
@@ -86,13 +86,13 @@ def _validate_address(address: str, family: str, field: Field, addresses: Field)
             complaints = (
                 checks.strict_ip_errors(address)
                 if family == "IPv6"
-                else checks.legacy_ip_validator(field)(address)
+                else checks.make_legacy_ip_validator(field)(address)
             )
             if complaints:
-                field.invalid(address, *complaints)
+                field.report_invalid(address, *complaints)
                 return
             if checks.is_ipv6(address) != (family == "IPv6"):
-                addresses.invalid(address, f"must be an {family} address")
+                addresses.report_invalid(address, f"must be an {family} address")
             checks.validate_non_special_ip(address, field)
         case "FQDN":
             validate_fully_qualified_domain_name(address, field)
@@ -104,14 +104,14 @@ def validate_fully_qualified_domain_name(name: str, field: Field) -> None:
         field.required()
         return
     name = name.removesuffix(".")
-    if not field.check_joined(name, names.check_dns1123_subdomain):
+    if not field.check_and_join_complaints(name, names.check_dns1123_subdomain):
         return
     labels = name.split(".")
     if len(labels) < 2:
-        field.invalid(name, "should be a domain with at least two segments separated by dots")
+        field.report_invalid(name, "should be a domain with at least two segments separated by dots")
         return
     for label in labels:
-        if not field.check_joined(label, names.check_dns1123_label):
+        if not field.check_and_join_complaints(label, names.check_dns1123_label):
             return
 
 
@@ -123,7 +123,7 @@ def _validate_hints(hints: discovery_v1.EndpointHints, field: Field) -> None:
         (field.child("forNodes"), nodes, names.name_is_dns_subdomain),
     ):
         if len(given) > _MAX_HINTS:
-            where.too_many(len(given), _MAX_HINTS)
+            where.add_too_many_error(len(given), _MAX_HINTS)
             return
         for number, (at, name) in enumerate(where.iter_items(given)):
             if name in given[:number]:
@@ -133,7 +133,7 @@ def _validate_hints(hints: discovery_v1.EndpointHints, field: Field) -> None:
 
 def _validate_ports(ports: Sequence[discovery_v1.EndpointPort], field: Field) -> None:
     if len(ports) > MAX_PORTS:
-        field.too_many(len(ports), MAX_PORTS)
+        field.add_too_many_error(len(ports), MAX_PORTS)
         return
     seen: set[str] = set()
     for at, port in field.iter_items(ports):
@@ -142,9 +142,9 @@ def _validate_ports(ports: Sequence[discovery_v1.EndpointPort], field: Field) ->
             at.child("name").check(name, names.check_dns1123_label)
         at.child("name").check_unique(name, seen)
         at.check_enum_members(port, protocol=_PROTOCOLS)
-        at.check_members(port, app_protocol=names.check_label_key)
+        at.check_non_default_attributes(port, app_protocol=names.check_label_key)
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    discovery_v1.EndpointSlice: Rules(validate_endpoint_slice, validate_endpoint_slice_update)
+RULES: Final[Mapping[type, KindValidators]] = {
+    discovery_v1.EndpointSlice: KindValidators(validate_endpoint_slice, validate_endpoint_slice_update)
 }

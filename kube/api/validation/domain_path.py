@@ -15,7 +15,7 @@ def validate_domain_prefixed_path(text: str, field: Field) -> None:
         return
     host, _, rest = text.partition("/")
     if not host or not rest:
-        field.invalid(text, 'must be a domain-prefixed path (such as "acme.io/foo")')
+        field.report_invalid(text, 'must be a domain-prefixed path (such as "acme.io/foo")')
         return
     field.check(host, names.check_dns1123_subdomain)
     field.check(rest, names.check_http_path)

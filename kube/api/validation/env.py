@@ -60,7 +60,7 @@ def validate_env(variables: Sequence[v1.EnvVar], volumes: Mapping[str, v1.Volume
         if not variable.name:
             variable_field.child("name").required()
         elif complaints := names.check_env_var_name(variable.name):
-            variable_field.child("name").invalid(variable.name, *complaints)
+            variable_field.child("name").report_invalid(variable.name, *complaints)
         if variable.value_from is not None:
             at = variable_field.child("valueFrom")
             _validate_source(variable.value_from, variable.value, at)
@@ -82,11 +82,11 @@ def _validate_source(source: v1.EnvVarSource, value: str, field: Field) -> None:
                 _validate_key_ref(reference, at)
     if not given:
         detail = "must specify one of: `fieldRef`, `resourceFieldRef`, `configMapKeyRef`, `secretKeyRef` or `fileKeyRef`"
-        field.invalid("", detail)
+        field.report_invalid("", detail)
     elif value:
-        field.invalid("", "may not be specified when `value` is not empty")
+        field.report_invalid("", "may not be specified when `value` is not empty")
     elif len(given) > 1:
-        field.invalid("", "may not have more than one field specified at a time")
+        field.report_invalid("", "may not have more than one field specified at a time")
 
 
 def split_subscript(field_path: str) -> tuple[str, str] | None:
@@ -105,13 +105,13 @@ def validate_field_ref(selector: v1.ObjectFieldSelector, fields: tuple[str, ...]
     elif not field_path:
         field.child("fieldPath").required()
     elif fault := _field_path_conversion_error(api_version, field_path):
-        field.child("fieldPath").invalid(field_path, f"error converting fieldPath: {fault}")
+        field.child("fieldPath").report_invalid(field_path, f"error converting fieldPath: {fault}")
     elif (parts := split_subscript(field_path)) is not None:
         field.check(
             parts[1].lower() if parts[0] == "metadata.annotations" else parts[1], names.check_label_key
         )
     elif (internal := "spec.nodeName" if field_path == "spec.host" else field_path) not in fields:
-        field.child("fieldPath").not_supported(internal, fields, named=False)
+        field.child("fieldPath").add_not_supported_error(internal, fields, named=False)
 
 
 def _field_path_conversion_error(api_version: str, field_path: str) -> str:
@@ -133,7 +133,7 @@ def validate_resource_field_ref(selector: v1.ResourceFieldSelector, field: Field
     elif not resource:
         field.child("resource").required()
     elif resource not in _CONTAINER_RESOURCES and not resource.startswith(_HUGE_PAGES):
-        field.child("resource").not_supported(resource, _CONTAINER_RESOURCES, named=False)
+        field.child("resource").add_not_supported_error(resource, _CONTAINER_RESOURCES, named=False)
     _validate_divisor(resource, selector.divisor, field.child("divisor"))
 
 
@@ -142,15 +142,17 @@ def _validate_divisor(resource: str, divisor: Quantity, field: Field) -> None:
         return
     if resource in ("limits.cpu", "requests.cpu"):
         if divisor not in _CPU_DIVISORS:
-            field.invalid(resource, "only divisor's values 1m and 1 are supported with the cpu resource")
+            field.report_invalid(
+                resource, "only divisor's values 1m and 1 are supported with the cpu resource"
+            )
         return
-    of = _byte_resource_label(resource)
+    of = _display_name_of_byte_resource(resource)
     if of and divisor not in _BYTE_DIVISORS:
         detail = f"only divisor's values {', '.join(_BYTE_DIVISORS)} are supported with the {of} resource"
-        field.invalid(resource, detail)
+        field.report_invalid(resource, detail)
 
 
-def _byte_resource_label(resource: str) -> str:
+def _display_name_of_byte_resource(resource: str) -> str:
     if resource in ("limits.memory", "requests.memory"):
         return "memory"
     if resource in ("limits.ephemeral-storage", "requests.ephemeral-storage"):
@@ -178,19 +180,19 @@ def _validate_file_volume(name: str, volumes: Mapping[str, v1.Volume], field: Fi
     if name not in volumes:
         at.not_found(name)
     elif volumes[name].empty_dir is None:
-        at.invalid(name, "referenced volume must be of type emptyDir")
+        at.report_invalid(name, "referenced volume must be of type emptyDir")
 
 
 def validate_env_from(sources: Sequence[v1.EnvFromSource], field: Field) -> None:
     for at, source in field.iter_items(sources):
         if source.prefix and (complaints := names.check_env_var_name(source.prefix)):
-            at.child("prefix").invalid(source.prefix, *complaints)
+            at.child("prefix").report_invalid(source.prefix, *complaints)
         given = at.non_null_members(source, "config_map_ref", "secret_ref")
         for place, reference in given:
             place.child("name").check_required(
                 reference.name, partial(names.name_is_dns_subdomain, prefix=True)
             )
         if not given:
-            field.invalid("", "must specify one of: `configMapRef` or `secretRef`")
+            field.report_invalid("", "must specify one of: `configMapRef` or `secretRef`")
         elif len(given) > 1:
-            field.invalid("", "may not have more than one field specified at a time")
+            field.report_invalid("", "may not have more than one field specified at a time")

@@ -36,7 +36,7 @@ def _validate_common_event_fields(event: Event, reporter: str, field: Field) -> 
     else:
         matches = bool(about) or namespace in ("default", "kube-system")
     if not matches:
-        field.child("involvedObject", "namespace").invalid(about, _UNMATCHED)
+        field.child("involvedObject", "namespace").report_invalid(about, _UNMATCHED)
     if event.event_time is not None:
         _validate_reporting_fields(event, reporter, field)
     field.child("namespace").check(namespace, names.check_dns1123_subdomain)
@@ -51,9 +51,9 @@ def _validate_reporting_fields(event: Event, reporter: str, field: Field) -> Non
         if not text:
             at.required()
         if names.exceeds_bytes(text, _MAX_FIELD_LENGTH):
-            at.invalid("", f"can have at most {_MAX_FIELD_LENGTH} characters")
+            at.report_invalid("", f"can have at most {_MAX_FIELD_LENGTH} characters")
     if names.exceeds_bytes(event.message, _MAX_NOTE_LENGTH):
-        field.child("message").invalid("", f"can have at most {_MAX_NOTE_LENGTH} characters")
+        field.child("message").report_invalid("", f"can have at most {_MAX_NOTE_LENGTH} characters")
 
 
 def validate_event_update(new: Event, old: Event, field: Field) -> None:
@@ -71,7 +71,7 @@ def validate_events_v1_event(event: Event, field: Field) -> None:
     if event.event_time is None:
         field.child("eventTime").required()
     if event.type not in ("Normal", "Warning"):
-        field.child("type").invalid("", f"has invalid value: {event.type}")
+        field.child("type").report_invalid("", f"has invalid value: {event.type}")
     for name, given in (
         ("firstTimestamp", event.first_timestamp is not None),
         ("lastTimestamp", event.last_timestamp is not None),
@@ -79,14 +79,14 @@ def validate_events_v1_event(event: Event, field: Field) -> None:
         ("source", event.source.component or event.source.host),
     ):
         if given:
-            field.child(name).invalid("", "needs to be unset")
+            field.child(name).report_invalid("", "needs to be unset")
 
 
 def _validate_series(event: Event, field: Field) -> None:
     if event.series is None:
         return
     if event.series.count < 2:
-        field.child("series.count").invalid("", "should be at least 2")
+        field.child("series.count").report_invalid("", "should be at least 2")
     if event.series.last_observed_time is None:
         field.child("series.lastObservedTime").required()
 

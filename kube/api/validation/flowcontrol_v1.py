@@ -10,7 +10,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
 from kube.api.types import flowcontrol_v1
-from kube.api.validation.rules import Rules, make_update_validator_from_create
+from kube.api.validation.rules import KindValidators, make_update_validator_from_create
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -51,14 +51,14 @@ def _validate_conditions(conditions: Iterable[Any], field: Field) -> None:
 def _validate_schema_spec(spec: flowcontrol_v1.FlowSchemaSpec, name: str, field: Field) -> None:
     precedence, at = spec.matching_precedence, field.child("matchingPrecedence")
     if precedence <= 0:
-        at.invalid(precedence, "must be a positive value")
+        at.report_invalid(precedence, "must be a positive value")
     if precedence > MAX_PRECEDENCE:
-        at.invalid(precedence, f"must not be greater than {MAX_PRECEDENCE}")
+        at.report_invalid(precedence, f"must not be greater than {MAX_PRECEDENCE}")
     if precedence == 1 and name != EXEMPT:
-        at.invalid(precedence, "only the schema named 'exempt' may have matchingPrecedence 1")
+        at.report_invalid(precedence, "only the schema named 'exempt' may have matchingPrecedence 1")
     method = spec.distinguisher_method
     if method is not None and method.type not in _METHODS:
-        field.child("distinguisherMethod", "type").not_supported(method, _METHODS)
+        field.child("distinguisherMethod", "type").add_not_supported_error(method, _METHODS)
     level, at = spec.priority_level_configuration.name, field.child("priorityLevelConfiguration", "name")
     at.check_required(level, names.name_is_dns_subdomain, "must reference a priority level")
     field.child("rules").validate_each(spec.rules, _validate_policy_rules)
@@ -83,7 +83,7 @@ def _validate_subject(subject: flowcontrol_v1.Subject, field: Field) -> None:
         "Group": ("group", subject.group),
     }
     if subject.kind not in fields:
-        field.child("kind").not_supported(subject.kind, ("Group", "ServiceAccount", "User"))
+        field.child("kind").add_not_supported_error(subject.kind, ("Group", "ServiceAccount", "User"))
         return
     name, given = fields[subject.kind]
     at = field.child(name)
@@ -118,14 +118,14 @@ def _validate_wildcard_list(values: Sequence[str], missing: str, others: str, fi
     if "*" not in values:
         return True
     if len(values) > 1:
-        field.invalid(values, f"if '*' is present, must not specify other {others}")
+        field.report_invalid(values, f"if '*' is present, must not specify other {others}")
     return False
 
 
 def _validate_verbs(verbs: Sequence[str], field: Field) -> None:
     missing = "verbs must contain at least one value"
     if _validate_wildcard_list(verbs, missing, "verbs", field) and not set(verbs).issubset(_VERBS):
-        field.not_supported(verbs, _VERBS)
+        field.add_not_supported_error(verbs, _VERBS)
 
 
 def _validate_resource_rule(rule: flowcontrol_v1.ResourcePolicyRule, field: Field) -> None:
@@ -141,7 +141,7 @@ def _validate_resource_rule(rule: flowcontrol_v1.ResourcePolicyRule, field: Fiel
     if _validate_wildcard_list(rule.namespaces, missing, "namespaces", at):
         for namespace_field, namespace in at.iter_items(rule.namespaces):
             for complaint in names.name_is_dns_label(namespace, False):
-                namespace_field.invalid(namespace, f"{_NAMESPACE}{complaint}")
+                namespace_field.report_invalid(namespace, f"{_NAMESPACE}{complaint}")
 
 
 def _validate_non_resource_rule(rule: flowcontrol_v1.NonResourcePolicyRule, field: Field) -> None:
@@ -151,7 +151,7 @@ def _validate_non_resource_rule(rule: flowcontrol_v1.NonResourcePolicyRule, fiel
     if _validate_wildcard_list(rule.non_resource_urls, missing, "non-resource URLs", at):
         for url_field, url in at.iter_items(rule.non_resource_urls):
             if fault := _non_resource_url_error(url):
-                url_field.invalid(url, fault)
+                url_field.report_invalid(url, fault)
 
 
 def _non_resource_url_error(url: str) -> str:
@@ -172,7 +172,7 @@ def validate_priority_level(level: flowcontrol_v1.PriorityLevelConfiguration, fi
     validate_object_meta(level.metadata, False, names.name_is_dns_subdomain, field)
     spec, at = level.spec, field.child("spec", "type")
     if (level.metadata.name == EXEMPT) != (spec.type == "Exempt"):
-        at.invalid(spec.type, "must be 'Exempt' if and only if `name` is 'exempt'")
+        at.report_invalid(spec.type, "must be 'Exempt' if and only if `name` is 'exempt'")
     match spec.type:
         case "Exempt":
             if spec.limited is not None:
@@ -187,7 +187,7 @@ def validate_priority_level(level: flowcontrol_v1.PriorityLevelConfiguration, fi
             else:
                 _validate_limited_level(spec.limited, field.child("spec", "limited"))
         case _:
-            at.not_supported(spec.type, ("Exempt", "Limited"))
+            at.add_not_supported_error(spec.type, ("Exempt", "Limited"))
     _validate_conditions(level.status.conditions, field.child("status", "conditions"))
 
 
@@ -197,10 +197,10 @@ def _validate_shares(
 ) -> None:
     shares = level.nominal_concurrency_shares
     if shares is not None and shares < 0:
-        field.child("nominalConcurrencyShares").invalid(shares, "must be a non-negative integer")
+        field.child("nominalConcurrencyShares").report_invalid(shares, "must be a non-negative integer")
     lendable = level.lendable_percent
     if lendable is not None and not 0 <= lendable <= 100:
-        field.child("lendablePercent").invalid(lendable, "must be between 0 and 100, inclusive")
+        field.child("lendablePercent").report_invalid(lendable, "must be between 0 and 100, inclusive")
 
 
 def _validate_limited_level(limited: flowcontrol_v1.LimitedPriorityLevelConfiguration, field: Field) -> None:
@@ -208,7 +208,9 @@ def _validate_limited_level(limited: flowcontrol_v1.LimitedPriorityLevelConfigur
     _validate_limit_response(limited.limit_response, field.child("limitResponse"))
     borrowed = limited.borrowing_limit_percent
     if borrowed is not None and borrowed < 0:
-        field.child("borrowingLimitPercent").invalid(borrowed, "if specified, must be a non-negative integer")
+        field.child("borrowingLimitPercent").report_invalid(
+            borrowed, "if specified, must be a non-negative integer"
+        )
 
 
 def _validate_limit_response(response: flowcontrol_v1.LimitResponse, field: Field) -> None:
@@ -223,7 +225,7 @@ def _validate_limit_response(response: flowcontrol_v1.LimitResponse, field: Fiel
             else:
                 _validate_queuing(response.queuing, at)
         case _:
-            field.child("type").not_supported(response.type, ("Queue", "Reject"))
+            field.child("type").add_not_supported_error(response.type, ("Queue", "Reject"))
 
 
 def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field) -> None:
@@ -232,31 +234,31 @@ def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field
     """
     queues, hand = queuing.queues, queuing.hand_size
     if queuing.queue_length_limit <= 0:
-        field.child("queueLengthLimit").invalid(queuing.queue_length_limit, "must be positive")
+        field.child("queueLengthLimit").report_invalid(queuing.queue_length_limit, "must be positive")
     if queues <= 0:
-        field.child("queues").invalid(queues, "must be positive")
+        field.child("queues").report_invalid(queues, "must be positive")
     elif queues > MAX_QUEUES:
-        field.child("queues").invalid(queues, f"must not be greater than {MAX_QUEUES}")
+        field.child("queues").report_invalid(queues, f"must not be greater than {MAX_QUEUES}")
     at = field.child("handSize")
     if hand <= 0:
-        at.invalid(hand, "must be positive")
+        at.report_invalid(hand, "must be positive")
     elif hand > queues:
-        at.invalid(hand, f"should not be greater than queues ({queues})")
+        at.report_invalid(hand, f"should not be greater than queues ({queues})")
     elif math.ceil(math.log2(queues) * hand) > MAX_HASH_BITS:
         detail = (
             f"required entropy bits of deckSize {queues} and handSize {hand} should not be greater than "
             f"{MAX_HASH_BITS}"
         )
-        at.invalid(hand, detail)
+        at.report_invalid(hand, detail)
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    flowcontrol_v1.FlowSchema: Rules(
+RULES: Final[Mapping[type, KindValidators]] = {
+    flowcontrol_v1.FlowSchema: KindValidators(
         validate_flow_schema,
         make_update_validator_from_create(validate_flow_schema),
         {"status": validate_status_update},
     ),
-    flowcontrol_v1.PriorityLevelConfiguration: Rules(
+    flowcontrol_v1.PriorityLevelConfiguration: KindValidators(
         validate_priority_level,
         make_update_validator_from_create(validate_priority_level),
         {"status": validate_status_update},

@@ -30,7 +30,7 @@ def validate_ingress(ingress: networking_v1.Ingress, field: Field) -> None:
     annotation = ingress.metadata.annotations.get(INGRESS_CLASS_ANNOTATION)
     if annotation is not None and ingress.spec.ingress_class_name not in (None, annotation):
         at = field.child("annotations").child(INGRESS_CLASS_ANNOTATION)
-        at.invalid(annotation, "must match `ingressClassName` when both are specified")
+        at.report_invalid(annotation, "must match `ingressClassName` when both are specified")
 
 
 def validate_ingress_update(new: networking_v1.Ingress, old: networking_v1.Ingress, field: Field) -> None:
@@ -46,21 +46,21 @@ def _validate_spec(
     the stored object has them too.
     """
     if not spec.rules and spec.default_backend is None:
-        field.invalid(spec.rules, "either `defaultBackend` or `rules` must be specified")
+        field.report_invalid(spec.rules, "either `defaultBackend` or `rules` must be specified")
     if spec.default_backend is not None:
         _validate_backend(spec.default_backend, field.child("defaultBackend"))
     lenient = old is not None and _has_invalid_wildcard_rule(old.rules)
     for at, rule in field.child("rules").iter_items(spec.rules):
         if rule.host:
             if checks.parse_ip(rule.host) is not None:
-                at.child("host").invalid(rule.host, "must be a DNS name, not an IP address")
+                at.child("host").report_invalid(rule.host, "must be a DNS name, not an IP address")
             _validate_host(rule.host, at.child("host"))
         if not (lenient and "*" in rule.host):
             _validate_paths(rule, at)
     lenient = old is not None and any(_secret_name_errors(tls) for tls in old.tls)
     for at, tls in field.child("tls").iter_items(spec.tls):
         _validate_tls(tls, lenient, at)
-    field.check_members(spec, ingress_class_name=names.name_is_dns_subdomain)
+    field.check_non_default_attributes(spec, ingress_class_name=names.name_is_dns_subdomain)
 
 
 def _secret_name_errors(tls: networking_v1.IngressTLS) -> Sequence[str]:
@@ -83,7 +83,7 @@ def _validate_host(host: str, field: Field) -> None:
 def _validate_tls(tls: networking_v1.IngressTLS, lenient: bool, field: Field) -> None:
     field.child("hosts").validate_each(tls.hosts, _validate_host)
     if not lenient:
-        field.child("secretName").invalid(tls.secret_name, *_secret_name_errors(tls))
+        field.child("secretName").report_invalid(tls.secret_name, *_secret_name_errors(tls))
 
 
 def _validate_paths(rule: networking_v1.IngressRule, field: Field) -> None:
@@ -101,37 +101,37 @@ def _validate_path(http_path: networking_v1.HTTPIngressPath, field: Field) -> No
         field.child("pathType").required("pathType must be specified")
         return
     if kind not in _PATH_TYPES:
-        field.child("pathType").not_supported(kind, _PATH_TYPES)
+        field.child("pathType").add_not_supported_error(kind, _PATH_TYPES)
     elif not text.startswith("/") and (text or kind != "ImplementationSpecific"):
-        at.invalid(text, "must be an absolute path")
+        at.report_invalid(text, "must be an absolute path")
     if kind in ("Exact", "Prefix"):
         for sequence in _BAD_SEQUENCES:
             if sequence in text:
-                at.invalid(text, f"must not contain '{sequence}'")
+                at.report_invalid(text, f"must not contain '{sequence}'")
         for suffix in _BAD_SUFFIXES:
             if text.endswith(suffix):
-                at.invalid(text, f"cannot end with '{suffix}'")
+                at.report_invalid(text, f"cannot end with '{suffix}'")
     _validate_backend(http_path.backend, field.child("backend"))
 
 
 def _validate_backend(backend: networking_v1.IngressBackend, field: Field) -> None:
     resource, service = backend.resource, backend.service
     if resource is not None and service is not None:
-        field.invalid("", "cannot set both resource and service backends")
+        field.report_invalid("", "cannot set both resource and service backends")
     elif resource is not None:
         _validate_reference(resource.api_group, resource.kind, resource.name, field.child("resource"))
     elif service is not None:
         _validate_service(service, field)
     else:
-        field.invalid("", "resource or service backend is required")
+        field.report_invalid("", "resource or service backend is required")
 
 
 def _validate_service(service: networking_v1.IngressServiceBackend, field: Field) -> None:
     at = field.child("service", "name")
-    at.check_required(service.name, checks.service_name_validator(field))
+    at.check_required(service.name, checks.get_service_name_validator(field))
     name, number = service.port.name, service.port.number
     if name and number:
-        field.invalid("", "cannot set both port name & port number")
+        field.report_invalid("", "cannot set both port name & port number")
     elif name:
         field.child("service", "port", "name").check(name, names.check_port_name)
     elif number:
@@ -154,7 +154,7 @@ def validate_ingress_status_update(
     for at, ingress in field.child("status", "loadBalancer", "ingress").iter_items(
         new.status.load_balancer.ingress
     ):
-        at.check_members(ingress, ip=checks.legacy_ip_validator(field))
+        at.check_non_default_attributes(ingress, ip=checks.make_legacy_ip_validator(field))
         if ingress.hostname:
             validate_hostname(ingress.hostname, at.child("hostname"))
 
@@ -182,7 +182,7 @@ def _validate_parameters(parameters: networking_v1.IngressClassParametersReferen
     if scope is None:
         field.child("scope").required()
     elif scope not in _SCOPES:
-        field.child("scope").not_supported(scope, _SCOPES, named=False)
+        field.child("scope").add_not_supported_error(scope, _SCOPES, named=False)
     elif scope == "Cluster":
         if namespace is not None:
             at.forbidden("`parameters.scope` is set to 'Cluster'")

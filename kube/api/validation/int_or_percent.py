@@ -37,4 +37,4 @@ def int_or_percent_value(value: int | str) -> int:
 def validate_not_more_than_100_percent(value: int | str, field: Field) -> None:
     share = percent_value(value)
     if share is not None and share > 100:
-        field.invalid(value, "must not be greater than 100%")
+        field.report_invalid(value, "must not be greater than 100%")

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.releases.features import Features
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types.batch_v1 import Job, JobSpec
 from kube.api.types.core_v1 import Affinity, Container, PodTemplateSpec
 from kube.api.validation import job_policies, workload
@@ -46,7 +46,7 @@ def validate_job(job: Job, field: Field, old: Job | None = None) -> None:
         hostname = f"{job.metadata.name}-{completions - 1}"
         if names.check_dns1123_label(hostname):
             detail = f"will not able to create pod with invalid DNS label: {hostname}"
-            field.child("metadata", "name").invalid(job.metadata.name, detail)
+            field.child("metadata", "name").report_invalid(job.metadata.name, detail)
 
 
 def _validate_generated_selector(job: Job, prefixed: bool, field: Field) -> None:
@@ -65,10 +65,10 @@ def _validate_generated_selector(job: Job, prefixed: bool, field: Field) -> None
         if key not in labels:
             at.key(key).required(f"must be '{value}'")
         elif labels[key] != value:
-            at.key(key).invalid(labels, f"must be '{value}'")
+            at.key(key).report_invalid(labels, f"must be '{value}'")
     selects = workload.try_parse_selector(selector)
     if selects is not None and not selects.matches(expected):
-        field.child("spec", "selector").invalid(selector, "`selector` not auto-generated")
+        field.child("spec", "selector").report_invalid(selector, "`selector` not auto-generated")
 
 
 def _validate_spec(spec: JobSpec, old: Job | None, field: Field) -> None:
@@ -106,7 +106,7 @@ def validate_job_spec(spec: JobSpec, accepted: PodTemplateSpec | None, field: Fi
     if spec.success_policy is not None:
         at = field.child("successPolicy")
         if spec.completion_mode != job_policies.INDEXED:
-            at.invalid(spec.success_policy, _NOT_INDEXED)
+            at.report_invalid(spec.success_policy, _NOT_INDEXED)
         elif spec.completions is not None:
             job_policies.validate_success_policy(spec.success_policy, spec.completions, at)
     job_policies.validate_pod_replacement_policy(spec, field.child("podReplacementPolicy"))
@@ -126,7 +126,7 @@ def _validate_completion_mode(spec: JobSpec, field: Field) -> None:
         _validate_indexed_job(spec, field)
     elif mode is None or mode == "NonIndexed":
         for at, limit in field.non_null_members(spec, "backoff_limit_per_index", "max_failed_indexes"):
-            at.invalid(limit, _NOT_INDEXED)
+            at.report_invalid(limit, _NOT_INDEXED)
 
 
 def _validate_indexed_job(spec: JobSpec, field: Field) -> None:
@@ -135,12 +135,12 @@ def _validate_indexed_job(spec: JobSpec, field: Field) -> None:
         field.child("completions").required("when completion mode is Indexed")
     if parallelism is not None and parallelism > MAX_PARALLELISM:
         detail = f"must be less than or equal to {MAX_PARALLELISM} when completion mode is Indexed"
-        field.child("parallelism").invalid(parallelism, detail)
+        field.child("parallelism").report_invalid(parallelism, detail)
     at = field.child("maxFailedIndexes")
     if completions is not None and failed is not None and failed > completions:
-        at.invalid(failed, "must be less than or equal to completions")
+        at.report_invalid(failed, "must be less than or equal to completions")
     if failed is not None and failed > MAX_FAILED_INDEXES:
-        at.invalid(failed, f"must be less than or equal to {MAX_FAILED_INDEXES}")
+        at.report_invalid(failed, f"must be less than or equal to {MAX_FAILED_INDEXES}")
     if completions is None or completions <= COMPLETIONS_SOFT_LIMIT or spec.backoff_limit_per_index is None:
         return
     if failed is None:
@@ -151,7 +151,7 @@ def _validate_indexed_job(spec: JobSpec, field: Field) -> None:
                 f"must be less than or equal to {_MANY_COMPLETIONS_LIMIT} when completions are above "
                 f"{COMPLETIONS_SOFT_LIMIT} and used with backoff limit per index"
             )
-            field.child(name).invalid(number, detail)
+            field.child(name).report_invalid(number, detail)
 
 
 def _validate_restart_policy(spec: JobSpec, field: Field) -> None:
@@ -159,9 +159,9 @@ def _validate_restart_policy(spec: JobSpec, field: Field) -> None:
     if policy in ("", "Always"):
         field.required('valid values: "OnFailure", "Never"')
     elif policy not in _RESTARTS:
-        field.not_supported(policy, _RESTARTS)
+        field.add_not_supported_error(policy, _RESTARTS)
     elif spec.pod_failure_policy is not None and policy != "Never":
-        field.invalid(policy, 'only "Never" is supported when podFailurePolicy is specified')
+        field.report_invalid(policy, 'only "Never" is supported when podFailurePolicy is specified')
 
 
 def validate_job_update(new: Job, old: Job, field: Field) -> None:
@@ -191,10 +191,12 @@ def _validate_completions(new: JobSpec, old: JobSpec, field: Field) -> None:
     if new.completion_mode != job_policies.INDEXED:
         field.check_immutable(new.completions, old.completions)
     elif new.completions not in (None, old.completions, new.parallelism):
-        field.invalid(new.completions, "can only be modified in tandem with spec.parallelism")
+        field.report_invalid(new.completions, "can only be modified in tandem with spec.parallelism")
 
 
-def _apply_suspended_job_changes(new: PodTemplateSpec, old: Job, features: Features) -> PodTemplateSpec:
+def _apply_suspended_job_changes(
+    new: PodTemplateSpec, old: Job, features: EnabledFeatureGates
+) -> PodTemplateSpec:
     """Returns the old template with the new values of the fields that may change while the Job is suspended."""
     is_stopped = not old.status.active and (
         old.status.start_time is None or is_condition_true(old.status, "Suspended")
@@ -220,7 +222,7 @@ def _apply_suspended_job_changes(new: PodTemplateSpec, old: Job, features: Featu
     metadata = replace(template.metadata, annotations=new.metadata.annotations, labels=new.metadata.labels)
     spec = replace(
         template.spec,
-        affinity=_copy_node_affinity(new.spec.affinity, template.spec.affinity),
+        affinity=_old_affinity_with_new_node_affinity(new.spec.affinity, template.spec.affinity),
         node_selector=new.spec.node_selector,
         tolerations=new.spec.tolerations,
         scheduling_gates=new.spec.scheduling_gates,
@@ -228,7 +230,7 @@ def _apply_suspended_job_changes(new: PodTemplateSpec, old: Job, features: Featu
     return replace(template, metadata=metadata, spec=spec)
 
 
-def _copy_node_affinity(new: Affinity | None, old: Affinity | None) -> Affinity | None:
+def _old_affinity_with_new_node_affinity(new: Affinity | None, old: Affinity | None) -> Affinity | None:
     if new is None:
         return None if old is None or old == Affinity(node_affinity=old.node_affinity) else old
     return replace(old or Affinity(), node_affinity=new.node_affinity)

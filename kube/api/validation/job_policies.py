@@ -32,7 +32,7 @@ def _validate_choice(value: str, choices: tuple[str, ...], field: Field) -> None
     if not value:
         field.required(f"valid values: {quote_all(choices)}")
     elif value not in choices:
-        field.not_supported(value, choices)
+        field.add_not_supported_error(value, choices)
 
 
 def validate_pod_failure_policy(
@@ -52,16 +52,16 @@ def _validate_rule(
     action = field.child("action")
     _validate_choice(rule.action, _ACTIONS, action)
     if rule.action == "FailIndex" and spec.backoff_limit_per_index is None:
-        action.invalid(rule.action, "requires the backoffLimitPerIndex to be set")
+        action.report_invalid(rule.action, "requires the backoffLimitPerIndex to be set")
     codes, patterns = rule.on_exit_codes, rule.on_pod_conditions
     if codes is not None:
         _validate_exit_codes(codes, containers, field.child("onExitCodes"))
     if patterns:
         _validate_pod_condition_patterns(patterns, field.child("onPodConditions"))
     if codes is not None and patterns:
-        field.invalid(OMITTED, "specifying both OnExitCodes and OnPodConditions is not supported")
+        field.report_invalid(OMITTED, "specifying both OnExitCodes and OnPodConditions is not supported")
     if codes is None and not patterns:
-        field.invalid(OMITTED, "specifying one of OnExitCodes and OnPodConditions is required")
+        field.report_invalid(OMITTED, "specifying one of OnExitCodes and OnPodConditions is required")
 
 
 def _validate_pod_condition_patterns(
@@ -78,19 +78,19 @@ def _validate_exit_codes(
 ) -> None:
     _validate_choice(codes.operator, _OPERATORS, field.child("operator"))
     if codes.container_name is not None and codes.container_name not in containers:
-        field.child("containerName").invalid(codes.container_name, _UNKNOWN_CONTAINER)
+        field.child("containerName").report_invalid(codes.container_name, _UNKNOWN_CONTAINER)
     values, at = codes.values, field.child("values")
     if not values:
-        at.invalid(values, "at least one value is required")
+        at.report_invalid(values, "at least one value is required")
     elif len(values) > MAX_EXIT_CODES:
-        at.too_many(len(values), MAX_EXIT_CODES)
+        at.add_too_many_error(len(values), MAX_EXIT_CODES)
     for i, code in enumerate(values):
         if codes.operator == "In" and code == 0:
-            at.index(i).invalid(code, "must not be 0 for the In operator")
+            at.index(i).report_invalid(code, "must not be 0 for the In operator")
         if code in values[:i]:
             at.index(i).duplicate(code)
     if tuple(sorted(values)) != values:
-        at.invalid(values, "must be ordered")
+        at.report_invalid(values, "must be ordered")
 
 
 def validate_success_policy(policy: batch_v1.SuccessPolicy, completions: int, field: Field) -> None:
@@ -113,20 +113,20 @@ def _validate_success_rule(rule: batch_v1.SuccessPolicyRule, completions: int, f
         try:
             total = count_indexes(indexes, completions)
         except IndexesError as error:
-            at.invalid(indexes, f"error parsing succeededIndexes: {error}")
+            at.report_invalid(indexes, f"error parsing succeededIndexes: {error}")
     if count is None:
         return
     at = field.child("succeededCount")
     at.check_non_negative(count)
     if count > completions:
         detail = f"must be less than or equal to {completions} (the number of specified completions)"
-        at.invalid(count, detail)
+        at.report_invalid(count, detail)
     if indexes is not None and count > total:
         detail = (
             f"must be less than or equal to {total} "
             "(the number of indexes in the specified succeededIndexes field)"
         )
-        at.invalid(count, detail)
+        at.report_invalid(count, detail)
 
 
 def validate_pod_replacement_policy(spec: batch_v1.JobSpec, field: Field) -> None:

@@ -67,9 +67,9 @@ def validate_job_status_update(new: Job, old: Job, field: Field) -> None:
     _validate_indexes(new, changed, field.child("status"))
     if changed & {"finished", "terminating"} and status.terminating and is_finished(status):
         detail = "terminating>0 is invalid for finished job"
-        field.child("status", "terminating").invalid(status.terminating, detail)
+        field.child("status", "terminating").report_invalid(status.terminating, detail)
     if changed & {"ready", "active"} and status.ready is not None and status.ready > status.active:
-        field.child("status", "ready").invalid(status.ready, "cannot set more ready pods than active")
+        field.child("status", "ready").report_invalid(status.ready, "cannot set more ready pods than active")
     _validate_success_criteria(new, field.child("status", "conditions"))
     _validate_transition(new, old, field.child("status"))
 
@@ -79,14 +79,14 @@ def _validate_uncounted_pods(pods: UncountedTerminatedPods, field: Field) -> Non
     for uids_field, uids in field.iter_members(pods, "succeeded", "failed"):
         for at, uid in uids_field.iter_items(uids):
             if not uid:
-                at.invalid(uid, "must not be empty")
+                at.report_invalid(uid, "must not be empty")
             elif uid in seen:
                 at.duplicate(uid)
             seen.add(uid)
 
 
 def _report_invalid(detail: str, field: Field) -> None:
-    field.invalid(OMITTED, detail)
+    field.report_invalid(OMITTED, detail)
 
 
 def _validate_completion_conditions(job: Job, changed: set[str], field: Field) -> None:
@@ -101,12 +101,12 @@ def _validate_completion_conditions(job: Job, changed: set[str], field: Field) -
     if changed & {"complete", "completion"}:
         if end is not None and not complete:
             detail = "cannot set completionTime when there is no Complete=True condition"
-            field.child("completionTime").invalid(end, detail)
+            field.child("completionTime").report_invalid(end, detail)
         if end is None and complete:
             field.child("completionTime").required("completionTime is required for Complete jobs")
     # Timestamps have a fixed format, so they can be compared as strings.
     if changed & {"start", "completion"} and start is not None and end is not None and end < start:
-        field.child("completionTime").invalid(end, "must be equal to or after `startTime`")
+        field.child("completionTime").report_invalid(end, "must be equal to or after `startTime`")
     if changed & {"failed", "failed indexes"} and failed and not is_condition_true(status, _FAILURE_TARGET):
         _report_invalid("cannot set Failed=True condition without the FailureTarget=true condition", at)
     if changed & {"complete", "criteria met"} and complete and not is_condition_true(status, _CRITERIA_MET):
@@ -120,13 +120,13 @@ def _validate_finished_job(job: Job, changed: set[str], field: Field) -> None:
     if not is_finished(status):
         return
     if changed & {"finished", "active"} and status.active > 0:
-        field.child("active").invalid(status.active, "active>0 is invalid for finished job")
+        field.child("active").report_invalid(status.active, "active>0 is invalid for finished job")
     nothing_to_do = job.spec.suspend is True and job.spec.completions == 0
     if changed & {"finished", "start"} and status.start_time is None and not nothing_to_do:
         field.child("startTime").required("startTime is required for finished job")
     pods = status.uncounted_terminated_pods
     if changed & {"finished", "uncounted"} and pods is not None and (pods.failed or pods.succeeded):
-        field.child("uncountedTerminatedPods").invalid(pods, "must be empty for finished job")
+        field.child("uncountedTerminatedPods").report_invalid(pods, "must be empty for finished job")
 
 
 def _validate_indexes(job: Job, changed: set[str], field: Field) -> None:
@@ -140,20 +140,22 @@ def _validate_indexes(job: Job, changed: set[str], field: Field) -> None:
         _validate_index_format(failed, "failedIndexes", spec.completions, at_failed)
     if "completed indexes" in changed and completed and spec.completion_mode != _INDEXED:
         detail = "cannot set non-empty completedIndexes when non-indexed completion mode"
-        at_completed.invalid(completed, detail)
+        at_completed.report_invalid(completed, detail)
     if "failed indexes" in changed and failed is not None and not per_index:
-        at_failed.invalid(failed, "cannot set non-null failedIndexes when backoffLimitPerIndex is null")
+        at_failed.report_invalid(
+            failed, "cannot set non-null failedIndexes when backoffLimitPerIndex is null"
+        )
     if changed & {"failed indexes", "completed indexes"} and spec.completions is not None and failed:
         index = find_overlapping_index(completed, failed, spec.completions)
         if index is not None:
-            at_failed.invalid(failed, f"failedIndexes and completedIndexes overlap at index: {index}")
+            at_failed.report_invalid(failed, f"failedIndexes and completedIndexes overlap at index: {index}")
 
 
 def _validate_index_format(text: str, name: str, completions: int, field: Field) -> None:
     try:
         count_indexes(text, completions)
     except IndexesError as error:
-        field.invalid(text, f"error parsing {name}: {error}")
+        field.report_invalid(text, f"error parsing {name}: {error}")
 
 
 def _validate_success_criteria(job: Job, field: Field) -> None:
@@ -174,16 +176,16 @@ def _validate_transition(new: Job, old: Job, field: Field) -> None:
         if is_condition_true(before, kind) and not is_condition_true(after, kind):
             _report_invalid(f"cannot disable the terminal {kind}=True condition", field.child("conditions"))
     if after.failed < before.failed:
-        field.child("failed").invalid(after.failed, "cannot decrease the failed counter")
+        field.child("failed").report_invalid(after.failed, "cannot decrease the failed counter")
     scalable = new.spec.completion_mode == _INDEXED and new.spec.completions == new.spec.parallelism
     if after.succeeded < before.succeeded and not scalable:
-        field.child("succeeded").invalid(after.succeeded, "cannot decrease the succeeded counter")
+        field.child("succeeded").report_invalid(after.succeeded, "cannot decrease the succeeded counter")
     ends = (before.completion_time, after.completion_time)
     if None not in ends and ends[0] != ends[1]:
-        field.child("completionTime").invalid(ends[1], IMMUTABLE)
+        field.child("completionTime").report_invalid(ends[1], IMMUTABLE)
     started = before.start_time is not None and before.start_time != after.start_time
     if started and not new.spec.suspend:
-        field.child("startTime").invalid(after.start_time, f"{IMMUTABLE} for unsuspended job once set")
+        field.child("startTime").report_invalid(after.start_time, f"{IMMUTABLE} for unsuspended job once set")
     was_met, met = is_condition_true(before, _CRITERIA_MET), is_condition_true(after, _CRITERIA_MET)
     if was_met and not met:
         _report_invalid("cannot disable the SuccessCriteriaMet=True condition", field.child("conditions"))

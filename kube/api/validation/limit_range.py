@@ -14,7 +14,7 @@ from kube.api.validation import resources
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta
 from kube.apimachinery import names
-from kube.apimachinery.field import NamedText
+from kube.apimachinery.field import GoNamedString
 from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 
 _TYPES: Final = ("Pod", "Container", "PersistentVolumeClaim")
@@ -25,7 +25,7 @@ def validate_limit_range(limit_range: LimitRange, field: Field) -> None:
     validate_object_meta(limit_range.metadata, True, names.name_is_dns_subdomain, field)
     seen: set[str] = set()
     for at, item in field.child("spec", "limits").iter_items(limit_range.spec.limits):
-        kind = NamedText(item.type)
+        kind = GoNamedString(item.type)
         _validate_type(kind, at.child("type"))
         at.child("type").check_unique(kind, seen)
         _validate_item(item, at)
@@ -33,9 +33,9 @@ def validate_limit_range(limit_range: LimitRange, field: Field) -> None:
 
 def _validate_type(name: str, field: Field) -> None:
     if complaints := names.check_label_key(name):
-        field.invalid(name, *complaints)
+        field.report_invalid(name, *complaints)
     elif "/" not in name and name not in _TYPES:
-        field.invalid(name, "must be a standard limit type or fully qualified")
+        field.report_invalid(name, "must be a standard limit type or fully qualified")
 
 
 def _validate_resource_names(item: LimitRangeItem, quantities: Mapping[str, Quantity], field: Field) -> None:
@@ -72,7 +72,7 @@ def _validate_item(item: LimitRangeItem, field: Field) -> None:
             continue
         if parse_quantity(limit) != parse_quantity(request):
             detail = f"default value {limit} must equal to defaultRequest value {request} in {name}"
-            field.child("defaultRequest").key(name).invalid(request, detail)
+            field.child("defaultRequest").key(name).report_invalid(request, detail)
 
 
 def _validate_limit_order(
@@ -91,16 +91,18 @@ def _validate_limit_order(
         ("default", most, (default, "default value"), maximum),
     ):
         if low is not None and high is not None and parse_quantity(low) > parse_quantity(high):
-            field.child(wire).key(name).invalid(bad, f"{low_name} {low} is greater than {high_name} {high}")
+            field.child(wire).key(name).report_invalid(
+                bad, f"{low_name} {low} is greater than {high_name} {high}"
+            )
 
 
 def _validate_limit_request_ratio(item: LimitRangeItem, name: str, ratio: Quantity, field: Field) -> None:
     amount = parse_quantity(ratio)
     if amount < NANO:
-        field.invalid(ratio, f"ratio {ratio} is less than 1")
+        field.report_invalid(ratio, f"ratio {ratio} is less than 1")
     least, most = item.min.get(name), item.max.get(name)
     if least is None or most is None or parse_quantity(least) == 0:
         return
     bound = parse_quantity(most) / parse_quantity(least)
     if amount / NANO > bound:
-        field.invalid(ratio, f"ratio {ratio} is greater than max/min = {bound:f}")
+        field.report_invalid(ratio, f"ratio {ratio} is greater than max/min = {bound:f}")

@@ -62,7 +62,7 @@ def _validate_mutation(mutation: admission.Mutation, expressions: ExpressionVali
     for other, patch in patches.items():
         if patch is not None:
             name = _PATCH_TYPES[other]
-            field.child(name).invalid(f"{{{name}}}", f"must not be specified when patchType is {kind}")
+            field.child(name).report_invalid(f"{{{name}}}", f"must not be specified when patchType is {kind}")
 
 
 def validate_binding(binding: admission.MutatingAdmissionPolicyBinding, field: Field) -> None:

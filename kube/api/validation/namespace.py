@@ -28,7 +28,7 @@ def validate_namespace_status_update(new: Namespace, old: Namespace, field: Fiel
     phase, state = ("Terminating", "not empty") if deleted else ("Active", "empty")
     if new.status.phase != phase:
         at = field.child("status", "Phase")
-        at.invalid(new.status.phase, f"may only be '{phase}' if `deletionTimestamp` is {state}")
+        at.report_invalid(new.status.phase, f"may only be '{phase}' if `deletionTimestamp` is {state}")
 
 
 def validate_namespace_finalize_update(new: Namespace, old: Namespace, field: Field) -> None:

@@ -40,7 +40,7 @@ def _validate_spec(spec: networking_v1.NetworkPolicySpec, field: Field) -> None:
         _validate_rule(egress.ports, egress.to, at, "to")
     at = field.child("policyTypes")
     if len(spec.policy_types) > len(_POLICY_TYPES):
-        at.invalid(spec.policy_types, "may not specify more than two policyTypes")
+        at.report_invalid(spec.policy_types, "may not specify more than two policyTypes")
         return
     for policy_type_field, policy_type in at.iter_items(spec.policy_types):
         policy_type_field.check_enum(policy_type, _POLICY_TYPES)
@@ -61,16 +61,16 @@ def _validate_port(port: networking_v1.NetworkPolicyPort, field: Field) -> None:
     number, end, at = port.port, port.end_port, field.child("endPort")
     if number is None:
         if end is not None:
-            at.invalid(end, "may not be specified when `port` is not specified")
+            at.report_invalid(end, "may not be specified when `port` is not specified")
     elif isinstance(number, str):
         if end is not None:
-            at.invalid(end, "may not be specified when `port` is non-numeric")
+            at.report_invalid(end, "may not be specified when `port` is non-numeric")
         field.child("port").check(number, names.check_port_name)
     else:
         field.child("port").check(number, names.check_port_number)
         if end is not None:
             if end < number:
-                at.invalid(number, "must be greater than or equal to `port`")
+                at.report_invalid(number, "must be greater than or equal to `port`")
             at.check(end, names.check_port_number)
 
 
@@ -100,7 +100,7 @@ def _validate_ip_block(block: networking_v1.IPBlock, field: Field) -> None:
         at.check(text, checks.legacy_cidr_validator(field))
         excepted = _parse_network(text)
         if excepted is not None and not _strictly_contains(network, excepted):
-            at.invalid(text, "must be a strict subset of `cidr`")
+            at.report_invalid(text, "must be a strict subset of `cidr`")
 
 
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network

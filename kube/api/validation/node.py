@@ -28,7 +28,7 @@ _FEATURE_NAME_ERROR: Final = (
 )
 
 
-class _Address(msgspec.Struct, frozen=True, rename="pascal"):
+class _InternalNodeAddress(msgspec.Struct, frozen=True, rename="pascal"):
     """A node address, with the field names that upstream uses in error messages."""
 
     type: str
@@ -42,10 +42,10 @@ def validate_node(node: Node, field: Field) -> None:
     _validate_features(node.status.declared_features, field.child("status", "declaredFeatures"))
     cidrs, at = node.spec.pod_cidrs, field.child("spec", "podCIDRs")
     before = len(field.errors)
-    at.check_each(cidrs, checks.legacy_cidr_validator(field))
+    at.validate_each_item(cidrs, checks.legacy_cidr_validator(field))
     if len(cidrs) > 1 and len(field.errors) == before:
         if len(cidrs) > 2 or not checks.is_dual_stack(cidrs):
-            at.invalid(cidrs, "may specify no more than one CIDR for each IP family")
+            at.report_invalid(cidrs, "may specify no more than one CIDR for each IP family")
         for i, cidr in enumerate(cidrs):
             if cidr in cidrs[:i]:
                 at.index(i).duplicate(cidr)
@@ -67,9 +67,9 @@ def _validate_features(features: Sequence[str], field: Field) -> None:
         if i and features[i - 1] == feature:
             field.index(i).duplicate(feature)
         elif i and features[i - 1] > feature:
-            field.index(i).invalid(feature, "list must be sorted alphabetically")
+            field.index(i).report_invalid(feature, "list must be sorted alphabetically")
         if detail:
-            field.index(i).invalid(feature, f"invalid feature name {quote(feature)}: {detail}")
+            field.index(i).report_invalid(feature, f"invalid feature name {quote(feature)}: {detail}")
 
 
 def validate_node_update(new: Node, old: Node, field: Field) -> None:
@@ -83,7 +83,9 @@ def validate_node_update(new: Node, old: Node, field: Field) -> None:
     addresses = new.status.addresses
     for i, address in enumerate(addresses):
         if address in addresses[:i]:
-            field.child("status", "addresses").index(i).duplicate(_Address(address.type, address.address))
+            field.child("status", "addresses").index(i).duplicate(
+                _InternalNodeAddress(address.type, address.address)
+            )
     spec, before = new.spec, old.spec
     if before.pod_cidrs and spec.pod_cidrs != before.pod_cidrs:
         detail = 'node updates may not change podCIDR except from "" to valid'
@@ -105,7 +107,7 @@ def validate_node_update(new: Node, old: Node, field: Field) -> None:
 def _validate_config_source(source: NodeConfigSource, in_status: bool, field: Field) -> None:
     config_map = source.config_map
     if config_map is None:
-        field.invalid(source, "exactly one reference subfield must be non-nil")
+        field.report_invalid(source, "exactly one reference subfield must be non-nil")
         return
     at = field.child("configMap")
     for name, value in (("uid", config_map.uid), ("resourceVersion", config_map.resource_version)):

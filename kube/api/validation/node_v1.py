@@ -11,7 +11,7 @@ from typing import Final
 from kube.api.types.core_v1 import ResourceRequirements
 from kube.api.types.node_v1 import RuntimeClass, Scheduling
 from kube.api.validation.resources import validate_container_resources
-from kube.api.validation.rules import Rules, chain_create_and_update
+from kube.api.validation.rules import KindValidators, chain_create_and_update_validators
 from kube.api.validation.scheduling import validate_tolerations
 from kube.api.validation_base import metadata
 from kube.api.validation_base.field import Field
@@ -47,8 +47,9 @@ def validate_runtime_class_update(new: RuntimeClass, old: RuntimeClass, field: F
     field.check_immutable(new, old, "handler")
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    RuntimeClass: Rules(
-        validate_runtime_class, chain_create_and_update(validate_runtime_class, validate_runtime_class_update)
+RULES: Final[Mapping[type, KindValidators]] = {
+    RuntimeClass: KindValidators(
+        validate_runtime_class,
+        chain_create_and_update_validators(validate_runtime_class, validate_runtime_class_update),
     )
 }

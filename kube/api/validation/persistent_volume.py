@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kube.api.helpers.resource_names import STORAGE
 from kube.api.types import core_v1 as v1
 from kube.api.validation import checks, volume_sources
-from kube.api.validation.diff import diff
+from kube.api.validation.diff import format_object_diff
 from kube.api.validation.persistent_volume_claim import VOLUME_MODES, validate_access_modes
 from kube.api.validation.resources import validate_basic_quantity, validate_positive_quantity
 from kube.api.validation.selectors import validate_node_selector
@@ -54,7 +54,7 @@ def validate_persistent_volume(volume: v1.PersistentVolume, field: Field) -> Non
 
 
 def _validate_spec(spec: v1.PersistentVolumeSpec, name: str, field: Field) -> None:
-    field.require(spec, "access_modes")
+    field.require_attributes(spec, "access_modes")
     validate_access_modes(spec.access_modes, field.child("accessModes"))
     _validate_capacity(spec, field.child("capacity"))
     policy, at = spec.persistent_volume_reclaim_policy, field.child("persistentVolumeReclaimPolicy")
@@ -68,7 +68,7 @@ def _validate_spec(spec: v1.PersistentVolumeSpec, name: str, field: Field) -> No
         and policy == "Recycle"
     ):
         at.forbidden("may not be 'recycle' for a hostPath mount of '/'")
-    field.check_members(spec, storage_class_name=names.name_is_dns_subdomain)
+    field.check_non_default_attributes(spec, storage_class_name=names.name_is_dns_subdomain)
     field.check_enum_members(spec, volume_mode=VOLUME_MODES)
     if spec.volume_attributes_class_name is not None:
         _validate_attributes_class(spec, spec.volume_attributes_class_name, field)
@@ -78,7 +78,7 @@ def _validate_capacity(spec: v1.PersistentVolumeSpec, field: Field) -> None:
     if not spec.capacity:
         field.required()
     if set(spec.capacity) != {STORAGE}:
-        field.not_supported(spec.capacity, (STORAGE,))
+        field.add_not_supported_error(spec.capacity, (STORAGE,))
     for name, quantity in spec.capacity.items():
         validate_basic_quantity(quantity, field.key(name))
         validate_positive_quantity(quantity, field.key(name))
@@ -132,13 +132,15 @@ def validate_persistent_volume_update(
     ):
         after = replace(after, csi=replace(after.csi, controller_expand_secret_ref=None))
     if not semantic_equal(after, before):
-        detail = f"spec.persistentvolumesource is immutable after creation\n{diff(before, after)}"
+        detail = (
+            f"spec.persistentvolumesource is immutable after creation\n{format_object_diff(before, after)}"
+        )
         field.child("spec", "persistentvolumesource").forbidden(detail)
     field.check_immutable(new.spec, old.spec, "volume_mode")
     affinity = None if "MutablePVNodeAffinity" in field.features else old.spec.node_affinity
     if affinity is not None and not _equal_ignoring_beta_labels(new.spec.node_affinity, affinity):
         detail = f"{IMMUTABLE}, except for updating from beta label to GA"
-        field.child("nodeAffinity").invalid(new.spec.node_affinity, detail)
+        field.child("nodeAffinity").report_invalid(new.spec.node_affinity, detail)
     if old.spec.volume_attributes_class_name is not None and new.spec.volume_attributes_class_name is None:
         at = field.child("spec", "volumeAttributesClassName")
         at.forbidden("update from non-nil value to nil is forbidden")
@@ -173,4 +175,4 @@ def validate_persistent_volume_status_update(
     new: v1.PersistentVolume, old: v1.PersistentVolume, field: Field
 ) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
-    field.require(new.metadata, "resource_version")
+    field.require_attributes(new.metadata, "resource_version")

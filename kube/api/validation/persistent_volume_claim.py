@@ -12,17 +12,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.resource_names import STORAGE, is_native
+from kube.api.helpers.resource_names import STORAGE, is_native_resource
 from kube.api.helpers.volumes import STORAGE_CLASS
 from kube.api.types import core_v1 as v1
 from kube.api.validation import resources
-from kube.api.validation.diff import diff
+from kube.api.validation.diff import format_object_diff
 from kube.api.validation.selectors import validate_label_selector
 from kube.api.validation_base import metadata
 from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.field import IMMUTABLE, Field
 from kube.apimachinery import names
-from kube.apimachinery.quantity import Quantity, compare
+from kube.apimachinery.quantity import Quantity, compare_quantities
 
 ACCESS_MODES: Final = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 VOLUME_MODES: Final = ("Block", "Filesystem")
@@ -57,11 +57,11 @@ def validate_claim_spec(spec: v1.PersistentVolumeClaimSpec, field: Field) -> Non
     elif resources.validate_positive_quantity(storage, at):
         resources.validate_resource_quantity(STORAGE, storage, at)
     if spec.storage_class_name:
-        field.check_members(spec, storage_class_name=names.name_is_dns_subdomain)
+        field.check_non_default_attributes(spec, storage_class_name=names.name_is_dns_subdomain)
     field.check_enum_members(spec, volume_mode=VOLUME_MODES)
     _validate_data_sources(spec, field)
     if spec.volume_attributes_class_name:
-        field.check_members(spec, volume_attributes_class_name=names.name_is_dns_subdomain)
+        field.check_non_default_attributes(spec, volume_attributes_class_name=names.name_is_dns_subdomain)
 
 
 def _validate_data_sources(spec: v1.PersistentVolumeClaimSpec, field: Field) -> None:
@@ -72,24 +72,28 @@ def _validate_data_sources(spec: v1.PersistentVolumeClaimSpec, field: Field) -> 
         return
     _validate_data_source(reference, field.child("dataSourceRef"))
     if reference.namespace:
-        field.child("dataSourceRef").check_members(reference, namespace=names.name_is_dns_label)
+        field.child("dataSourceRef").check_non_default_attributes(
+            reference, namespace=names.name_is_dns_label
+        )
     if source is None:
         return
     if reference.namespace:
         detail = "may not be specified when dataSourceRef.namespace is specified"
-        field.invalid(str(field.child("dataSource")), detail)
+        field.report_invalid(str(field.child("dataSource")), detail)
     elif _TARGET(source) != _TARGET(reference):
-        field.invalid(str(field.child("dataSource")), "must match dataSourceRef")
+        field.report_invalid(str(field.child("dataSource")), "must match dataSourceRef")
 
 
 def _validate_data_source(
     source: v1.TypedLocalObjectReference | v1.TypedObjectReference, field: Field
 ) -> None:
-    field.require(source, "name", "kind")
+    field.require_attributes(source, "name", "kind")
     if not source.api_group and source.kind != "PersistentVolumeClaim":
-        field.invalid(source.kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup")
+        field.report_invalid(
+            source.kind, "must be 'PersistentVolumeClaim' when referencing the default apiGroup"
+        )
     if source.api_group:
-        field.check_members(source, api_group=names.check_dns1123_subdomain)
+        field.check_non_default_attributes(source, api_group=names.check_dns1123_subdomain)
 
 
 def validate_claim_template(template: v1.PersistentVolumeClaimTemplate, field: Field) -> None:
@@ -108,11 +112,11 @@ def validate_claim_update(new: v1.PersistentVolumeClaim, old: v1.PersistentVolum
     changed, before = new.spec, old.spec
     if not before.volume_name:
         before = replace(before, volume_name=changed.volume_name)
-    changed = _mask_storage_class(new, old, changed, field.child("metadata"))
+    changed = _hide_allowed_storage_class_change(new, old, changed, field.child("metadata"))
     if new.status.phase == "Bound":
         changed = _mask_mutable_when_bound(changed, before)
     if not semantic_equal(changed, before):
-        field.child("spec").forbidden(_IMMUTABLE_SPEC + diff(before, changed))
+        field.child("spec").forbidden(_IMMUTABLE_SPEC + format_object_diff(before, changed))
     _validate_requested_size_change(new, old, field.child("spec", "resources", "requests", "storage"))
     field.check_immutable(new.spec, old.spec, "volume_mode")
     given, was = new.spec.volume_attributes_class_name, old.spec.volume_attributes_class_name
@@ -122,7 +126,7 @@ def validate_claim_update(new: v1.PersistentVolumeClaim, old: v1.PersistentVolum
         field.child("spec", "volumeAttributesClassName").forbidden(detail)
 
 
-def _mask_storage_class(
+def _hide_allowed_storage_class_change(
     new: v1.PersistentVolumeClaim,
     old: v1.PersistentVolumeClaim,
     changed: v1.PersistentVolumeClaimSpec,
@@ -142,7 +146,7 @@ def _mask_storage_class(
         if was is None or name == was:
             changed = replace(changed, storage_class_name=None)
     if (given or "") != (was or ""):
-        field.child("annotations", STORAGE_CLASS).invalid(given or "", IMMUTABLE)
+        field.child("annotations", STORAGE_CLASS).report_invalid(given or "", IMMUTABLE)
     return changed
 
 
@@ -164,7 +168,10 @@ def _validate_requested_size_change(
     """
     wanted = new.spec.resources.requests.get(STORAGE, Quantity("0"))
     before = old.spec.resources.requests.get(STORAGE, Quantity("0"))
-    if compare(wanted, before) < 0 and compare(wanted, old.status.capacity.get(STORAGE, Quantity("0"))) <= 0:
+    if (
+        compare_quantities(wanted, before) < 0
+        and compare_quantities(wanted, old.status.capacity.get(STORAGE, Quantity("0"))) <= 0
+    ):
         field.forbidden("field can not be less than status.capacity")
 
 
@@ -172,8 +179,8 @@ def validate_claim_status_update(
     new: v1.PersistentVolumeClaim, old: v1.PersistentVolumeClaim, field: Field
 ) -> None:
     metadata.validate_object_meta_update(new.metadata, old.metadata, field)
-    field.require(new.metadata, "resource_version")
-    field.child("Spec").require(new.spec, "access_modes")
+    field.require_attributes(new.metadata, "resource_version")
+    field.child("Spec").require_attributes(new.spec, "access_modes")
     status = field.child("status")
     for name, quantity in new.status.capacity.items():
         resources.validate_basic_quantity(quantity, status.child("capacity").key(name))
@@ -181,7 +188,7 @@ def validate_claim_status_update(
     for name, state in new.status.allocated_resource_statuses.items():
         _validate_resource_key(name, at)
         if state not in _RESIZE_STATUSES:
-            at.not_supported(name, _RESIZE_STATUSES)
+            at.add_not_supported_error(name, _RESIZE_STATUSES)
     _validate_allocated_resources(new.status.allocated_resources, status.child("allocatedResources"))
 
 
@@ -195,9 +202,9 @@ def _validate_allocated_resources(allocated: Mapping[str, Quantity], field: Fiel
 
 def _validate_resource_key(name: str, field: Field) -> bool:
     if complaints := names.check_label_key(name):
-        field.invalid(name, *complaints)
-    elif is_native(name) and name != STORAGE:
-        field.not_supported(name, (STORAGE,))
+        field.report_invalid(name, *complaints)
+    elif is_native_resource(name) and name != STORAGE:
+        field.add_not_supported_error(name, (STORAGE,))
     else:
         return True
     return False

@@ -11,11 +11,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_mirror_pod
-from kube.api.releases.features import Features
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types import core_v1 as v1
 from kube.api.validation.checks import MAX_INT32
 from kube.api.validation.containers import validate_image_whitespace
-from kube.api.validation.diff import diff
+from kube.api.validation.diff import format_object_diff
 from kube.api.validation.pod_annotations import validate_pod_annotations, validate_pod_annotations_update
 from kube.api.validation.pod_spec import validate_pod_spec, validate_pod_template_spec
 from kube.api.validation.scheduling import (
@@ -68,7 +68,7 @@ def _validate_spec(spec: v1.PodSpec, metadata: ObjectMeta, field: Field) -> None
 
 
 @memoize_recent_calls
-def _is_valid_spec(spec: v1.PodSpec, features: Features) -> bool:
+def _is_valid_spec(spec: v1.PodSpec, features: EnabledFeatureGates) -> bool:
     """Returns whether the spec is valid regardless of the pod's name. The name can matter because the PVC of
     an ephemeral volume is named after the pod.
     """
@@ -119,7 +119,9 @@ def validate_pod_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         masked = _mask_gated_pod_fields(masked, old.spec, field.child("spec"))
     if not semantic_equal(masked, old.spec):
         allowed = ",".join(_UPDATABLE)
-        detail = f"pod updates may not change fields other than {allowed}\n{diff(old.spec, masked)}"
+        detail = (
+            f"pod updates may not change fields other than {allowed}\n{format_object_diff(old.spec, masked)}"
+        )
         field.child("spec").forbidden(detail)
 
 
@@ -140,13 +142,13 @@ def _validate_active_deadline_update(new: v1.PodSpec, old: v1.PodSpec, field: Fi
     given, was = new.active_deadline_seconds, old.active_deadline_seconds
     if given is None:
         if was is not None:
-            field.invalid(None, "must not update from a positive integer to nil value")
+            field.report_invalid(None, "must not update from a positive integer to nil value")
         return True
     if not 0 <= given <= MAX_INT32:
-        field.invalid(given, names.range_error(0, MAX_INT32))
+        field.report_invalid(given, names.range_error(0, MAX_INT32))
         return False
     if was is not None and was < given:
-        field.invalid(given, "must be less than or equal to previous value")
+        field.report_invalid(given, "must be less than or equal to previous value")
         return False
     return True
 
@@ -158,8 +160,8 @@ def _mask_mutable_fields(new: v1.PodSpec, old: v1.PodSpec) -> v1.PodSpec:
         seconds = old.termination_grace_period_seconds
     return replace(
         new,
-        containers=_copy_images(new.containers, old.containers),
-        init_containers=_copy_images(new.init_containers, old.init_containers),
+        containers=_with_old_container_images(new.containers, old.containers),
+        init_containers=_with_old_container_images(new.init_containers, old.init_containers),
         active_deadline_seconds=old.active_deadline_seconds,
         scheduling_gates=old.scheduling_gates,
         tolerations=old.tolerations,
@@ -167,7 +169,9 @@ def _mask_mutable_fields(new: v1.PodSpec, old: v1.PodSpec) -> v1.PodSpec:
     )
 
 
-def _copy_images(new: Sequence[v1.Container], old: Sequence[v1.Container]) -> tuple[v1.Container, ...]:
+def _with_old_container_images(
+    new: Sequence[v1.Container], old: Sequence[v1.Container]
+) -> tuple[v1.Container, ...]:
     return tuple(replace(a, image=b.image) for a, b in zip(new, old, strict=True))
 
 
@@ -205,16 +209,16 @@ def validate_ephemeral_containers_update(new: v1.Pod, old: v1.Pod, field: Field)
         if changed is None:
             at.forbidden(f"existing ephemeral containers {name} may not be removed\n")
         elif not semantic_equal(changed, container):
-            detail = f"existing ephemeral containers {name} may not be changed\n{diff(container, changed)}"
+            detail = f"existing ephemeral containers {name} may not be changed\n{format_object_diff(container, changed)}"
             at.forbidden(detail)
 
 
 def validate_binding(binding: v1.Binding, field: Field) -> None:
     target = field.child("target")
     if binding.target.kind not in ("", "Node"):
-        target.child("kind").not_supported(binding.target.kind, ("Node", "<empty>"), named=False)
+        target.child("kind").add_not_supported_error(binding.target.kind, ("Node", "<empty>"), named=False)
     elif binding.target.name and (complaints := names.check_dns1123_subdomain(binding.target.name)):
-        target.child("name").invalid(binding.target.name, *complaints)
+        target.child("name").report_invalid(binding.target.name, *complaints)
     if not binding.target.name:
         target.child("name").required()
     metadata = binding.metadata  # A Binding's annotations and labels are copied to the pod.
@@ -243,12 +247,12 @@ def validate_pod_log_options(options: v1.PodLogOptions, field: Field) -> None:
         ("limitBytes", options.limit_bytes, 1, "must be greater than 0"),
     ):
         if number is not None and number < least:
-            field.child(name).invalid(number, detail)
+            field.child(name).report_invalid(number, detail)
     seconds = options.since_seconds
     if seconds is not None and options.since_time is not None:
         field.forbidden("at most one of `sinceTime` or `sinceSeconds` may be specified")
     elif seconds is not None and seconds < 1:
-        field.child("sinceSeconds").invalid(seconds, "must be greater than 0")
+        field.child("sinceSeconds").report_invalid(seconds, "must be greater than 0")
     if options.stream is None:
         field.child("stream").required("must be specified")
         return

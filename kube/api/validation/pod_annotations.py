@@ -16,10 +16,10 @@ from kube.api.validation_base.field import Field
 def validate_pod_annotations(annotations: Mapping[str, str], spec: PodSpec, field: Field) -> None:
     if MIRROR_POD_ANNOTATION in annotations and not spec.node_name:
         detail = "must set spec.nodeName if mirror pod annotation is set"
-        field.key(MIRROR_POD_ANNOTATION).invalid(annotations[MIRROR_POD_ANNOTATION], detail)
+        field.key(MIRROR_POD_ANNOTATION).report_invalid(annotations[MIRROR_POD_ANNOTATION], detail)
     if deletion_cost(annotations) is None and "PodDeletionCost" in field.features:
         at = field.key(DELETION_COST_ANNOTATION)
-        at.invalid(annotations[DELETION_COST_ANNOTATION], "must be a 32bit integer")
+        at.report_invalid(annotations[DELETION_COST_ANNOTATION], "must be a 32bit integer")
     if security_context.has_profile_annotations(annotations):
         security_context.validate_profile_annotations(annotations, spec, field)
 
@@ -29,15 +29,15 @@ def validate_pod_annotations_update(new: Pod, old: Pod, field: Field) -> None:
     if after != before:
         for key, value in before.items():
             if after.get(key) != value:
-                _forbid_change(key, "remove or update", field)
+                _forbid_protected_annotation_change(key, "remove or update", field)
         for key in after:
             if key not in before:
-                _forbid_change(key, "add", field)
+                _forbid_protected_annotation_change(key, "add", field)
     if after:
         validate_pod_annotations(after, new.spec, field)
 
 
-def _forbid_change(key: str, verb: str, field: Field) -> None:
+def _forbid_protected_annotation_change(key: str, verb: str, field: Field) -> None:
     if key.startswith(security_context.APPARMOR_PREFIX):
         field.key(key).forbidden(f"may not {verb} AppArmor annotations")
     if key == MIRROR_POD_ANNOTATION:

@@ -11,7 +11,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_mirror_pod
-from kube.api.helpers.qos import compute_pod_qos, pod_qos
+from kube.api.helpers.qos import compute_pod_qos, get_pod_qos_class
 from kube.api.helpers.resources import is_restartable_init_container
 from kube.api.types import core_v1 as v1
 from kube.api.validation.pod import validate_metadata_and_spec
@@ -40,9 +40,9 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         return
     validate_object_meta_update(new.metadata, old.metadata, field)
     validate_metadata_and_spec(new, field)
-    if pod_qos(old) != compute_pod_qos(new.spec):
+    if get_pod_qos_class(old) != compute_pod_qos(new.spec):
         detail = "Pod QOS Class may not change as a result of resizing"
-        field.child("spec").invalid(new.status.qos_class, detail)
+        field.child("spec").report_invalid(new.status.qos_class, detail)
     if not _node_supports_resize(old):
         field.child("spec").forbidden("Pod running on node without support for resize")
     after, before = new.spec, old.spec

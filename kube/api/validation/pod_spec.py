@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from kube.api.types import core_v1 as v1
-from kube.api.validation.checks import MAX_INT32, legacy_ip_validator
+from kube.api.validation.checks import MAX_INT32, make_legacy_ip_validator
 from kube.api.validation.containers import (
-    PodContext,
+    PodValidationContext,
     validate_containers,
     validate_ephemeral_containers,
     validate_init_containers,
@@ -62,7 +62,7 @@ def validate_pod_spec(spec: v1.PodSpec, meta: ObjectMeta | None, field: Field) -
     """``meta`` is the pod's metadata, or None for a template, which skips the pod-only checks."""
     if spec.termination_grace_period_seconds is None:
         field.child("terminationGracePeriodSeconds").required()
-    pod = PodContext.from_spec(spec, validate_volumes(spec.volumes, meta, field.child("volumes")))
+    pod = PodValidationContext.from_spec(spec, validate_volumes(spec.volumes, meta, field.child("volumes")))
     if spec.resource_claims:
         _validate_resource_claims(spec.resource_claims, field.child("resourceClaims"))
     validate_containers(spec.containers, pod, field.child("containers"))
@@ -98,7 +98,7 @@ def _validate_placement(spec: v1.PodSpec, field: Field) -> None:
     if spec.scheduling_group is not None:
         at, name = field.child("schedulingGroup", "podGroupName"), spec.scheduling_group.pod_group_name
         if name is None:
-            at.invalid(name, "must specify one of: `podGroupName`")
+            at.report_invalid(name, "must specify one of: `podGroupName`")
         else:
             at.check(name, names.check_dns1123_subdomain)
     if spec.scheduling_gates:
@@ -122,11 +122,11 @@ def _validate_names_and_deadline(spec: v1.PodSpec, field: Field) -> None:
         field.child("nodeName").check(spec.node_name, names.name_is_dns_subdomain)
     seconds = spec.active_deadline_seconds
     if seconds is not None and not 1 <= seconds <= MAX_INT32:
-        field.child("activeDeadlineSeconds").invalid(seconds, names.range_error(1, MAX_INT32))
+        field.child("activeDeadlineSeconds").report_invalid(seconds, names.range_error(1, MAX_INT32))
     if spec.hostname and (complaints := names.check_dns1123_label(spec.hostname)):
-        field.child("hostname").invalid(spec.hostname, *complaints)
+        field.child("hostname").report_invalid(spec.hostname, *complaints)
     if spec.subdomain and (complaints := names.check_dns1123_label(spec.subdomain)):
-        field.child("subdomain").invalid(spec.subdomain, *complaints)
+        field.child("subdomain").report_invalid(spec.subdomain, *complaints)
     if spec.hostname_override is not None:
         _validate_hostname_override(spec, spec.hostname_override, field)
 
@@ -187,7 +187,7 @@ def _validate_claim_reference(claim: v1.PodResourceClaim, field: Field) -> None:
             "ResourceClaimName": name,
             "ResourceClaimTemplateName": template,
         }
-        field.invalid(shown, detail)
+        field.report_invalid(shown, detail)
     if name is not None:
         field.child("resourceClaimName").check(name, names.name_is_dns_subdomain)
     if template is not None:
@@ -200,7 +200,7 @@ def _validate_host_network_ports(spec: v1.PodSpec, is_pod: bool, field: Field) -
         for port_field, port in container_field.child("ports").iter_items(container.ports):
             if (is_pod or port.host_port) and port.host_port != port.container_port:
                 at = port_field.child("hostPort")
-                at.invalid(port.host_port, "must match `containerPort` when `hostNetwork` is true")
+                at.report_invalid(port.host_port, "must match `containerPort` when `hostNetwork` is true")
 
 
 def _validate_dns_config(config: v1.PodDNSConfig | None, policy: str, field: Field) -> None:
@@ -212,9 +212,9 @@ def _validate_dns_config(config: v1.PodDNSConfig | None, policy: str, field: Fie
         at.required("must provide at least one DNS nameserver when `dnsPolicy` is None")
         return
     if len(config.nameservers) > _NAMESERVERS_MAX:
-        at.invalid(config.nameservers, f"must not have more than {_NAMESERVERS_MAX} nameservers")
+        at.report_invalid(config.nameservers, f"must not have more than {_NAMESERVERS_MAX} nameservers")
     for nameserver_field, nameserver in at.iter_items(config.nameservers):
-        nameserver_field.check(nameserver, legacy_ip_validator(field))
+        nameserver_field.check(nameserver, make_legacy_ip_validator(field))
     _validate_dns_searches(config.searches, field.child("searches"))
     for at, option in field.child("options").iter_items(config.options):
         if not option.name:
@@ -223,10 +223,10 @@ def _validate_dns_config(config: v1.PodDNSConfig | None, policy: str, field: Fie
 
 def _validate_dns_searches(searches: Sequence[str], field: Field) -> None:
     if len(searches) > _SEARCHES_MAX:
-        field.invalid(searches, f"must not have more than {_SEARCHES_MAX} search paths")
+        field.report_invalid(searches, f"must not have more than {_SEARCHES_MAX} search paths")
     if len(" ".join(searches)) > _SEARCH_CHARACTERS_MAX:
         detail = f"must not have more than {_SEARCH_CHARACTERS_MAX} characters (including spaces) in the search list"
-        field.invalid(searches, detail)
+        field.report_invalid(searches, detail)
     for at, search in field.iter_items(searches):
         if search != ".":
             at.check(search.removesuffix("."), names.check_subdomain_with_underscore)
@@ -239,6 +239,6 @@ def _validate_readiness_gates(gates: Sequence[v1.PodReadinessGate], field: Field
 
 def _validate_host_aliases(aliases: Sequence[v1.HostAlias], field: Field) -> None:
     for at, alias in field.iter_items(aliases):
-        at.child("ip").check(alias.ip, legacy_ip_validator(field))
+        at.child("ip").check(alias.ip, make_legacy_ip_validator(field))
         for hostname_field, hostname in at.child("hostnames").iter_items(alias.hostnames):
             hostname_field.check(hostname, names.check_dns1123_subdomain)

@@ -36,7 +36,7 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         if old.spec.node_name:
             at.forbidden("may not be set on pods that are already bound to a node")
     if status.observed_generation < 0:
-        field.child("status", "observedGeneration").invalid(status.observed_generation, _NEGATIVE)
+        field.child("status", "observedGeneration").report_invalid(status.observed_generation, _NEGATIVE)
     if before.qos_class:  # A pod restored from a dump may lack qosClass, so allow setting it.
         field.child("status", "qosClass").check_immutable(status.qos_class, before.qos_class)
     _validate_container_transitions(new, old, field.child("status"))
@@ -58,9 +58,9 @@ def validate_pod_status_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
 def _validate_conditions(conditions: Sequence[v1.PodCondition], field: Field) -> None:
     for at, condition in field.iter_items(conditions):
         if condition.observed_generation < 0:
-            at.child("observedGeneration").invalid(condition.observed_generation, _NEGATIVE)
+            at.child("observedGeneration").report_invalid(condition.observed_generation, _NEGATIVE)
         if condition.type not in _SYSTEM_CONDITIONS and (complaints := names.check_label_key(condition.type)):
-            at.child("Type").invalid(condition.type, *complaints)
+            at.child("Type").report_invalid(condition.type, *complaints)
 
 
 @memoize_recent_calls
@@ -128,7 +128,7 @@ def _is_transition_allowed(
 def _validate_host_ips(new: v1.PodStatus, old: v1.PodStatus, field: Field) -> None:
     addresses = [each.ip for each in new.host_ips]
     if addresses and new.host_ip != addresses[0]:
-        field.index(0).child("ip").invalid(addresses[0], "must be equal to `hostIP`")
+        field.index(0).child("ip").report_invalid(addresses[0], "must be equal to `hostIP`")
     _validate_ips(addresses, [each.ip for each in old.host_ips], field)
 
 
@@ -136,7 +136,7 @@ def _validate_ips(addresses: Sequence[str], before: Collection[str], field: Fiel
     """Addresses that are already stored are accepted even if they are not in canonical form."""
     for at, address in field.iter_items(addresses):
         if address not in before:
-            at.check(address, checks.legacy_ip_validator(field))
+            at.check(address, checks.make_legacy_ip_validator(field))
     if len(addresses) > 1 and (len(addresses) > 2 or not checks.is_dual_stack(addresses)):
         detail = "may specify no more than one IP for each IP family"
-        field.invalid([{"IP": address} for address in addresses], detail)
+        field.report_invalid([{"IP": address} for address in addresses], detail)

@@ -11,7 +11,7 @@ from typing import Final
 from kube.api.types.policy_v1 import PodDisruptionBudget, PodDisruptionBudgetSpec
 from kube.api.validation import int_or_percent
 from kube.api.validation.conditions import validate_conditions
-from kube.api.validation.rules import Rules
+from kube.api.validation.rules import KindValidators
 from kube.api.validation.selectors import validate_label_selector
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
@@ -41,7 +41,7 @@ def _validate_metadata_update(new: PodDisruptionBudget, old: PodDisruptionBudget
 def _validate_spec(spec: PodDisruptionBudgetSpec, field: Field) -> None:
     available, unavailable = spec.min_available, spec.max_unavailable
     if available is not None and unavailable is not None:
-        field.invalid(spec, "minAvailable and maxUnavailable cannot be both set")
+        field.report_invalid(spec, "minAvailable and maxUnavailable cannot be both set")
     for at, amount in field.non_null_members(spec, "min_available", "max_unavailable"):
         int_or_percent.validate_positive_int_or_percent(amount, at)
         int_or_percent.validate_not_more_than_100_percent(amount, at)
@@ -58,6 +58,8 @@ def validate_pdb_status_update(new: PodDisruptionBudget, old: PodDisruptionBudge
     _validate_metadata_update(new, old, field)
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    PodDisruptionBudget: Rules(validate_pdb, validate_pdb_update, {"status": validate_pdb_status_update}),
+RULES: Final[Mapping[type, KindValidators]] = {
+    PodDisruptionBudget: KindValidators(
+        validate_pdb, validate_pdb_update, {"status": validate_pdb_status_update}
+    ),
 }

@@ -20,13 +20,15 @@ def validate_liveness_probe(probe: v1.Probe, grace_period: int | None, field: Fi
     """Validates a liveness or startup probe."""
     _validate_probe(probe, grace_period, field)
     if probe.success_threshold != 1:
-        field.child("successThreshold").invalid(probe.success_threshold, "must be 1")
+        field.child("successThreshold").report_invalid(probe.success_threshold, "must be 1")
 
 
 def validate_readiness_probe(probe: v1.Probe, grace_period: int | None, field: Field) -> None:
     _validate_probe(probe, grace_period, field)
     if (seconds := probe.termination_grace_period_seconds) is not None:
-        field.child("terminationGracePeriodSeconds").invalid(seconds, "must not be set for readinessProbes")
+        field.child("terminationGracePeriodSeconds").report_invalid(
+            seconds, "must not be set for readinessProbes"
+        )
 
 
 def _validate_probe(probe: v1.Probe, grace_period: int | None, field: Field) -> None:
@@ -35,7 +37,7 @@ def _validate_probe(probe: v1.Probe, grace_period: int | None, field: Field) -> 
     field.check_non_negative_members(probe, "success_threshold", "failure_threshold")
     seconds = probe.termination_grace_period_seconds
     if seconds is not None and seconds <= 0:
-        field.child("terminationGracePeriodSeconds").invalid(seconds, "must be greater than 0")
+        field.child("terminationGracePeriodSeconds").report_invalid(seconds, "must be greater than 0")
 
 
 def validate_lifecycle(lifecycle: v1.Lifecycle, grace_period: int | None, os_name: str, field: Field) -> None:
@@ -60,14 +62,14 @@ def _validate_handler(
     at, action = given[0]
     match action:
         case v1.ExecAction():
-            at.require(action, "command")
+            at.require_attributes(action, "command")
         case v1.HTTPGetAction():
             _validate_http_get(action, at)
         case v1.TCPSocketAction() | v1.GRPCAction():
             checks.validate_port_number_or_name(action.port, at.child("port"))
         case v1.SleepAction() if grace_period is not None and not 0 <= action.seconds <= grace_period:
             detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_period})"
-            at.invalid(action.seconds, detail)
+            at.report_invalid(action.seconds, detail)
     for at, _ in given[1:]:
         at.forbidden(_ONE_HANDLER)
 

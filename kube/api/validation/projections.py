@@ -30,12 +30,12 @@ _KUBERNETES_CERTIFICATE_MAX: Final = 24 * 3600
 
 
 def validate_secret(source: v1.SecretVolumeSource, field: Field) -> None:
-    field.require(source, "secret_name")
+    field.require_attributes(source, "secret_name")
     _validate_files(source, field)
 
 
 def validate_config_map(source: v1.ConfigMapVolumeSource, field: Field) -> None:
-    field.require(source, "name")
+    field.require_attributes(source, "name")
     _validate_files(source, field)
 
 
@@ -45,7 +45,7 @@ def _validate_files(source: v1.SecretVolumeSource | v1.ConfigMapVolumeSource, fi
 
 
 def _validate_key_to_path(item: v1.KeyToPath, field: Field) -> None:
-    field.require(item, "key", "path")
+    field.require_attributes(item, "key", "path")
     checks.validate_local_non_reserved_path(item.path, field.child("path"))
     checks.validate_file_mode(item.mode, field.child("mode"))
 
@@ -57,12 +57,14 @@ def validate_downward_api(source: v1.DownwardAPIVolumeSource, field: Field) -> N
 
 
 def _validate_downward_file(item: v1.DownwardAPIVolumeFile, field: Field) -> None:
-    field.require(item, "path")
+    field.require_attributes(item, "path")
     checks.validate_local_non_reserved_path(item.path, field.child("path"))
     if item.field_ref is not None:
         validate_field_ref(item.field_ref, VOLUME_FIELDS, field.child("fieldRef"))
         if item.resource_field_ref is not None:
-            field.invalid("resource", "fieldRef and resourceFieldRef can not be specified simultaneously")
+            field.report_invalid(
+                "resource", "fieldRef and resourceFieldRef can not be specified simultaneously"
+            )
     elif item.resource_field_ref is not None:
         validate_resource_field_ref(item.resource_field_ref, field.child("resourceFieldRef"), volume=True)
     else:
@@ -100,36 +102,36 @@ def _validate_projection(source: object, field: Field, volume: Field, taken: set
     """``taken`` collects the paths of all files in the volume."""
     match source:
         case v1.SecretProjection() | v1.ConfigMapProjection():
-            field.require(source, "name")
+            field.require_attributes(source, "name")
             for at, item in field.child("items").iter_items(source.items):
                 _validate_key_to_path(item, at)
-                _register_unique_path(item.path, source.name, volume, taken)
+                _register_unique_volume_path(item.path, source.name, volume, taken)
         case v1.DownwardAPIProjection():
             for file in source.items:
                 _validate_downward_file(file, field)
-                _register_unique_path(file.path, file.path, volume, taken)
+                _register_unique_volume_path(file.path, file.path, volume, taken)
         case v1.ServiceAccountTokenProjection():
             _validate_token(source, field, volume)
         case v1.ClusterTrustBundleProjection():
             _validate_trust_bundle(source, field)
-            _register_unique_path(source.path, source.path, volume, taken)
+            _register_unique_volume_path(source.path, source.path, volume, taken)
         case v1.PodCertificateProjection():
             _validate_certificate(source, field, volume, taken)
 
 
-def _register_unique_path(target: str, bad_value: str, field: Field, taken: set[str]) -> None:
+def _register_unique_volume_path(target: str, bad_value: str, field: Field, taken: set[str]) -> None:
     if not target:
         return
     if target in taken:
-        field.invalid(bad_value, _CONFLICT)
+        field.report_invalid(bad_value, _CONFLICT)
     taken.add(target)
 
 
 def validate_token_lifetime(seconds: int, field: Field) -> None:
     if seconds < 600:
-        field.invalid(seconds, "may not specify a duration less than 10 minutes")
+        field.report_invalid(seconds, "may not specify a duration less than 10 minutes")
     if seconds > 2**32:
-        field.invalid(seconds, "may not specify a duration larger than 2^32 seconds")
+        field.report_invalid(seconds, "may not specify a duration larger than 2^32 seconds")
 
 
 def _validate_token(token: v1.ServiceAccountTokenProjection, field: Field, volume: Field) -> None:
@@ -143,15 +145,15 @@ def _validate_token(token: v1.ServiceAccountTokenProjection, field: Field, volum
 def _validate_trust_bundle(bundle: v1.ClusterTrustBundleProjection, field: Field) -> None:
     name, signer = bundle.name, bundle.signer_name
     if name is not None and signer is not None:
-        field.invalid(bundle, "only one of name and signerName may be used")
+        field.report_invalid(bundle, "only one of name and signerName may be used")
     elif name is not None:
         if not name:
             field.child("name").required("must be a valid object name")
         for complaint in signers.trust_bundle_name_errors(name, signers.parse_signer_from_bundle_name(name)):
-            field.child("name").invalid(name, f"not a valid clustertrustbundlename: {complaint}")
+            field.child("name").report_invalid(name, f"not a valid clustertrustbundlename: {complaint}")
         if bundle.label_selector is not None:
             detail = "labelSelector must be unset if name is specified"
-            field.child("labelSelector").invalid(bundle.label_selector, detail)
+            field.child("labelSelector").report_invalid(bundle.label_selector, detail)
     elif signer is not None:
         if not signer:
             field.child("signerName").required("must be a valid signer name")
@@ -159,7 +161,7 @@ def _validate_trust_bundle(bundle: v1.ClusterTrustBundleProjection, field: Field
         validate_label_selector(bundle.label_selector, field.child("labelSelector"))
     else:
         field.required("either name or signerName must be specified")
-    field.require(bundle, "path")
+    field.require_attributes(bundle, "path")
     checks.validate_local_non_reserved_path(bundle.path, field.child("path"))
 
 
@@ -173,9 +175,9 @@ def _validate_certificate(
         at = field.child("maxExpirationSeconds")
         most = _KUBERNETES_CERTIFICATE_MAX if signer.startswith("kubernetes.io/") else _CERTIFICATE_MAX
         if seconds < _CERTIFICATE_MIN:
-            at.invalid(seconds, f"if provided, maxExpirationSeconds must be >= {_CERTIFICATE_MIN}")
+            at.report_invalid(seconds, f"if provided, maxExpirationSeconds must be >= {_CERTIFICATE_MIN}")
         elif seconds > most:
-            at.invalid(seconds, f"if provided, maxExpirationSeconds must be <= {most}")
+            at.report_invalid(seconds, f"if provided, maxExpirationSeconds must be <= {most}")
     targets = (
         ("credentialBundlePath", certificate.credential_bundle_path),
         ("keyPath", certificate.key_path),
@@ -184,6 +186,6 @@ def _validate_certificate(
     for name, target in targets:
         if target:
             checks.validate_local_non_reserved_path(target, field.child(name))
-            _register_unique_path(target, target, volume, taken)
+            _register_unique_volume_path(target, target, volume, taken)
     if not any(target for _, target in targets):
         field.required("specify at least one of credentialBundlePath, keyPath, and certificateChainPath")

@@ -11,7 +11,11 @@ from typing import Final
 from msgspec import Raw
 
 from kube.api.types import rbac_v1
-from kube.api.validation.rules import Rules, chain_create_and_update, validate_metadata_only
+from kube.api.validation.rules import (
+    KindValidators,
+    chain_create_and_update_validators,
+    validate_metadata_only,
+)
 from kube.api.validation.selectors import validate_label_selector
 from kube.api.validation.workload import try_parse_selector
 from kube.api.validation_base.field import Field
@@ -43,7 +47,7 @@ def _validate_aggregation(rule: rbac_v1.AggregationRule, field: Field) -> None:
     for at, selector in field.iter_items(rule.cluster_role_selectors):
         validate_label_selector(selector, at)
         if try_parse_selector(selector) is None:
-            at.invalid(Raw(b"null"), "invalid label selector.")
+            at.report_invalid(Raw(b"null"), "invalid label selector.")
 
 
 def validate_policy_rule(rule: rbac_v1.PolicyRule, namespaced: bool, field: Field) -> None:
@@ -53,9 +57,9 @@ def validate_policy_rule(rule: rbac_v1.PolicyRule, namespaced: bool, field: Fiel
     if urls:
         at = field.child("nonResourceURLs")
         if namespaced:
-            at.invalid(urls, "namespaced rules cannot apply to non-resource URLs")
+            at.report_invalid(urls, "namespaced rules cannot apply to non-resource URLs")
         if rule.api_groups or rule.resources or rule.resource_names:
-            at.invalid(urls, "rules cannot apply to both regular resources and non-resource URLs")
+            at.report_invalid(urls, "rules cannot apply to both regular resources and non-resource URLs")
         return
     if not rule.api_groups:
         field.child("apiGroups").required("resource rules must supply at least one api group")
@@ -76,12 +80,12 @@ def validate_binding_update(new: Binding, old: Binding, field: Field) -> None:
     validate_binding(new, field, stored=len(old.subjects))
     validate_object_meta_update(new.metadata, old.metadata, field)
     if new.role_ref != old.role_ref:
-        field.child("roleRef").invalid(new.role_ref, "cannot change roleRef")
+        field.child("roleRef").report_invalid(new.role_ref, "cannot change roleRef")
 
 
 def _validate_role_ref(ref: rbac_v1.RoleRef, kinds: tuple[str, ...], field: Field) -> None:
     if ref.api_group != GROUP:
-        field.child("apiGroup").not_supported(ref.api_group, (GROUP,), named=False)
+        field.child("apiGroup").add_not_supported_error(ref.api_group, (GROUP,), named=False)
     field.check_enum_members(ref, named=False, kind=kinds)
     field.child("name").check_required(ref.name, names.check_path_segment_name)
 
@@ -90,31 +94,37 @@ def _validate_subjects(
     subjects: Sequence[rbac_v1.Subject], namespaced: bool, field: Field, stored: int
 ) -> None:
     if len(subjects) > max(MAX_SUBJECTS, stored):  # Stored bindings may predate the limit.
-        field.too_many(len(subjects), MAX_SUBJECTS)
+        field.add_too_many_error(len(subjects), MAX_SUBJECTS)
         return
     for at, subject in field.iter_items(subjects):
         _validate_subject(subject, namespaced, at)
 
 
 def _validate_subject(subject: rbac_v1.Subject, namespaced: bool, field: Field) -> None:
-    field.require(subject, "name")
+    field.require_attributes(subject, "name")
     match subject.kind:
         case "ServiceAccount":
-            field.check_members(subject, name=names.name_is_dns_subdomain)
+            field.check_non_default_attributes(subject, name=names.name_is_dns_subdomain)
             if subject.api_group:
-                field.child("apiGroup").not_supported(subject.api_group, ("",), named=False)
+                field.child("apiGroup").add_not_supported_error(subject.api_group, ("",), named=False)
             if not namespaced and not subject.namespace:
                 field.child("namespace").required()
         case "User" | "Group":
             if subject.api_group != GROUP:
-                field.child("apiGroup").not_supported(subject.api_group, (GROUP,), named=False)
+                field.child("apiGroup").add_not_supported_error(subject.api_group, (GROUP,), named=False)
         case _:
-            field.child("kind").not_supported(subject.kind, ("ServiceAccount", "User", "Group"), named=False)
+            field.child("kind").add_not_supported_error(
+                subject.kind, ("ServiceAccount", "User", "Group"), named=False
+            )
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    rbac_v1.ClusterRole: Rules(validate_role, chain_create_and_update(validate_role, validate_metadata_only)),
-    rbac_v1.ClusterRoleBinding: Rules(validate_binding, validate_binding_update),
-    rbac_v1.Role: Rules(validate_role, chain_create_and_update(validate_role, validate_metadata_only)),
-    rbac_v1.RoleBinding: Rules(validate_binding, validate_binding_update),
+RULES: Final[Mapping[type, KindValidators]] = {
+    rbac_v1.ClusterRole: KindValidators(
+        validate_role, chain_create_and_update_validators(validate_role, validate_metadata_only)
+    ),
+    rbac_v1.ClusterRoleBinding: KindValidators(validate_binding, validate_binding_update),
+    rbac_v1.Role: KindValidators(
+        validate_role, chain_create_and_update_validators(validate_role, validate_metadata_only)
+    ),
+    rbac_v1.RoleBinding: KindValidators(validate_binding, validate_binding_update),
 }

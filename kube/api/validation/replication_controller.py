@@ -14,13 +14,13 @@ from kube.apimachinery import names
 
 
 def validate_replication_controller(controller: v1.ReplicationController, field: Field) -> None:
-    validate_object_meta(controller.metadata, True, names.check_subdomain_any_prefix, field)
+    validate_object_meta(controller.metadata, True, names.check_subdomain_unless_prefix, field)
     _validate_spec(controller.spec, field.child("spec"))
 
 
 def _validate_spec(spec: v1.ReplicationControllerSpec, field: Field) -> None:
     field.child("minReadySeconds").check_non_negative(spec.min_ready_seconds)
-    field.require(spec, "selector")
+    field.require_attributes(spec, "selector")
     if spec.replicas is None:
         field.child("replicas").required()
     else:
@@ -31,7 +31,7 @@ def _validate_spec(spec: v1.ReplicationControllerSpec, field: Field) -> None:
     else:
         labels = spec.template.metadata.labels
         if any(labels.get(key) != value for key, value in spec.selector.items()):
-            at.child("metadata", "labels").invalid(labels, MISMATCH)
+            at.child("metadata", "labels").report_invalid(labels, MISMATCH)
         validate_pod_template_spec(spec.template, at)
         validate_long_running_template(spec.template, "ReplicationController", at)
 

@@ -127,13 +127,13 @@ def _validate_reference(name: str, requests: Requests, field: Field) -> None:
             field.check(part, names.check_dns1123_label)
         if request in requests and (not slash or alternative in requests[request]):
             return
-    field.invalid(name, _NO_REQUEST)
+    field.report_invalid(name, _NO_REQUEST)
 
 
 def _validate_request(request: v1.DeviceRequest, field: Field) -> None:
     field.child("name").check(request.name, names.check_dns1123_label)
     if request.exactly is not None and request.first_available:
-        field.invalid(None, f"{_ONE_KIND}, but multiple fields are set")
+        field.report_invalid(None, f"{_ONE_KIND}, but multiple fields are set")
     elif request.exactly is not None:
         _validate_request_fields(request.exactly, field.child("exactly"))
     elif request.first_available:
@@ -158,11 +158,11 @@ def _validate_request_fields(request: v1.ExactDeviceRequest | v1.DeviceSubReques
     validate_list(request.selectors, field.child("selectors"), validate_selector, most=MAX_SELECTORS)
     count, mode = request.count, request.allocation_mode
     if mode not in _MODES:
-        field.child("allocationMode").not_supported(mode, _MODES)
+        field.child("allocationMode").add_not_supported_error(mode, _MODES)
     elif mode == "All" and count:
-        field.child("count").invalid(count, "must not be specified when allocationMode is 'All'")
+        field.child("count").report_invalid(count, "must not be specified when allocationMode is 'All'")
     elif mode == "ExactCount" and count <= 0:
-        field.child("count").invalid(count, "must be greater than zero")
+        field.child("count").report_invalid(count, "must be greater than zero")
     field.child("tolerations").validate_each(request.tolerations, _validate_toleration)
 
 
@@ -173,7 +173,7 @@ def _validate_toleration(toleration: v1.DeviceToleration, field: Field) -> None:
     if toleration.operator == "Equal":
         field.child("value").check(toleration.value, names.check_label_value)
     elif toleration.operator == "Exists" and toleration.value:
-        field.child("value").invalid(toleration.value, "must be empty for operator `Exists`")
+        field.child("value").report_invalid(toleration.value, "must be empty for operator `Exists`")
     validate_taint_effect(toleration.effect, field.child("effect"))
 
 
@@ -187,7 +187,7 @@ def validate_claim_status_update(new: v1.ResourceClaim, old: v1.ResourceClaim, f
     validate_list(
         status.reserved_for,
         reserved,
-        lambda user, place: place.require(user, "resource", "name", "uid"),
+        lambda user, place: place.require_attributes(user, "resource", "name", "uid"),
         most=MAX_CONSUMERS,
         key=lambda user: user.uid,
     )
@@ -255,7 +255,7 @@ def _validate_share_id(uid: str | None, field: Field) -> None:
         why = f"error validating uid: invalid UUID length: {len(uid)}"
     elif len(uid) == _UID_LENGTHS[0] and not _UID.fullmatch(uid.lower()):
         why = "error validating uid: invalid UUID format"
-    field.invalid(uid, why)
+    field.report_invalid(uid, why)
 
 
 def _validate_device(device: v1.AllocatedDeviceStatus, allocated: frozenset[str], field: Field) -> None:
@@ -268,7 +268,9 @@ def _validate_device(device: v1.AllocatedDeviceStatus, allocated: frozenset[str]
             "Device": device.device,
             "ShareID": device.share_id or "",
         }
-        field.invalid(msgspec.Raw(msgspec.json.encode(shown)), "must be an allocated device in the claim")
+        field.report_invalid(
+            msgspec.Raw(msgspec.json.encode(shown)), "must be an allocated device in the claim"
+        )
     field.child("conditions").check_max_items(device.conditions, _MAX_CONDITIONS)
     validate_conditions(device.conditions, field.child("conditions"))
     if device.data is not NO_RAW:
@@ -289,6 +291,8 @@ def _validate_address(address: str, field: Field) -> None:
     except ValueError:
         canonical = ""
     if not canonical:
-        field.invalid(address, "must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)")
+        field.report_invalid(
+            address, "must be a valid address in CIDR form, (e.g. 10.9.8.7/24 or 2001:db8::1/64)"
+        )
     elif canonical != address:
-        field.invalid(address, f"must be in canonical form ({quote(canonical)})")
+        field.report_invalid(address, f"must be in canonical form ({quote(canonical)})")

@@ -60,7 +60,7 @@ def _validate_quantities(quantities: Mapping[str, Quantity], field: Field) -> No
         at = field.key(name)
         at.check(name, resource_name_errors)
         if "/" not in name and not is_standard_for_quota(name):
-            at.invalid(name, "must be a standard resource for quota")
+            at.report_invalid(name, "must be a standard resource for quota")
         validate_resource_quantity(name, quantity, at)
 
 
@@ -72,13 +72,13 @@ def _validate_status(quota: v1.ResourceQuota, field: Field) -> None:
 def _validate_spec(spec: v1.ResourceQuotaSpec, field: Field, stored: int = 0) -> None:
     """``stored`` is the number of hard limits in the stored quota."""
     if len(spec.hard) > max(MAX_LIMITS, stored):  # Stored quotas may predate the limit.
-        field.child("hard").too_many(len(spec.hard), MAX_LIMITS)
+        field.child("hard").add_too_many_error(len(spec.hard), MAX_LIMITS)
         return
     _validate_quantities(spec.hard, field.child("hard"))
     at = field.child("scopes")
     for scope in spec.scopes:
         if scope not in _VALID_FOR:
-            at.invalid(spec.scopes, "unsupported scope")
+            at.report_invalid(spec.scopes, "unsupported scope")
         _validate_scope(scope, spec, at, spec.scopes)
     _reject_conflicting_scopes(spec.scopes, spec, at)
     if spec.scope_selector is None:
@@ -96,13 +96,13 @@ def _validate_scope(scope: str, spec: v1.ResourceQuotaSpec, field: Field, shown:
         return
     for name in sorted(spec.hard):
         if is_standard_for_quota(name) and name not in valid:
-            field.invalid(shown, "unsupported scope applied to resource")
+            field.report_invalid(shown, "unsupported scope applied to resource")
 
 
 def _reject_conflicting_scopes(scopes: Sequence[str], spec: v1.ResourceQuotaSpec, field: Field) -> None:
     for pair in _CONFLICTS:
         if all(scope in scopes for scope in pair):
-            field.invalid(spec.scopes, "conflicting scopes")
+            field.report_invalid(spec.scopes, "conflicting scopes")
 
 
 def _validate_requirement(
@@ -110,10 +110,10 @@ def _validate_requirement(
 ) -> None:
     scope, operator, values = requirement.scope_name, requirement.operator, requirement.values
     if scope not in _VALID_FOR:
-        field.child("scopeName").invalid(scope, "unsupported scope", named=True)
+        field.child("scopeName").report_invalid(scope, "unsupported scope", named=True)
     _validate_scope(scope, spec, field, spec.scope_selector)
     if scope in _EXISTS_ONLY and operator != "Exists":
-        field.child("operator").invalid(operator, _MUST_EXIST)
+        field.child("operator").report_invalid(operator, _MUST_EXIST)
     match operator:
         case "In" | "NotIn":
             if not values:
@@ -122,19 +122,19 @@ def _validate_requirement(
         case "Exists" | "DoesNotExist":
             if values:
                 detail = "must be no value when `operator` is 'Exist' or 'DoesNotExist' for scope selector"
-                field.child("values").invalid(values, detail)
+                field.child("values").report_invalid(values, detail)
         case _:
-            field.child("operator").invalid(operator, "not a valid selector operator", named=True)
+            field.child("operator").report_invalid(operator, "not a valid selector operator", named=True)
 
 
 def validate_resource_quota_update(new: v1.ResourceQuota, old: v1.ResourceQuota, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     _validate_spec(new.spec, field.child("spec"), len(old.spec.hard))
     if set(new.spec.scopes) != set(old.spec.scopes):
-        field.child("spec", "scopes").invalid(new.spec.scopes, IMMUTABLE)
+        field.child("spec", "scopes").report_invalid(new.spec.scopes, IMMUTABLE)
 
 
 def validate_resource_quota_status_update(new: v1.ResourceQuota, old: v1.ResourceQuota, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
-    field.require(new.metadata, "resource_version")
+    field.require_attributes(new.metadata, "resource_version")
     _validate_status(new, field.child("status"))

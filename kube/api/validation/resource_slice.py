@@ -78,9 +78,9 @@ def _validate_spec(spec: v1.ResourceSliceSpec, old: v1.ResourceSliceSpec | None,
     pool, at = spec.pool, field.child("pool")
     validate_pool_name(pool.name, at.child("name"))
     if pool.resource_slice_count <= 0:
-        at.child("resourceSliceCount").invalid(pool.resource_slice_count, "must be greater than zero")
+        at.child("resourceSliceCount").report_invalid(pool.resource_slice_count, "must be greater than zero")
     if pool.generation < 0:
-        at.child("generation").invalid(pool.generation, "must be greater than or equal to zero")
+        at.child("generation").report_invalid(pool.generation, "must be greater than or equal to zero")
     if old is not None:
         at.check_immutable(pool, old.pool, "name")
         field.check_immutable(spec, old, "driver", "node_name")
@@ -88,9 +88,11 @@ def _validate_spec(spec: v1.ResourceSliceSpec, old: v1.ResourceSliceSpec | None,
     if not given:
         field.required(_SLICE_NODES_REQUIRED)
     elif len(given) > 1:
-        field.invalid(f"{{{', '.join(given)}}}", f"{_SLICE_NODES_REQUIRED}, but multiple fields are set")
+        field.report_invalid(
+            f"{{{', '.join(given)}}}", f"{_SLICE_NODES_REQUIRED}, but multiple fields are set"
+        )
     if spec.shared_counters and spec.devices:
-        field.invalid("", "only one of `sharedCounters` or `devices` is allowed")
+        field.report_invalid("", "only one of `sharedCounters` or `devices` is allowed")
     before = {} if old is None else {each.name: each for each in old.devices}
 
     def validate_device(value: v1.Device, place: Field) -> None:
@@ -124,7 +126,7 @@ def _validate_node_selection(value: Any, attributes: Sequence[str], field: Field
         if place is None:
             continue
         if place == "":
-            at.invalid(
+            at.report_invalid(
                 place,
                 "must not be empty"
                 if isinstance(value, v1.Device)
@@ -132,7 +134,7 @@ def _validate_node_selection(value: Any, attributes: Sequence[str], field: Field
             )
             continue
         if place is False:
-            at.invalid(place, "must be either unset or set to true")
+            at.report_invalid(place, "must be either unset or set to true")
             continue
         given.append(_NAMES[attribute])
         if attribute == "node_name":
@@ -140,7 +142,7 @@ def _validate_node_selection(value: Any, attributes: Sequence[str], field: Field
         elif attribute == "node_selector":
             validate_node_selector(place, at)
             if isinstance(value, v1.ResourceSliceSpec) and len(place.node_selector_terms) != 1:
-                at.child("nodeSelectorTerms").invalid(
+                at.child("nodeSelectorTerms").report_invalid(
                     place.node_selector_terms, "must have exactly one node selector term"
                 )
     return given
@@ -150,12 +152,12 @@ def _validate_device(device: v1.Device, old: v1.Device | None, field: Field, *, 
     field.child("name").check(device.name, names.check_dns1123_label)
     properties = len(device.attributes) + len(device.capacity)
     if properties > _MAX_PROPERTIES:
-        field.invalid(
+        field.report_invalid(
             properties, f"the total number of attributes and capacities must not exceed {_MAX_PROPERTIES}"
         )
     values = sum(sum(len(getattr(each, name)) for name in _LISTS) or 1 for each in device.attributes.values())
     if values > _MAX_VALUES:
-        field.invalid(values, f"the total number of attribute values must not exceed {_MAX_VALUES}")
+        field.report_invalid(values, f"the total number of attribute values must not exceed {_MAX_VALUES}")
     _validate_map(device.attributes, field.child("attributes"), validate_qualified_name, _validate_attribute)
 
     def validate_capacity(value: v1.DeviceCapacity, at: Field) -> None:
@@ -181,9 +183,9 @@ def _validate_device(device: v1.Device, old: v1.Device | None, field: Field, *, 
         if not given:
             field.required(_DEVICE_NODES_REQUIRED)
         elif len(given) > 1:
-            field.invalid(f"{{{', '.join(given)}}}", _DEVICE_NODES_REQUIRED)
+            field.report_invalid(f"{{{', '.join(given)}}}", _DEVICE_NODES_REQUIRED)
     elif any(getattr(device, name) is not None for name in _NODE_SELECTION_FIELDS):
-        field.invalid(None, _DEVICE_NODES_FORBIDDEN)
+        field.report_invalid(None, _DEVICE_NODES_FORBIDDEN)
     validate_binding_conditions(device, field)
 
 
@@ -207,7 +209,7 @@ def _validate_counters(set_name: str, counters: Mapping[str, v1.Counter], field:
     if not counters:
         at.required()
     elif len(counters) > _MAX_COUNTERS:
-        at.too_many(len(counters), _MAX_COUNTERS)
+        at.add_too_many_error(len(counters), _MAX_COUNTERS)
     else:
         for key in counters:
             at.check(key, names.check_dns1123_label)
@@ -222,14 +224,14 @@ def _validate_attribute(attribute: v1.DeviceAttribute, field: Field) -> None:
         for at, each in field.child(wire).iter_items(several):
             _validate_value(each, at, is_version=wire == "versions")
     if not given:
-        field.invalid("", "exactly one value must be specified")
+        field.report_invalid("", "exactly one value must be specified")
     elif len(given) > 1:
-        field.invalid(attribute, "exactly one value must be specified")
+        field.report_invalid(attribute, "exactly one value must be specified")
 
 
 def _validate_value(value: str, field: Field, *, is_version: bool) -> None:
     if is_version and not _VERSION.fullmatch(value):
-        field.invalid(value, "must be a string compatible with semver.org spec 2.0.0")
+        field.report_invalid(value, "must be a string compatible with semver.org spec 2.0.0")
     field.check_max_bytes(value, _MAX_VALUE_LENGTH)
 
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Final
 
 from kube.api.helpers import resource_names
-from kube.api.helpers.resources import container_limits, container_requests
+from kube.api.helpers.resources import container_limits, sum_container_requests
 from kube.api.types.core_v1 import PodSpec, ResourceClaim, ResourceRequirements
 from kube.api.validation import checks
 from kube.api.validation_base.field import NEGATIVE, Field, passes_validation
@@ -26,7 +26,7 @@ ResourceNameRule = Callable[[str, Field], None]
 def resource_name_errors(name: str) -> tuple[str, ...]:
     if complaints := names.check_label_key(name):
         return complaints
-    if "/" not in name and not resource_names.is_standard(name):
+    if "/" not in name and not resource_names.is_standard_resource_name(name):
         return ("must be a standard resource type or fully qualified",)
     return ()
 
@@ -37,44 +37,48 @@ def container_resource_name_errors(name: str) -> tuple[str, ...]:
     if "/" not in name:
         if not resource_names.is_standard_for_containers(name):
             return (*complaints, "must be a standard resource for containers")
-    elif not resource_names.is_native(name) and not resource_names.is_extended(name):
+    elif not resource_names.is_native_resource(name) and not resource_names.is_extended_resource_name(name):
         return (*complaints, "doesn't follow extended resource name standard")
     return complaints
 
 
 def validate_resource_name(name: str, field: Field) -> None:
-    field.invalid(name, *resource_name_errors(name), named=True)
+    field.report_invalid(name, *resource_name_errors(name), named=True)
 
 
 def validate_container_resource_name(name: str, field: Field) -> None:
-    field.invalid(name, *container_resource_name_errors(name), named=True)
+    field.report_invalid(name, *container_resource_name_errors(name), named=True)
 
 
 def _validate_pod_resource_name(name: str, field: Field) -> None:
     if complaints := resource_name_errors(name):
-        field.invalid(name, *complaints, named=True)
-    elif not resource_names.is_pod_level(name):
-        field.not_supported(name, resource_names.POD_LEVEL_RESOURCES)
+        field.report_invalid(name, *complaints, named=True)
+    elif not resource_names.is_pod_level_resource(name):
+        field.add_not_supported_error(name, resource_names.POD_LEVEL_RESOURCES)
 
 
 @memoize(_CACHE_SIZE)
 def _quantity_errors(name: str, quantity: Quantity) -> tuple[str, ...]:
     amount = parse_quantity(quantity)
     negative = (NEGATIVE,) if amount < 0 else ()
-    return (*negative, checks.NOT_INTEGER) if amount % NANO and resource_names.is_integer(name) else negative
+    return (
+        (*negative, checks.NOT_INTEGER)
+        if amount % NANO and resource_names.is_integer_resource(name)
+        else negative
+    )
 
 
 def validate_resource_quantity(name: str, quantity: Quantity, field: Field) -> None:
     """Requires a non-negative quantity, which must be an integer for countable resources."""
     if complaints := _quantity_errors(name, quantity):
-        field.invalid(quantity, *complaints)
+        field.report_invalid(quantity, *complaints)
 
 
 def validate_positive_quantity(quantity: Quantity, field: Field) -> bool:
     """Reports an error and returns False unless the quantity is positive."""
     if parse_quantity(quantity) > 0:
         return True
-    field.invalid(quantity, checks.NOT_POSITIVE)
+    field.report_invalid(quantity, checks.NOT_POSITIVE)
     return False
 
 
@@ -82,7 +86,7 @@ def validate_basic_quantity(quantity: Quantity, field: Field) -> bool:
     """Reports an error and returns False if the quantity, rounded to an integer, is negative."""
     if value(quantity) >= 0:
         return True
-    field.invalid(value(quantity), "must be a valid resource quantity")
+    field.report_invalid(value(quantity), "must be a valid resource quantity")
     return False
 
 
@@ -124,13 +128,17 @@ def _validate_requirements(
             limits_path.required("Limit must be set for non overcommitable resources")
     if "cpu" in limits or "memory" in limits or "cpu" in requests or "memory" in requests:
         return
-    if any(map(resource_names.is_huge_page, limits)) or any(map(resource_names.is_huge_page, requests)):
+    if any(map(resource_names.is_huge_page_resource, limits)) or any(
+        map(resource_names.is_huge_page_resource, requests)
+    ):
         field.forbidden("HugePages require cpu or memory")
 
 
 def _validate_huge_pages(name: str, quantity: Quantity, field: Field) -> None:
-    if resource_names.is_huge_page(name) and not resource_names.is_divisible_by_page(name, quantity):
-        field.key(name).invalid(quantity, f"{quantity} is not positive integer multiple of {name}")
+    if resource_names.is_huge_page_resource(name) and not resource_names.is_whole_number_of_huge_pages(
+        name, quantity
+    ):
+        field.key(name).report_invalid(quantity, f"{quantity} is not positive integer multiple of {name}")
 
 
 def _validate_request_against_limit(name: str, quantity: Quantity, limit: Quantity, field: Field) -> None:
@@ -138,9 +146,9 @@ def _validate_request_against_limit(name: str, quantity: Quantity, limit: Quanti
     if amount == most:
         return
     if not resource_names.is_overcommit_allowed(name):
-        field.invalid(quantity, f"must be equal to {name} limit of {limit}")
+        field.report_invalid(quantity, f"must be equal to {name} limit of {limit}")
     elif amount > most:
-        field.invalid(quantity, f"must be less than or equal to {name} limit of {limit}")
+        field.report_invalid(quantity, f"must be less than or equal to {name} limit of {limit}")
 
 
 def _validate_claims(claims: Sequence[ResourceClaim], claim_names: Collection[str], field: Field) -> None:
@@ -186,16 +194,18 @@ def validate_pod_level_resources(spec: PodSpec, claim_names: Collection[str], fi
     if stated.claims:
         _validate_claims(stated.claims, claim_names, field.child("claims"))
     pages = {
-        name: amount for name, amount in container_limits(spec).items() if resource_names.is_huge_page(name)
+        name: amount
+        for name, amount in container_limits(spec).items()
+        if resource_names.is_huge_page_resource(name)
     }
-    _validate_container_totals(spec, "requests", container_requests(spec), field.child("requests"))
+    _validate_container_totals(spec, "requests", sum_container_requests(spec), field.child("requests"))
     _validate_container_totals(spec, "limits", pages, field.child("limits"))
     for container_field, container in field.child("containers").iter_items(spec.containers):
         for name, limit in container.resources.limits.items():
             most = stated.limits.get(name)
             if most is not None and parse_quantity(limit) > parse_quantity(most):
                 at = container_field.key(name).child("limits")
-                at.invalid(limit, f"must be less than or equal to pod limits of {most}")
+                at.report_invalid(limit, f"must be less than or equal to pod limits of {most}")
 
 
 def _validate_container_totals(spec: PodSpec, what: str, amounts: Mapping[str, int], field: Field) -> None:
@@ -207,4 +217,4 @@ def _validate_container_totals(spec: PodSpec, what: str, amounts: Mapping[str, i
             first = next(each for each in containers if name in getattr(each.resources, what))
             total = format_quantity(amount, quantity_format(getattr(first.resources, what)[name]))
             detail = f"must be greater than or equal to aggregate container {what} of {total}"
-            field.key(name).invalid(stated[name], detail)
+            field.key(name).report_invalid(stated[name], detail)

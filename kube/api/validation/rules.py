@@ -1,4 +1,4 @@
-"""Defines ``Rules``, which holds the validators of one kind, and helpers that build update validators."""
+"""Defines ``KindValidators``, which holds the validators of one kind, and helpers that build update validators."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ def make_update_validator_from_create(create: Create, *, any_finalizer: bool = F
     return validate_update
 
 
-def chain_create_and_update(create: Create, update: Update) -> Update:
+def chain_create_and_update_validators(create: Create, update: Update) -> Update:
     """Returns an update validator that runs ``create`` and then ``update``, as upstream does for some kinds."""
 
     def validate_update(new: Any, old: Any, field: Field) -> None:
@@ -39,7 +39,7 @@ def validate_metadata_only(new: Any, old: Any, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
 
 
-class Rules(Struct, frozen=True):
+class KindValidators(Struct, frozen=True):
     """The validators of one kind, called as ``create(obj, field)``, ``update(new, old, field)`` and
     ``subresources[name](new, old, field)``.
 

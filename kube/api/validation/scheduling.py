@@ -52,7 +52,7 @@ def _validate_pod_affinity(affinity: v1.PodAffinity | v1.PodAntiAffinity, field:
         affinity.preferred_during_scheduling_ignored_during_execution
     ):
         if not 1 <= weighted.weight <= 100:
-            weighted_field.child("weight").invalid(weighted.weight, "must be in the range 1-100")
+            weighted_field.child("weight").report_invalid(weighted.weight, "must be in the range 1-100")
         _validate_pod_affinity_term(weighted.pod_affinity_term, weighted_field.child("podAffinityTerm"))
 
 
@@ -86,18 +86,18 @@ def _validate_label_keys(
         for expression in selector.match_expressions:
             if expression.key in positions and expression.key in seen:
                 detail = "exists in both matchLabelKeys and labelSelector"
-                field.index(positions[expression.key]).invalid(expression.key, detail)
+                field.index(positions[expression.key]).report_invalid(expression.key, detail)
             seen.add(expression.key)
     for key_field, key in field.child("matchLabelKeys").iter_items(match):
         if key in mismatch:
-            key_field.invalid(key, "exists in both matchLabelKeys and mismatchLabelKeys")
+            key_field.report_invalid(key, "exists in both matchLabelKeys and mismatchLabelKeys")
 
 
 def _validate_keys(keys: Sequence[str], selector: LabelSelector | None, field: Field) -> None:
     if keys and selector is None:
         field.forbidden("must not be specified when labelSelector is not set")
         return
-    field.check_each(keys, names.check_label_key)
+    field.validate_each_item(keys, names.check_label_key)
 
 
 def validate_topology_spread_constraints(
@@ -107,7 +107,7 @@ def validate_topology_spread_constraints(
     for i, constraint in enumerate(constraints):
         at = field.index(i)
         if constraint.max_skew <= 0:
-            at.child("maxSkew").invalid(constraint.max_skew, checks.NOT_POSITIVE)
+            at.child("maxSkew").report_invalid(constraint.max_skew, checks.NOT_POSITIVE)
         if not constraint.topology_key:
             at.child("topologyKey").required("can not be empty")
         at.child("whenUnsatisfiable").check_enum(constraint.when_unsatisfiable, _UNSATISFIABLE)
@@ -126,11 +126,11 @@ def _validate_min_domains(constraint: v1.TopologySpreadConstraint, field: Field)
     if constraint.min_domains is None:
         return
     if constraint.min_domains <= 0:
-        field.invalid(constraint.min_domains, checks.NOT_POSITIVE)
+        field.report_invalid(constraint.min_domains, checks.NOT_POSITIVE)
     action = constraint.when_unsatisfiable
     if action != "DoNotSchedule":
         detail = f"can only use minDomains if whenUnsatisfiable=DoNotSchedule, not {action}"
-        field.invalid(constraint.min_domains, detail)
+        field.report_invalid(constraint.min_domains, detail)
 
 
 def validate_tolerations(tolerations: Sequence[v1.Toleration], field: Field) -> None:
@@ -142,10 +142,10 @@ def validate_tolerations(tolerations: Sequence[v1.Toleration], field: Field) -> 
             detail = (
                 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
             )
-            at.child("operator").invalid(operator, detail)
+            at.child("operator").report_invalid(operator, detail)
         if toleration.toleration_seconds is not None and toleration.effect != "NoExecute":
             detail = "effect must be 'NoExecute' when `tolerationSeconds` is set"
-            at.child("effect").invalid(toleration.effect, detail)
+            at.child("effect").report_invalid(toleration.effect, detail)
         if operator != "Exists" or toleration.value:
             _validate_operator(toleration, at.child("operator"))
         at.child("effect").check_enum(toleration.effect or None, EFFECTS)
@@ -156,15 +156,17 @@ def _validate_operator(toleration: v1.Toleration, field: Field) -> None:
     match toleration.operator:
         case "" | "Equal":
             if complaints := names.check_label_value(value):
-                field.invalid(value, ";".join(complaints))
+                field.report_invalid(value, ";".join(complaints))
         case "Exists":
-            field.invalid(value, "value must be empty when `operator` is 'Exists'")
+            field.report_invalid(value, "value must be empty when `operator` is 'Exists'")
         case "Lt" | "Gt" if compares:
             if not _INT64.fullmatch(value) or not -(2**63) <= int(value) < 2**63:
-                field.invalid(value, "value must be a valid integer when `operator` is 'Lt' or 'Gt'")
+                field.report_invalid(value, "value must be a valid integer when `operator` is 'Lt' or 'Gt'")
         case _:
             names_all = toleration.operator in _OPERATORS and "1.35" in field.features
-            field.not_supported(toleration.operator, _OPERATORS if compares or names_all else _OPERATORS[:2])
+            field.add_not_supported_error(
+                toleration.operator, _OPERATORS if compares or names_all else _OPERATORS[:2]
+            )
 
 
 def validate_only_added_tolerations(
@@ -205,7 +207,7 @@ def validate_node_selector_mutation(new: Mapping[str, str], old: Mapping[str, st
     """Only additions to the node selector of a gated pod are allowed."""
     if any(new.get(key) != value for key, value in old.items()):
         detail = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
-        field.invalid(new, detail)
+        field.report_invalid(new, detail)
 
 
 def validate_node_affinity_mutation(
@@ -220,11 +222,11 @@ def validate_node_affinity_mutation(
     new_terms = after.node_selector_terms if after is not None else ()
     at = field.child(_REQUIRED, "nodeSelectorTerms")
     if old_terms and len(old_terms) != len(new_terms):
-        at.invalid(new_terms, "no additions/deletions to non-empty NodeSelectorTerms list are allowed")
+        at.report_invalid(new_terms, "no additions/deletions to non-empty NodeSelectorTerms list are allowed")
         return
     for i, (new_term, old_term) in enumerate(zip(new_terms, old_terms, strict=False)):
         if not _has_only_additions(new_term, old_term):
-            at.index(i).invalid(new_term, "only additions are allowed (no mutations or deletions)")
+            at.index(i).report_invalid(new_term, "only additions are allowed (no mutations or deletions)")
 
 
 def _has_only_additions(new: v1.NodeSelectorTerm, old: v1.NodeSelectorTerm) -> bool:
@@ -250,7 +252,7 @@ def validate_taints(taints: Sequence[v1.Taint], field: Field) -> None:
     for at, taint in field.iter_items(taints):
         at.child("key").check(taint.key, names.check_label_key)
         if complaints := names.check_label_value(taint.value):
-            at.child("value").invalid(taint.value, ";".join(complaints))
+            at.child("value").report_invalid(taint.value, ";".join(complaints))
         at.child("effect").require_one_of(taint.effect, EFFECTS)
         if (taint.effect, taint.key) in seen:
             twin = _Taint(taint.key, taint.value, taint.effect, taint.time_added)

@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from kube.api.types.scheduling_v1 import PriorityClass
-from kube.api.validation.rules import Rules
+from kube.api.validation.rules import KindValidators
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -23,7 +23,7 @@ _POLICIES: Final = ("PreemptLowerPriority", "Never")
 def validate_priority_class(priority_class: PriorityClass, field: Field) -> None:
     validate_object_meta(priority_class.metadata, False, names.name_is_dns_subdomain, field)
     if priority_class.metadata.name.startswith(SYSTEM_PREFIX):
-        if fault := _system_class_error(priority_class):
+        if fault := _system_priority_class_error(priority_class):
             detail = (
                 f"priority class names with '{SYSTEM_PREFIX}' prefix are reserved for system use only. "
                 f"error: {fault}"
@@ -36,7 +36,7 @@ def validate_priority_class(priority_class: PriorityClass, field: Field) -> None
         field.child("preemptionPolicy").require_one_of(priority_class.preemption_policy, _POLICIES)
 
 
-def _system_class_error(priority_class: PriorityClass) -> str:
+def _system_priority_class_error(priority_class: PriorityClass) -> str:
     """Returns an error message if the class differs from the built-in one of that name, or an empty string."""
     name = priority_class.metadata.name
     value = SYSTEM_CLASSES.get(name)
@@ -54,6 +54,6 @@ def validate_priority_class_update(new: PriorityClass, old: PriorityClass, field
     field.check_immutable(new, old, "preemption_policy")
 
 
-RULES: Final[Mapping[type, Rules]] = {
-    PriorityClass: Rules(validate_priority_class, validate_priority_class_update)
+RULES: Final[Mapping[type, KindValidators]] = {
+    PriorityClass: KindValidators(validate_priority_class, validate_priority_class_update)
 }

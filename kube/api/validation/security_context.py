@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.helpers.pods import containers
+from kube.api.helpers.pods import iter_all_containers
 from kube.api.types import core_v1 as v1
 from kube.api.validation.checks import validate_local_descending_path
 from kube.api.validation.windows import validate_windows_options
@@ -42,10 +42,10 @@ def validate_pod_security_context(
         return
     for at, number in field.non_null_members(context, "fs_group", "run_as_user", "run_as_group"):
         at.check(number, names.check_user_id)
-    field.child("supplementalGroups").check_each(context.supplemental_groups, names.check_group_id)
+    field.child("supplementalGroups").validate_each_item(context.supplemental_groups, names.check_group_id)
     if spec.share_process_namespace and spec.host_pid:
         detail = "ShareProcessNamespace and HostPID cannot both be enabled"
-        field.child("shareProcessNamespace").invalid(True, detail)
+        field.child("shareProcessNamespace").report_invalid(True, detail)
     _validate_sysctls(context.sysctls, spec, field.child("sysctls"))
     field.check_enum_members(context, fs_group_change_policy=("Always", "OnRootMismatch"))
     _validate_seccomp(context.seccomp_profile, field.child("seccompProfile"))
@@ -63,14 +63,14 @@ def _validate_sysctls(sysctls: tuple[v1.Sysctl, ...], spec: v1.PodSpec, field: F
         if not name:
             at.required()
         elif len(name) > _SYSCTL_MAX or not re.fullmatch(_SYSCTL, name):
-            at.invalid(name, f"must have at most {_SYSCTL_MAX} characters and match regex {_SYSCTL}")
+            at.report_invalid(name, f"must have at most {_SYSCTL_MAX} characters and match regex {_SYSCTL}")
         elif name in seen:
             at.duplicate(name)
         namespace = _sysctl_namespace(name)
         if spec.host_network and namespace == "net":
-            at.invalid(name, "may not be specified when 'hostNetwork' is true")
+            at.report_invalid(name, "may not be specified when 'hostNetwork' is true")
         elif spec.host_ipc and namespace == "ipc":
-            at.invalid(name, "may not be specified when 'hostIPC' is true")
+            at.report_invalid(name, "may not be specified when 'hostIPC' is true")
         seen.add(name)
 
 
@@ -98,7 +98,7 @@ def validate_security_context(context: v1.SecurityContext, host_users: bool, fie
     mount = context.proc_mount
     field.child("procMount").check_enum(mount, _PROC_MOUNTS)
     if mount == "Unmasked" and host_users:
-        field.child("procMount").invalid(mount, "`hostUsers` must be false to use `Unmasked`")
+        field.child("procMount").report_invalid(mount, "`hostUsers` must be false to use `Unmasked`")
     _validate_seccomp(context.seccomp_profile, field.child("seccompProfile"))
     if context.allow_privilege_escalation is False:
         _validate_no_privilege_escalation(context, field)
@@ -108,11 +108,13 @@ def validate_security_context(context: v1.SecurityContext, host_users: bool, fie
 
 def _validate_no_privilege_escalation(context: v1.SecurityContext, field: Field) -> None:
     if context.privileged:
-        field.invalid(context, "cannot set `allowPrivilegeEscalation` to false and `privileged` to true")
+        field.report_invalid(
+            context, "cannot set `allowPrivilegeEscalation` to false and `privileged` to true"
+        )
     for capability in context.capabilities.add if context.capabilities is not None else ():
         if capability == "CAP_SYS_ADMIN":
             detail = "cannot set `allowPrivilegeEscalation` to false and `capabilities.Add` CAP_SYS_ADMIN"
-            field.invalid(context, detail)
+            field.report_invalid(context, detail)
 
 
 def _validate_seccomp(profile: v1.SeccompProfile | None, field: Field) -> None:
@@ -121,11 +123,11 @@ def _validate_seccomp(profile: v1.SeccompProfile | None, field: Field) -> None:
     if not profile.type:
         field.child("type").required("type is required when seccompProfile is set")
     elif profile.type not in _PROFILE_TYPES:
-        field.child("type").not_supported(profile.type, _PROFILE_TYPES)
+        field.child("type").add_not_supported_error(profile.type, _PROFILE_TYPES)
     at, local = field.child("localhostProfile"), profile.localhost_profile
     if profile.type != "Localhost":
         if local is not None:
-            at.invalid(profile, "can only be set when seccomp type is Localhost")
+            at.report_invalid(profile, "can only be set when seccomp type is Localhost")
     elif local is None:
         at.required("must be set when seccomp type is Localhost")
     else:
@@ -141,16 +143,16 @@ def _validate_apparmor(profile: v1.AppArmorProfile | None, field: Field) -> None
             if not local:
                 at.required("must be set when AppArmor type is Localhost")
             elif local != local.strip():
-                at.invalid(local, "must not be padded with whitespace")
+                at.report_invalid(local, "must not be padded with whitespace")
             if local is not None and names.exceeds_bytes(local, _PATH_MAX):
                 at.too_long(_PATH_MAX)
         case "RuntimeDefault" | "Unconfined":
             if local is not None:
-                at.invalid(local, "can only be set when AppArmor type is Localhost")
+                at.report_invalid(local, "can only be set when AppArmor type is Localhost")
         case "":
             field.child("type").required("type is required when appArmorProfile is set")
         case _:
-            field.child("type").not_supported(profile.type, _PROFILE_TYPES)
+            field.child("type").add_not_supported_error(profile.type, _PROFILE_TYPES)
 
 
 # Legacy seccomp and AppArmor annotations, which predate the securityContext fields.
@@ -165,14 +167,14 @@ def validate_profile_annotations(annotations: Mapping[str, str], spec: v1.PodSpe
     for key, profile in annotations.items():
         if key == SECCOMP_POD_ANNOTATION or key.startswith(SECCOMP_CONTAINER_PREFIX):
             _validate_seccomp_annotation(profile, field.child(key))
-    known = {container.name for _, _, container in containers(spec)}
+    known = {container.name for _, _, container in iter_all_containers(spec)}
     for key, profile in annotations.items():
         if not key.startswith(APPARMOR_PREFIX):
             continue
         if (name := key.removeprefix(APPARMOR_PREFIX)) not in known:
-            field.key(key).invalid(name, "container not found")
+            field.key(key).report_invalid(name, "container not found")
         if profile not in ("", "runtime/default", "unconfined") and not profile.startswith(_LOCALHOST_PREFIX):
-            field.key(key).invalid(profile, f"invalid AppArmor profile name: {quote(profile)}")
+            field.key(key).report_invalid(profile, f"invalid AppArmor profile name: {quote(profile)}")
 
 
 def _validate_seccomp_annotation(profile: str, field: Field) -> None:
@@ -181,7 +183,7 @@ def _validate_seccomp_annotation(profile: str, field: Field) -> None:
     if profile.startswith(_LOCALHOST_PREFIX):
         validate_local_descending_path(profile.removeprefix(_LOCALHOST_PREFIX), field)
     else:
-        field.invalid(profile, "must be a valid seccomp profile")
+        field.report_invalid(profile, "must be a valid seccomp profile")
 
 
 def validate_annotations_match_fields(annotations: Mapping[str, str], spec: v1.PodSpec, field: Field) -> None:
@@ -201,7 +203,7 @@ def _check_container_profiles_match(
     kind: str, annotations: Mapping[str, str], spec: v1.PodSpec, field: Field
 ) -> None:
     prefix = SECCOMP_CONTAINER_PREFIX if kind == "seccomp" else APPARMOR_PREFIX
-    for wire, i, container in containers(spec):
+    for wire, i, container in iter_all_containers(spec):
         annotation = annotations.get(f"{prefix}{container.name}")
         if annotation is None:
             continue

@@ -45,12 +45,12 @@ def validate_requirement(
                 field.child("values").forbidden(_VALUES)
         case _:
             if not any_operator:
-                field.child("operator").invalid(requirement.operator, _NOT_AN_OPERATOR, named=True)
+                field.child("operator").report_invalid(requirement.operator, _NOT_AN_OPERATOR, named=True)
 
 
 def validate_key_and_values(key: str, values: Sequence[str], field: Field) -> None:
     field.child("key").check(key, names.check_label_key)
-    field.child("values").check_each(values, names.check_label_value)
+    field.child("values").validate_each_item(values, names.check_label_value)
 
 
 def validate_node_selector(selector: v1.NodeSelector, field: Field) -> None:
@@ -81,15 +81,15 @@ def _validate_field(requirement: v1.NodeSelectorRequirement, field: Field) -> No
             detail = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
             field.child("values").required(detail)
     else:
-        field.child("operator").invalid(requirement.operator, _NOT_AN_OPERATOR, named=True)
+        field.child("operator").report_invalid(requirement.operator, _NOT_AN_OPERATOR, named=True)
     if requirement.key != "metadata.name":
-        field.child("key").invalid(requirement.key, "not a valid field selector key")
+        field.child("key").report_invalid(requirement.key, "not a valid field selector key")
         return
-    field.child("values").check_each(requirement.values, names.name_is_dns_subdomain)
+    field.child("values").validate_each_item(requirement.values, names.name_is_dns_subdomain)
 
 
 def validate_preferred_scheduling_terms(terms: Sequence[v1.PreferredSchedulingTerm], field: Field) -> None:
     for at, term in field.iter_items(terms):
         if not 1 <= term.weight <= 100:
-            at.child("weight").invalid(term.weight, "must be in the range 1-100")
+            at.child("weight").report_invalid(term.weight, "must be in the range 1-100")
         validate_node_selector_term(term.preference, at.child("preference"), any_value=True)

@@ -50,7 +50,7 @@ class _PortKey(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 def validate_service(service: v1.Service, field: Field) -> None:
-    metadata.validate_object_meta(service.metadata, True, checks.service_name_validator(field), field)
+    metadata.validate_object_meta(service.metadata, True, checks.get_service_name_validator(field), field)
     _validate_service_fields(service, field)
 
 
@@ -62,7 +62,7 @@ def _validate_service_fields(service: v1.Service, field: Field) -> None:
         field.child("spec", "ports").required()
     if headless and spec.type in (LOAD_BALANCER, NODE_PORT):
         at = field.child("spec", "clusterIPs").index(0)
-        at.invalid(spec.cluster_ips[0], f"may not be set to 'None' for {spec.type} services")
+        at.report_invalid(spec.cluster_ips[0], f"may not be set to 'None' for {spec.type} services")
     if spec.type == EXTERNAL_NAME:
         _validate_external_name(spec, field.child("spec"))
     seen: set[str] = set()
@@ -73,7 +73,7 @@ def _validate_service_fields(service: v1.Service, field: Field) -> None:
     service_ips.validate_cluster_ips(spec, field.child("spec"))
     for at, ip in field.child("spec", "externalIPs").iter_items(spec.external_ips):
         before = len(field.errors)
-        at.check(ip, checks.legacy_ip_validator(field))
+        at.check(ip, checks.make_legacy_ip_validator(field))
         if len(field.errors) == before:
             checks.validate_non_special_ip(ip, at)
     field.child("spec", "type").require_one_of(spec.type, _TYPES)
@@ -89,7 +89,7 @@ def _validate_topology_annotations(service: v1.Service, field: Field) -> None:
     mode, hints = annotations.get(_TOPOLOGY_MODE), annotations.get(_TOPOLOGY_HINTS)
     if mode is not None and hints is not None and mode != hints:
         detail = f"must match annotations[{_TOPOLOGY_HINTS}] when both are specified"
-        field.key(_TOPOLOGY_MODE).invalid(mode, detail)
+        field.key(_TOPOLOGY_MODE).report_invalid(mode, detail)
 
 
 def _validate_external_name(spec: v1.ServiceSpec, field: Field) -> None:
@@ -109,7 +109,7 @@ def _validate_port(port: v1.ServicePort, require_name: bool, seen: set[str], fie
     field.child("port").check(port.port, names.check_port_number)
     field.child("protocol").require_one_of(port.protocol, PROTOCOLS)
     checks.validate_port_number_or_name(port.target_port, field.child("targetPort"))
-    field.check_members(port, app_protocol=names.check_label_key)
+    field.check_non_default_attributes(port, app_protocol=names.check_label_key)
 
 
 def _validate_session_affinity(spec: v1.ServiceSpec, field: Field) -> None:
@@ -132,7 +132,7 @@ def _validate_client_ip(config: v1.SessionAffinityConfig | None, field: Field) -
         at.required(detail)
     elif not 0 < config.client_ip.timeout_seconds <= _AFFINITY_SECONDS_MAX:
         detail = f"must be greater than 0 and less than {_AFFINITY_SECONDS_MAX}"
-        at.invalid(config.client_ip.timeout_seconds, detail)
+        at.report_invalid(config.client_ip.timeout_seconds, detail)
 
 
 def _validate_port_uniqueness(spec: v1.ServiceSpec, field: Field) -> None:
@@ -177,7 +177,7 @@ def _validate_load_balancer_fields(service: v1.Service, field: Field) -> None:
 def _validate_load_balancer_class(spec: v1.ServiceSpec, old: v1.ServiceSpec | None, field: Field) -> None:
     given = spec.load_balancer_class
     if old is not None and old.type == spec.type == LOAD_BALANCER and old.load_balancer_class != given:
-        field.invalid(given, "may not change once set")
+        field.report_invalid(given, "may not change once set")
     if given is None:
         return
     if spec.type == LOAD_BALANCER:
@@ -192,13 +192,13 @@ def _validate_external_traffic(service: v1.Service, field: Field) -> None:
     if is_externally_accessible(service):
         at.require_one_of(policy, _TRAFFIC_POLICIES)
     elif policy:
-        at.invalid(policy, "may only be set for externally-accessible services")
+        at.report_invalid(policy, "may only be set for externally-accessible services")
     at, port = field.child("healthCheckNodePort"), spec.health_check_node_port
     if needs_health_check(service):
         at.check_required(port, names.check_port_number)
     elif port != 0:
         detail = "may only be set when `type` is 'LoadBalancer' and `externalTrafficPolicy` is 'Local'"
-        at.invalid(port, detail)
+        at.report_invalid(port, detail)
 
 
 def _validate_internal_traffic(spec: v1.ServiceSpec, field: Field) -> None:
@@ -236,7 +236,7 @@ def validate_service_status_update(new: v1.Service, old: v1.Service, field: Fiel
 
 
 def _validate_ingress(ingress: v1.LoadBalancerIngress, field: Field) -> None:
-    field.check_members(ingress, ip=checks.legacy_ip_validator(field))
+    field.check_non_default_attributes(ingress, ip=checks.make_legacy_ip_validator(field))
     at, mode = field.child("ipMode"), ingress.ip_mode
     if mode is None:
         if ingress.ip:
@@ -244,7 +244,7 @@ def _validate_ingress(ingress: v1.LoadBalancerIngress, field: Field) -> None:
     elif not ingress.ip:
         at.forbidden("may not be specified when `ip` is not set")
     elif mode not in _IP_MODES:
-        at.not_supported(mode, _IP_MODES)
+        at.add_not_supported_error(mode, _IP_MODES)
     if ingress.hostname:
         validate_hostname(ingress.hostname, field.child("hostname"))
 
@@ -253,4 +253,4 @@ def validate_hostname(hostname: str, field: Field) -> None:
     """Validates the hostname of a load balancer."""
     field.check(hostname, names.check_dns1123_subdomain)
     if checks.parse_ip(hostname) is not None:
-        field.invalid(hostname, "must be a DNS name, not an IP address")
+        field.report_invalid(hostname, "must be a DNS name, not an IP address")

@@ -27,10 +27,10 @@ def _ip_address_name_errors(name: str, prefix: bool) -> Complaints:  # noqa: ARG
 
 def _validate_parent(parent: ParentReference, field: Field) -> None:
     """Validates an IPAddress's parent reference. Its group may be empty, because Services belong to the core group."""
-    field.check_members(parent, group=names.check_dns1123_subdomain)
+    field.check_non_default_attributes(parent, group=names.check_dns1123_subdomain)
     for at, value in field.iter_members(parent, "resource", "name"):
         at.check_required(value, names.check_path_segment_name)
-    field.check_members(parent, namespace=names.check_path_segment_name)
+    field.check_non_default_attributes(parent, namespace=names.check_path_segment_name)
 
 
 def validate_ip_address_update(new: IPAddress, old: IPAddress, field: Field) -> None:
@@ -48,15 +48,15 @@ def _validate_cidrs(cidr: ServiceCIDR, field: Field) -> None:
     if not cidrs:
         field.required("at least one CIDR required")
     elif len(cidrs) > 2:
-        field.invalid(cidr.spec, "may only hold up to 2 values")
+        field.report_invalid(cidr.spec, "may only hold up to 2 values")
     else:
         before = len(field.errors)
-        field.check_each(cidrs, checks.strict_cidr_errors)
+        field.validate_each_item(cidrs, checks.strict_cidr_errors)
         if len(cidrs) == 2 and len(field.errors) == before and not checks.is_dual_stack(cidrs):
             detail = (
                 "may specify no more than one IP for each IP family, i.e 192.168.0.0/24 and 2001:db8::/64"
             )
-            field.invalid(cidrs, detail)
+            field.report_invalid(cidrs, detail)
 
 
 def validate_service_cidr_update(new: ServiceCIDR, old: ServiceCIDR, field: Field) -> None:
@@ -64,10 +64,10 @@ def validate_service_cidr_update(new: ServiceCIDR, old: ServiceCIDR, field: Fiel
     validate_object_meta_update(new.metadata, old.metadata, field)
     after, before = new.spec.cidrs, old.spec.cidrs
     if len(after) != len(before) and (len(before), len(after)) != (1, 2):
-        field.child("spec", "cidrs").invalid(after, IMMUTABLE)
+        field.child("spec", "cidrs").report_invalid(after, IMMUTABLE)
         return
     for i, text in enumerate(before):
         if after[i] != text:
-            field.child("spec", "cidrs").index(i).invalid(after[i], IMMUTABLE)
+            field.child("spec", "cidrs").index(i).report_invalid(after[i], IMMUTABLE)
     if len(after) > len(before):
         _validate_cidrs(new, field.child("spec", "cidrs"))

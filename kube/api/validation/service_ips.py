@@ -9,7 +9,7 @@ from typing import Final
 
 from kube.api.helpers.services import CLUSTER_IP_NONE, EXTERNAL_NAME
 from kube.api.types.core_v1 import ServiceSpec
-from kube.api.validation.checks import is_dual_stack, is_ipv6, legacy_ip_validator
+from kube.api.validation.checks import is_dual_stack, is_ipv6, make_legacy_ip_validator
 from kube.api.validation_base.field import Field
 
 _FAMILIES: Final = ("IPv4", "IPv6")
@@ -28,9 +28,9 @@ def validate_cluster_ips(spec: ServiceSpec, field: Field) -> None:
     if spec.cluster_ip and not ips:
         at.required()
     elif spec.cluster_ip and ips[0] != spec.cluster_ip:
-        at.invalid(ips, "first value must match `clusterIP`")
+        at.report_invalid(ips, "first value must match `clusterIP`")
     elif not spec.cluster_ip and ips:
-        at.invalid(ips, "must be empty when `clusterIP` is not specified")
+        at.report_invalid(ips, "must be empty when `clusterIP` is not specified")
     for i, family in enumerate(spec.ip_families):
         family_at = field.child("ipFamilies").index(i)
         family_at.check_enum(family, _FAMILIES)
@@ -42,12 +42,12 @@ def validate_cluster_ips(spec: ServiceSpec, field: Field) -> None:
     for i, ip in enumerate(ips):
         if i == 0 and ip == CLUSTER_IP_NONE:
             if len(ips) > 1:
-                at.invalid(ips, "'None' must be the first and only value")
+                at.report_invalid(ips, "'None' must be the first and only value")
         else:
-            at.index(i).check(ip, legacy_ip_validator(field))
+            at.index(i).check(ip, make_legacy_ip_validator(field))
     sound = len(field.errors) == before
     if len(ips) > 2:
-        at.invalid(ips, "may only hold up to 2 values")
+        at.report_invalid(ips, "may only hold up to 2 values")
     if sound:
         _validate_cluster_ip_families(spec, at)
 
@@ -55,13 +55,13 @@ def validate_cluster_ips(spec: ServiceSpec, field: Field) -> None:
 def _validate_cluster_ip_families(spec: ServiceSpec, field: Field) -> None:
     ips = spec.cluster_ips
     if len(ips) > 1 and not is_dual_stack(ips):
-        field.invalid(ips, "may specify no more than one IP for each IP family")
+        field.report_invalid(ips, "may specify no more than one IP for each IP family")
     if is_headless(spec):
         return
     for i, (ip, family) in enumerate(zip(ips, spec.ip_families, strict=False)):
         if family in _FAMILIES and is_ipv6(ip) != (family == "IPv6"):
             article_family = f"an {family} value as indicated by `ipFamilies[{i}]`"
-            field.index(i).invalid(ip, f"expected {article_family}")
+            field.index(i).report_invalid(ip, f"expected {article_family}")
 
 
 def validate_cluster_ips_update(new: ServiceSpec, old: ServiceSpec, field: Field) -> None:
@@ -74,12 +74,12 @@ def validate_cluster_ips_update(new: ServiceSpec, old: ServiceSpec, field: Field
     if len(before) == len(after):
         for i, ip in enumerate(before):
             if ip != after[i]:
-                at.index(i).invalid(after, _IMMUTABLE_ONCE_SET)
+                at.index(i).report_invalid(after, _IMMUTABLE_ONCE_SET)
         return
     if before and not after:
-        at.index(0).invalid(after, "primary clusterIP can not be unset")
+        at.index(0).report_invalid(after, "primary clusterIP can not be unset")
     if before and after and after[0] != before[0]:
-        at.index(0).invalid(after, _IMMUTABLE_ONCE_SET)
+        at.index(0).report_invalid(after, _IMMUTABLE_ONCE_SET)
     if len(before) > len(after) == 1:
         _require_single_stack(new, field, "secondary clusterIP")
 
@@ -91,12 +91,12 @@ def validate_ip_families_update(new: ServiceSpec, old: ServiceSpec, field: Field
     if len(before) == len(after):
         for i, family in enumerate(before):
             if family != after[i]:
-                at.invalid(after, _IMMUTABLE_ONCE_SET)
+                at.report_invalid(after, _IMMUTABLE_ONCE_SET)
         return
     if len(before) > len(after) and not new.cluster_ips:
-        at.invalid(after, "primary ipFamily can not be unset")
+        at.report_invalid(after, "primary ipFamily can not be unset")
     if before and after and after[0] != before[0]:
-        at.invalid(new.cluster_ips, _IMMUTABLE_ONCE_SET)
+        at.report_invalid(new.cluster_ips, _IMMUTABLE_ONCE_SET)
     if len(before) > len(after) == 1:
         _require_single_stack(new, field, "secondary ipFamily")
 
@@ -104,4 +104,4 @@ def validate_ip_families_update(new: ServiceSpec, old: ServiceSpec, field: Field
 def _require_single_stack(spec: ServiceSpec, field: Field, what: str) -> None:
     if spec.ip_family_policy != "SingleStack":
         detail = f"must be set to 'SingleStack' when releasing the {what}"
-        field.child("ipFamilyPolicy").invalid(spec.ip_family_policy, detail)
+        field.child("ipFamilyPolicy").report_invalid(spec.ip_family_policy, detail)

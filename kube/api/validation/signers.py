@@ -22,7 +22,9 @@ def validate_signer_name(name: str, field: Field) -> None:
         return
     segments = name.split("/")
     if len(segments) != 2:
-        field.invalid(name, "must be a fully qualified domain and path of the form 'example.com/signer-name'")
+        field.report_invalid(
+            name, "must be a fully qualified domain and path of the form 'example.com/signer-name'"
+        )
         return
     domain, signer = segments
     field.check_max_bytes(domain, DNS1123_SUBDOMAIN_MAX)
@@ -32,7 +34,7 @@ def validate_signer_name(name: str, field: Field) -> None:
             _report_label_errors(field, domain, label, complaints)
             break
     if len(labels) < 2:
-        field.invalid(domain, "should be a domain with at least two segments separated by dots")
+        field.report_invalid(domain, "should be a domain with at least two segments separated by dots")
     for label in signer.split("."):
         if complaints := names.check_dns1123_subdomain(label):
             _report_label_errors(field, signer, label, complaints)
@@ -42,7 +44,7 @@ def validate_signer_name(name: str, field: Field) -> None:
 
 def _report_label_errors(field: Field, value: str, label: str, complaints: tuple[str, ...]) -> None:
     for complaint in complaints:
-        field.invalid(value, f"validating label {quote(label)}: {complaint}")
+        field.report_invalid(value, f"validating label {quote(label)}: {complaint}")
 
 
 def parse_signer_from_bundle_name(name: str) -> str:

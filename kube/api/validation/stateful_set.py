@@ -59,7 +59,7 @@ def _validate_spec(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec |
     if not policy:
         at.required()
     elif policy not in _POLICIES:
-        at.invalid(policy, "must be 'OrderedReady' or 'Parallel'", named=True)
+        at.report_invalid(policy, "must be 'OrderedReady' or 'Parallel'", named=True)
     _validate_strategy(spec.update_strategy, field.child("updateStrategy"))
     for at, retention in field.non_null_members(spec, "persistent_volume_claim_retention_policy"):
         at.check_enum_members(retention, when_deleted=_RETENTIONS, when_scaled=_RETENTIONS)
@@ -67,7 +67,7 @@ def _validate_spec(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec |
     if spec.ordinals is not None:
         field.child("ordinals.start").check_non_negative(spec.ordinals.start)
     if old is None:
-        field.check_members(spec, service_name=names.check_dns1123_label)
+        field.check_non_default_attributes(spec, service_name=names.check_dns1123_label)
         claims = spec.volume_claim_templates if "1.34" in field.features else ()
         for at, claim in field.child("volumeClaimTemplates").iter_items(claims):
             validate_claim_spec(claim.spec, at.child("spec"))
@@ -80,7 +80,7 @@ def _validate_selector_and_template(
 ) -> None:
     selects = workload.try_parse_selector(spec.selector)
     if selects is None:
-        field.child("selector").invalid(spec.selector, "")
+        field.child("selector").report_invalid(spec.selector, "")
     else:
         workload.validate_template_labels(spec.template, selects, field.child("template"))
         if "1.34" in field.features:
@@ -116,12 +116,12 @@ def _validate_strategy(strategy: apps_v1.StatefulSetUpdateStrategy, field: Field
             field.required()
         case "OnDelete":
             if rolling is not None:
-                at.invalid(rolling, "only allowed for updateStrategy 'RollingUpdate'")
+                at.report_invalid(rolling, "only allowed for updateStrategy 'RollingUpdate'")
         case "RollingUpdate":
             if rolling is not None:
                 _validate_rolling_update(rolling, at)
         case _:
-            field.invalid(strategy, "must be 'RollingUpdate' or 'OnDelete'")
+            field.report_invalid(strategy, "must be 'RollingUpdate' or 'OnDelete'")
 
 
 def _validate_rolling_update(rolling: apps_v1.RollingUpdateStatefulSetStrategy, field: Field) -> None:
@@ -130,7 +130,7 @@ def _validate_rolling_update(rolling: apps_v1.RollingUpdateStatefulSetStrategy, 
     if unavailable is not None:
         int_or_percent.validate_positive_int_or_percent(unavailable, at)
         if int_or_percent.int_or_percent_value(unavailable) == 0:
-            at.invalid(unavailable, "cannot be 0")
+            at.report_invalid(unavailable, "cannot be 0")
         int_or_percent.validate_not_more_than_100_percent(unavailable, at)
 
 
@@ -165,4 +165,4 @@ def validate_controller_revision_update(
     validate_object_meta_update(new.metadata, old.metadata, field)
     validate_controller_revision(new, field)
     if msgspec.json.decode(new.data) != msgspec.json.decode(old.data):
-        field.child("data").invalid(new.data, IMMUTABLE)
+        field.child("data").report_invalid(new.data, IMMUTABLE)

@@ -50,7 +50,7 @@ def _validate_parameters(parameters: Mapping[str, str], may_be_empty: bool, fiel
     size = 0
     for key, value in parameters.items():
         if not key:
-            field.invalid(key, "field can not be empty.")
+            field.report_invalid(key, "field can not be empty.")
         size += len(key.encode()) + len(value.encode())
     if size > MAX_PARAMETERS_SIZE:
         field.too_long(MAX_PARAMETERS_SIZE)

@@ -44,7 +44,7 @@ def validate_attachment_update(
     validate_object_meta_update(new.metadata, old.metadata, field)
     validate_attachment(new, field)
     if not semantic_equal(new.spec, old.spec):
-        field.child("spec").invalid(new.spec, IMMUTABLE)
+        field.child("spec").report_invalid(new.spec, IMMUTABLE)
 
 
 def _validate_source(source: storage_v1.VolumeAttachmentSource, field: Field) -> None:
@@ -66,7 +66,7 @@ def _validate_inline_volume(spec: PersistentVolumeSpec, field: Field) -> None:
             field.child(name).forbidden(_NOT_INLINE)
     if spec.csi is None:
         field.child("csi").required(f"has to be specified {_INLINE}")
-    field.require(spec, "access_modes")
+    field.require_attributes(spec, "access_modes")
     validate_access_modes(spec.access_modes, field.child("accessModes"))
     if spec.persistent_volume_reclaim_policy not in ("", "Retain"):
         field.child("persistentVolumeReclaimPolicy").forbidden(f"may only be Retain {_INLINE}")
@@ -87,7 +87,7 @@ def _validate_status(status: storage_v1.VolumeAttachmentStatus, field: Field) ->
     for at, error in field.non_null_members(status, "attach_error", "detach_error"):
         at.child("message").check_max_bytes(error.message, _MESSAGE_MAX)
         if error.error_code is not None and error.error_code < 0:
-            at.child("errorCode").invalid(error.error_code, names.range_error(0, MAX_INT32))
+            at.child("errorCode").report_invalid(error.error_code, names.range_error(0, MAX_INT32))
 
 
 def _metadata_size(metadata: Mapping[str, str]) -> int:

@@ -33,13 +33,13 @@ def validate_volume_mounts(
         if not target:
             field.index(i).child("mountPath").required()
         if target in seen:
-            field.index(i).child("mountPath").invalid(target, "must be unique")
+            field.index(i).child("mountPath").report_invalid(target, "must be unique")
         seen.add(target)
         if name in device_names:
-            field.index(i).child("name").invalid(name, "must not already exist in volumeDevices")
+            field.index(i).child("name").report_invalid(name, "must not already exist in volumeDevices")
         if target in device_paths:
             detail = "must not already exist as a path in volumeDevices"
-            field.index(i).child("mountPath").invalid(target, detail)
+            field.index(i).child("mountPath").report_invalid(target, detail)
         if mount.sub_path or mount.sub_path_expr:
             _validate_sub_path(mount, i, field)
         if mount.mount_propagation is not None:
@@ -54,7 +54,7 @@ def _validate_sub_path(mount: v1.VolumeMount, i: int, field: Field) -> None:
     if mount.sub_path_expr:
         if mount.sub_path:
             at = field.index(i).child("subPathExpr")
-            at.invalid(mount.sub_path_expr, "subPathExpr and subPath are mutually exclusive")
+            at.report_invalid(mount.sub_path_expr, "subPathExpr and subPath are mutually exclusive")
         validate_local_descending_path(mount.sub_path_expr, field.child("subPathExpr"))
 
 
@@ -67,7 +67,7 @@ def _validate_propagation(propagation: str, context: v1.SecurityContext | None, 
 
 def _validate_recursive_read_only(mount: v1.VolumeMount, recursive: str, field: Field) -> None:
     if recursive not in _RECURSIVE:
-        field.not_supported(recursive, _RECURSIVE)
+        field.add_not_supported_error(recursive, _RECURSIVE)
     elif recursive != "Disabled":
         if not mount.read_only:
             field.forbidden("may only be specified when readOnly is true")
@@ -88,20 +88,20 @@ def validate_volume_devices(
         if not name:
             at_name.required()
         if name in names:
-            at_name.invalid(name, "must be unique")
+            at_name.report_invalid(name, "must be unique")
         _validate_block_volume(volumes.get(name), name, at_name)
         if not target:
             at_path.required()
         if target in targets:
-            at_path.invalid(target, "must be unique")
+            at_path.report_invalid(target, "must be unique")
         if ".." in target.split("/"):
-            at_path.invalid(target, "can not contain backsteps ('..')")
+            at_path.report_invalid(target, "can not contain backsteps ('..')")
         else:
             targets.add(target)
         if name in mount_names:
-            at_name.invalid(name, "must not already exist in volumeMounts")
+            at_name.report_invalid(name, "must not already exist in volumeMounts")
         if target in mount_paths:
-            at_path.invalid(target, "must not already exist as a path in volumeMounts")
+            at_path.report_invalid(target, "must not already exist as a path in volumeMounts")
         if name:
             names.add(name)
 
@@ -111,4 +111,4 @@ def _validate_block_volume(volume: v1.Volume | None, name: str, field: Field) ->
         field.not_found(name)
     elif volume.persistent_volume_claim is None and volume.ephemeral is None:
         detail = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode"
-        field.invalid(name, detail)
+        field.report_invalid(name, detail)

@@ -42,11 +42,11 @@ _ISCSI_PORTAL: Final = (
 )
 
 
-def required_fields_validator(*attributes: str) -> checks.Validator:
+def make_required_fields_validator(*attributes: str) -> checks.Validator:
     """Returns a validator that only checks that the given fields are set."""
 
     def validate(source: Any, field: Field) -> None:
-        field.require(source, *attributes)
+        field.require_attributes(source, *attributes)
 
     return validate
 
@@ -60,29 +60,29 @@ def validate_host_path(source: core_v1.HostPathVolumeSource, field: Field) -> No
 
 
 def validate_git_repo(source: core_v1.GitRepoVolumeSource, field: Field) -> None:
-    field.require(source, "repository")
+    field.require_attributes(source, "repository")
     checks.validate_local_descending_path(source.directory, field.child("directory"))
 
 
 def validate_nfs(source: core_v1.NFSVolumeSource, field: Field) -> None:
-    field.require(source, "server", "path")
+    field.require_attributes(source, "server", "path")
     if not source.path.startswith("/"):
-        field.child("path").invalid(source.path, "must be an absolute path")
+        field.child("path").report_invalid(source.path, "must be an absolute path")
 
 
 def validate_gce_disk(source: core_v1.GCEPersistentDiskVolumeSource, field: Field) -> None:
-    field.require(source, "pd_name")
+    field.require_attributes(source, "pd_name")
     _validate_partition(source.partition, field)
 
 
 def validate_aws_disk(source: core_v1.AWSElasticBlockStoreVolumeSource, field: Field) -> None:
-    field.require(source, "volume_id")
+    field.require_attributes(source, "volume_id")
     _validate_partition(source.partition, field)
 
 
 def _validate_partition(partition: int, field: Field) -> None:
     if not 0 <= partition <= 255:
-        field.child("partition").invalid(partition, names.range_error(1, 255))
+        field.child("partition").report_invalid(partition, names.range_error(1, 255))
 
 
 def validate_iscsi(
@@ -90,7 +90,7 @@ def validate_iscsi(
 ) -> None:
     persistent = isinstance(source, core_v1.ISCSIPersistentVolumeSource)
     unknown = "must be valid format" if persistent else "must be valid format starting with iqn, eui, or naa"
-    field.require(source, "target_portal")
+    field.require_attributes(source, "target_portal")
     if not source.iqn:
         field.child("iqn").required()
     else:
@@ -107,14 +107,14 @@ def validate_iscsi(
 def _validate_initiator(name: str, field: Field, unknown: str) -> None:
     form = _INITIATORS.get(name[:3])
     if form is None:
-        field.invalid(name, unknown)
+        field.report_invalid(name, unknown)
     elif not re.search(form, name):
-        field.invalid(name, "must be valid format")
+        field.report_invalid(name, "must be valid format")
 
 
 def _validate_lun(lun: int, field: Field) -> None:
     if not 0 <= lun <= 255:
-        field.child("lun").invalid(lun, names.range_error(0, 255))
+        field.child("lun").report_invalid(lun, names.range_error(0, 255))
 
 
 def validate_iscsi_portal(
@@ -125,7 +125,7 @@ def validate_iscsi_portal(
 ) -> None:
     """If initiatorName is set, ``<volume name>:<targetPortal>`` may have at most 64 characters."""
     if source.initiator_name is not None and len(f"{volume_name}:{source.target_portal}") > 64:
-        field.invalid(bad_value, _ISCSI_PORTAL)
+        field.report_invalid(bad_value, _ISCSI_PORTAL)
 
 
 def validate_fc(source: core_v1.FCVolumeSource, field: Field) -> None:
@@ -133,7 +133,7 @@ def validate_fc(source: core_v1.FCVolumeSource, field: Field) -> None:
     if not source.target_wwns and not source.wwids:
         at.required("must specify either targetWWNs or wwids, but not both")
     if source.target_wwns and source.wwids:
-        at.invalid(source.target_wwns, "targetWWNs and wwids can not be specified simultaneously")
+        at.report_invalid(source.target_wwns, "targetWWNs and wwids can not be specified simultaneously")
     if source.target_wwns and source.lun is None:
         field.child("lun").required("lun is required if targetWWNs is specified")
     elif source.target_wwns and source.lun is not None:
@@ -143,12 +143,12 @@ def validate_fc(source: core_v1.FCVolumeSource, field: Field) -> None:
 def validate_glusterfs(
     source: core_v1.GlusterfsVolumeSource | core_v1.GlusterfsPersistentVolumeSource, field: Field
 ) -> None:
-    field.require(source, "endpoints", "path")
+    field.require_attributes(source, "endpoints", "path")
     if not isinstance(source, core_v1.GlusterfsPersistentVolumeSource):
         return
     namespace, at = source.endpoints_namespace, field.child("endpointsNamespace")
     if namespace == "":
-        at.invalid(namespace, "if the endpointnamespace is set, it must be a valid namespace name")
+        at.report_invalid(namespace, "if the endpointnamespace is set, it must be a valid namespace name")
     elif namespace is not None:
         at.check(namespace, names.name_is_dns_label)
 
@@ -157,9 +157,9 @@ def validate_flocker(source: core_v1.FlockerVolumeSource, field: Field) -> None:
     if not source.dataset_name and not source.dataset_uuid:
         field.required("one of datasetName and datasetUUID is required")
     if source.dataset_name and source.dataset_uuid:
-        field.invalid("resource", "datasetName and datasetUUID can not be specified simultaneously")
+        field.report_invalid("resource", "datasetName and datasetUUID can not be specified simultaneously")
     if "/" in source.dataset_name:
-        field.child("datasetName").invalid(source.dataset_name, "must not contain '/'")
+        field.child("datasetName").report_invalid(source.dataset_name, "must not contain '/'")
 
 
 def validate_quobyte(source: core_v1.QuobyteVolumeSource, field: Field) -> None:
@@ -170,23 +170,25 @@ def validate_quobyte(source: core_v1.QuobyteVolumeSource, field: Field) -> None:
     else:
         for pair in source.registry.split(","):
             if not re.fullmatch(_HOST_PORT, pair):
-                field.child("registry").invalid(source.registry, _QUOBYTE_REGISTRY)
-    field.require(source, "volume")
+                field.child("registry").report_invalid(source.registry, _QUOBYTE_REGISTRY)
+    field.require_attributes(source, "volume")
 
 
 def validate_flex(
     source: core_v1.FlexVolumeSource | core_v1.FlexPersistentVolumeSource, field: Field
 ) -> None:
-    field.require(source, "driver")
+    field.require_attributes(source, "driver")
     for key in source.options:
         if f".{key.partition('/')[0].lower()}".endswith((".kubernetes.io", ".k8s.io")):
-            field.child("options").key(key).invalid(key, "kubernetes.io and k8s.io namespaces are reserved")
+            field.child("options").key(key).report_invalid(
+                key, "kubernetes.io and k8s.io namespaces are reserved"
+            )
 
 
 def validate_azure_file(
     source: core_v1.AzureFileVolumeSource | core_v1.AzureFilePersistentVolumeSource, field: Field
 ) -> None:
-    field.require(source, "secret_name", "share_name")
+    field.require_attributes(source, "secret_name", "share_name")
     if isinstance(source, core_v1.AzureFilePersistentVolumeSource) and source.secret_namespace == "":
         field.child("secretNamespace").required()
 
@@ -200,14 +202,14 @@ _AZURE_BLOB: Final = ("https://{account-name}.blob.core.windows.net/{container-n
 
 
 def validate_azure_disk(source: core_v1.AzureDiskVolumeSource, field: Field) -> None:
-    field.require(source, "disk_name", "disk_uri")
+    field.require_attributes(source, "disk_name", "disk_uri")
     field.check_enum_members(source, caching_mode=_AZURE_CACHING)
     if source.kind is None:
         return
     field.check_enum_members(source, kind=_AZURE_KINDS)
     managed = source.kind == "Managed"
     if not source.disk_uri.startswith("/subscriptions/" if managed else "https://"):
-        field.child("diskURI").not_supported(
+        field.child("diskURI").add_not_supported_error(
             source.disk_uri, _AZURE_MANAGED if managed else _AZURE_BLOB, named=False
         )
 
@@ -215,7 +217,7 @@ def validate_azure_disk(source: core_v1.AzureDiskVolumeSource, field: Field) -> 
 def validate_cinder(
     source: core_v1.CinderVolumeSource | core_v1.CinderPersistentVolumeSource, field: Field
 ) -> None:
-    field.require(source, "volume_id")
+    field.require_attributes(source, "volume_id")
     _validate_secret_ref(source.secret_ref, field)
 
 
@@ -235,7 +237,7 @@ def _validate_secret_ref(
 ) -> None:
     if reference is None:
         return
-    field.child("secretRef").require(reference, "name")
+    field.child("secretRef").require_attributes(reference, "name")
     if not isinstance(reference, core_v1.LocalObjectReference) and not reference.namespace:
         field.child("secretRef", "namespace").required()
 
@@ -253,7 +255,7 @@ def validate_csi_driver_name(name: str, field: Field) -> None:
         if "1.35" in field.features:
             return
     field.check_max_bytes(name, _CSI_DRIVER_MAX)
-    field.invalid(name, *names.check_dns1123_subdomain(name.lower()))
+    field.report_invalid(name, *names.check_dns1123_subdomain(name.lower()))
 
 
 def validate_csi(source: core_v1.CSIVolumeSource, field: Field) -> None:
@@ -269,7 +271,7 @@ def validate_csi(source: core_v1.CSIVolumeSource, field: Field) -> None:
 
 def validate_persistent_csi(source: core_v1.CSIPersistentVolumeSource, field: Field) -> None:
     validate_csi_driver_name(source.driver, field.child("driver"))
-    field.require(source, "volume_handle")
+    field.require_attributes(source, "volume_handle")
     steps = ("controller_publish", "controller_expand", "node_publish", "node_expand")
     for at, reference in field.non_null_members(source, *(f"{step}_secret_ref" for step in steps)):
         at.child("name").check_required(reference.name, names.check_dns1123_subdomain)
@@ -289,18 +291,18 @@ SHARED_VALIDATORS: Final[Mapping[str, checks.Validator]] = {
     "iscsi": validate_iscsi,
     "glusterfs": validate_glusterfs,
     "flocker": validate_flocker,
-    "rbd": required_fields_validator("monitors", "image"),
+    "rbd": make_required_fields_validator("monitors", "image"),
     "cinder": validate_cinder,
-    "cephfs": required_fields_validator("monitors"),
+    "cephfs": make_required_fields_validator("monitors"),
     "quobyte": validate_quobyte,
     "fc": validate_fc,
     "flex_volume": validate_flex,
     "azure_file": validate_azure_file,
-    "vsphere_volume": required_fields_validator("volume_path"),
-    "photon_persistent_disk": required_fields_validator("pd_id"),
-    "portworx_volume": required_fields_validator("volume_id"),
+    "vsphere_volume": make_required_fields_validator("volume_path"),
+    "photon_persistent_disk": make_required_fields_validator("pd_id"),
+    "portworx_volume": make_required_fields_validator("volume_id"),
     "azure_disk": validate_azure_disk,
     "storageos": validate_storageos,
-    "scale_io": required_fields_validator("gateway", "system", "volume_name"),
+    "scale_io": make_required_fields_validator("gateway", "system", "volume_name"),
 }
 """Validators for the volume sources common to pods and PersistentVolumes, keyed by attribute name."""

@@ -37,7 +37,7 @@ def _validate_ephemeral(source: v1.EphemeralVolumeSource, field: Field) -> None:
 
 
 def _validate_image(source: v1.ImageVolumeSource, field: Field) -> None:
-    field.require(source, "reference")
+    field.require_attributes(source, "reference")
     field.child("pullPolicy").require_one_of(source.pull_policy, PULL_POLICIES)
 
 
@@ -46,7 +46,7 @@ _RULES: Final[Mapping[str, checks.Validator]] = {
     "empty_dir": _validate_empty_dir,
     "git_repo": volume_sources.validate_git_repo,
     "secret": projections.validate_secret,
-    "persistent_volume_claim": volume_sources.required_fields_validator("claim_name"),
+    "persistent_volume_claim": volume_sources.make_required_fields_validator("claim_name"),
     "downward_api": projections.validate_downward_api,
     "config_map": projections.validate_config_map,
     "projected": projections.validate_projected,
@@ -89,7 +89,7 @@ def validate_volumes(
         claim = volume.persistent_volume_claim
         if claim is not None and claim.claim_name in claims:
             detail = "must not reference a PVC that gets created for an ephemeral volume"
-            at.child("persistentVolumeClaim", "claimName").invalid(claim.claim_name, detail)
+            at.child("persistentVolumeClaim", "claimName").report_invalid(claim.claim_name, detail)
     return sound
 
 
@@ -110,7 +110,7 @@ def _validate_source(volume: v1.Volume, meta: ObjectMeta | None, field: Field) -
     if first == "ephemeral" and meta is not None and meta.name and volume.name:
         claim = f"{meta.name}-{volume.name}"
         for complaint in names.name_is_dns_subdomain(claim, False):
-            field.child("name").invalid(volume.name, f"PVC name {quote(claim)}: {complaint}")
+            field.child("name").report_invalid(volume.name, f"PVC name {quote(claim)}: {complaint}")
     for other in given[1:]:
         field.child(_EXTRA_SOURCE_NAMES[other]).forbidden(ONE_TYPE)
     if volume.iscsi is not None:

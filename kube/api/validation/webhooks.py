@@ -76,7 +76,9 @@ def _validate_webhook(webhook: Webhook, pure: bool, field: Field) -> None:
     field.check_enum_members(webhook, side_effects=allowed)
     seconds = webhook.timeout_seconds
     if seconds is not None and not 1 <= seconds <= _MAX_TIMEOUT:
-        field.child("timeoutSeconds").invalid(seconds, "the timeout value must be between 1 and 30 seconds")
+        field.child("timeoutSeconds").report_invalid(
+            seconds, "the timeout value must be between 1 and 30 seconds"
+        )
     validate_label_selector(webhook.namespace_selector, field.child("namespaceSelector"))
     validate_label_selector(webhook.object_selector, field.child("objectSelector"))
     if isinstance(webhook, admission.MutatingWebhook):
@@ -88,5 +90,5 @@ def validate_fully_qualified_name(name: str, field: Field) -> None:
     """Requires a domain name with at least three segments."""
     if not name:
         field.required()
-    elif field.check_joined(name, names.check_dns1123_subdomain) and name.count(".") < 2:
-        field.invalid(name, "should be a domain with at least three segments separated by dots")
+    elif field.check_and_join_complaints(name, names.check_dns1123_subdomain) and name.count(".") < 2:
+        field.report_invalid(name, "should be a domain with at least three segments separated by dots")

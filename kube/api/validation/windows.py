@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from kube.api.helpers.pods import containers
+from kube.api.helpers.pods import iter_all_containers
 from kube.api.types import core_v1 as v1
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
@@ -34,11 +34,11 @@ def validate_windows_options(options: v1.WindowsSecurityContextOptions | None, f
     if name is not None:
         field.child("gmsaCredentialSpecName").check(name, names.check_dns1123_subdomain)
     if spec == "":
-        field.child("gmsaCredentialSpec").invalid(spec, "gmsaCredentialSpec cannot be an empty string")
+        field.child("gmsaCredentialSpec").report_invalid(spec, "gmsaCredentialSpec cannot be an empty string")
     elif spec is not None and len(spec.encode()) > _SPEC_MAX_KIB * 1024:
         detail = f"gmsaCredentialSpec size must be under {_SPEC_MAX_KIB} KiB"
-        field.child("gmsaCredentialSpec").invalid(spec, detail)
-    field.check_members(options, run_as_user_name=_user_name_errors)
+        field.child("gmsaCredentialSpec").report_invalid(spec, detail)
+    field.check_non_default_attributes(options, run_as_user_name=_user_name_errors)
 
 
 def _user_name_errors(text: str) -> list[str]:
@@ -83,7 +83,7 @@ def validate_host_process(spec: v1.PodSpec, field: Field) -> None:
     options = context.windows_options if context is not None else None
     of_pod = options.host_process if options is not None else None
     count = total = 0
-    for wire, i, container in containers(spec):
+    for wire, i, container in iter_all_containers(spec):
         total += 1
         inner = container.security_context
         options = inner.windows_options if inner is not None else None
@@ -91,16 +91,18 @@ def validate_host_process(spec: v1.PodSpec, field: Field) -> None:
         if of_pod is not None and own is not None and of_pod != own:
             at = field.child(wire).index(i).child("securityContext", "windowsOptions", "hostProcess")
             was = "true" if of_pod else "false"
-            at.invalid(own, f"pod hostProcess value must be identical if both are specified, was {was}")
+            at.report_invalid(
+                own, f"pod hostProcess value must be identical if both are specified, was {was}"
+            )
         count += own is True or (own is None and of_pod is True)
     if count and count != total:
         detail = (
             "If pod contains any hostProcess containers then all containers must be HostProcess containers"
         )
-        field.invalid("", detail)
+        field.report_invalid("", detail)
     if count and not spec.host_network:
         detail = "hostNetwork must be true if pod contains any hostProcess containers"
-        field.child("hostNetwork").invalid(False, detail)
+        field.child("hostNetwork").report_invalid(False, detail)
 
 
 _NOT_ON_WINDOWS_CONTAINER: Final = (
@@ -123,12 +125,12 @@ def validate_os(spec: v1.PodSpec, field: Field) -> None:
     if not spec.os.name:
         field.child("os", "name").required()
     elif spec.os.name not in _SYSTEMS:
-        field.child("os").not_supported(spec.os.name, _SYSTEMS)
+        field.child("os").add_not_supported_error(spec.os.name, _SYSTEMS)
     elif spec.os.name == "linux":
         context = spec.security_context
         if context is not None and context.windows_options is not None:
             field.child("securityContext", "windowsOptions").forbidden(_LINUX)
-        for wire, i, container in containers(spec):
+        for wire, i, container in iter_all_containers(spec):
             inner = container.security_context
             if inner is not None and inner.windows_options is not None:
                 field.child(wire).index(i).child("securityContext", "windowsOptions").forbidden(_LINUX)
@@ -149,7 +151,7 @@ def _reject_linux_only_fields(spec: v1.PodSpec, field: Field) -> None:
         _forbid_on_windows(spec, field, "share_process_namespace")
         _forbid_on_windows(context, context_field, "run_as_user", "run_as_group", "supplemental_groups")
         _forbid_on_windows(context, context_field, "supplemental_groups_policy", "se_linux_change_policy")
-    for wire, i, container in containers(spec):
+    for wire, i, container in iter_all_containers(spec):
         if container.security_context is not None:
             at = field.child(wire).index(i).child("securityContext")
             _forbid_on_windows(container.security_context, at, *_NOT_ON_WINDOWS_CONTAINER)

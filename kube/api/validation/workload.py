@@ -24,13 +24,13 @@ def validate_workload_selector(selector: LabelSelector | None, field: Field, emp
         return
     validate_label_selector(selector, field)
     if not selector.match_labels and not selector.match_expressions:
-        field.invalid(selector, empty)
+        field.report_invalid(selector, empty)
 
 
 def validate_template_labels(template: PodTemplateSpec, selector: labels.Selector, field: Field) -> None:
     """The selector must match the labels of the template, or be empty."""
     if not selector.empty and not selector.matches(template.metadata.labels):
-        field.child("metadata", "labels").invalid(template.metadata.labels, MISMATCH)
+        field.child("metadata", "labels").report_invalid(template.metadata.labels, MISMATCH)
 
 
 def try_parse_selector(selector: LabelSelector | None) -> labels.Selector | None:
@@ -51,7 +51,7 @@ def validate_long_running_template(template: PodTemplateSpec, kind: str, field: 
     """Requires restartPolicy Always and forbids activeDeadlineSeconds."""
     policy = template.spec.restart_policy
     if policy != "Always":
-        field.child("spec", "restartPolicy").not_supported(policy, ("Always",))
+        field.child("spec", "restartPolicy").add_not_supported_error(policy, ("Always",))
     if template.spec.active_deadline_seconds is not None:
         at = field.child("spec", "activeDeadlineSeconds")
         at.forbidden(f"activeDeadlineSeconds in {kind} is not Supported")
@@ -63,11 +63,13 @@ def validate_replica_counts(
     """Checks that the given counts do not exceed ``replicas``, and that available does not exceed ready."""
     for at, number in field.iter_members(status, *attributes):
         if number > status.replicas:
-            at.invalid(number, "cannot be greater than status.replicas")
+            at.report_invalid(number, "cannot be greater than status.replicas")
     if status.available_replicas > status.ready_replicas:
-        field.child("availableReplicas").invalid(status.available_replicas, f"cannot be greater than {ready}")
+        field.child("availableReplicas").report_invalid(
+            status.available_replicas, f"cannot be greater than {ready}"
+        )
 
 
 def validate_collision_count(new: int | None, old: int | None, field: Field) -> None:
     if old is not None and (new is None or new < old):
-        field.child("collisionCount").invalid(new or 0, "cannot be decremented")
+        field.child("collisionCount").report_invalid(new or 0, "cannot be decremented")

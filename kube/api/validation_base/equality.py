@@ -12,13 +12,13 @@ from typing import Any, get_args, get_type_hints
 
 from msgspec import Raw, Struct
 
-from kube.apimachinery.json.text import parse
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.quantity import Quantity, parse_quantity
-from kube.apimachinery.serializer import is_same
+from kube.apimachinery.serializer import is_json_equal
 
 
 @cache
-def _quantity_fields(cls: type[Struct]) -> Mapping[str, bool]:
+def _quantity_flag_by_field_name(cls: type[Struct]) -> Mapping[str, bool]:
     """Maps each field name to whether the field holds quantities, directly or in a list or map."""
     hints = get_type_hints(cls)
     return {name: _contains_quantity_type(hint) for name, hint in hints.items()}
@@ -35,19 +35,19 @@ def semantic_equal(a: Any, b: Any) -> bool:
     if isinstance(a, Struct) and type(a) is type(b):
         cls: type = type(a)
         return all(
-            _equal_field(getattr(a, name), getattr(b, name), holds)
-            for name, holds in _quantity_fields(cls).items()
+            _are_field_values_equal(getattr(a, name), getattr(b, name), holds)
+            for name, holds in _quantity_flag_by_field_name(cls).items()
         )
     if isinstance(a, tuple) and isinstance(b, tuple):
         return len(a) == len(b) and all(map(semantic_equal, a, b))
     if isinstance(a, Mapping) and isinstance(b, Mapping):
         return a.keys() == b.keys() and all(semantic_equal(a[key], b[key]) for key in a)
     if isinstance(a, Raw) and isinstance(b, Raw):
-        return bool(a and b) and is_same(parse(bytes(a)), parse(bytes(b)))
+        return bool(a and b) and is_json_equal(parse_json(bytes(a)), parse_json(bytes(b)))
     return False
 
 
-def _equal_field(a: Any, b: Any, quantity: bool) -> bool:
+def _are_field_values_equal(a: Any, b: Any, quantity: bool) -> bool:
     if not quantity or a is None or b is None:
         return semantic_equal(a, b)
     if isinstance(a, Mapping):

@@ -17,13 +17,13 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.validation_base.equality import semantic_equal
-from kube.api.validation_base.internal_form import to_message_value
+from kube.api.validation_base.internal_form import to_error_message_value
 from kube.apimachinery import field
-from kube.apimachinery.field import FieldError, NamedText, Path
+from kube.apimachinery.field import FieldError, GoNamedString, Path
 from kube.apimachinery.names import exceeds_bytes
-from kube.base.cost import WorkBudget, current_budget, spend
+from kube.base.cost import EventLoopWorkBudget, charge_loop_work_budget, current_budget
 
 T = TypeVar("T")
 
@@ -43,7 +43,7 @@ class Field(Path, frozen=True, gc=False):
     parent: Path | None = None
     errors: list[FieldError] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
-    features: Features = LATEST
+    features: EnabledFeatureGates = LATEST
     """The server's feature gates. A cached check that depends on feature gates must take them as an argument,
     so that they are part of the cache key.
     """
@@ -53,11 +53,11 @@ class Field(Path, frozen=True, gc=False):
         return child.child(*more) if more else child
 
     def index(self, index: int) -> Field:
-        spend(COST_PER_ITEM)
+        charge_loop_work_budget(COST_PER_ITEM)
         return Field(index, self, self.errors, self.warnings, self.features)
 
     def key(self, key: str) -> Field:
-        spend(COST_PER_ITEM)
+        charge_loop_work_budget(COST_PER_ITEM)
         return Field((key,), self, self.errors, self.warnings, self.features)
 
     def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
@@ -66,72 +66,74 @@ class Field(Path, frozen=True, gc=False):
 
     def iter_members(self, struct: Any, *attributes: str) -> Iterator[tuple[Field, Any]]:
         """Returns a ``(field, value)`` pair for each of the given struct attributes."""
-        names = _wire_names(struct.__class__)
+        names = _json_names_by_attribute(struct.__class__)
         return ((self.child(names[attribute]), getattr(struct, attribute)) for attribute in attributes)
 
     def non_null_members(self, struct: Any, *attributes: str) -> list[tuple[Field, Any]]:
         """Returns a ``(field, value)`` pair for each of the given attributes that is not None."""
         return [(at, value) for at, value in self.iter_members(struct, *attributes) if value is not None]
 
-    def _report(self, error: Callable[..., FieldError], *arguments: Any) -> None:
-        self.errors.append(error(self, *map(to_message_value, arguments)))
+    def _abort_on_first_error(self, error: Callable[..., FieldError], *arguments: Any) -> None:
+        self.errors.append(error(self, *map(to_error_message_value, arguments)))
 
     def add_error(self, error: FieldError) -> None:
         """Records an existing FieldError."""
-        self._report(lambda _: error)
+        self._abort_on_first_error(lambda _: error)
 
     def warn(self, text: str, *, with_path: bool = True) -> None:
         """Records a warning, prefixed with the field's path unless ``with_path`` is False."""
         self.warnings.append(f"{self}: {text}" if with_path else text)
 
-    def invalid(self, value: object, *details: str, named: bool = False) -> None:
+    def report_invalid(self, value: object, *details: str, named: bool = False) -> None:
         """Records one error per detail. Set ``named`` if the value has a named string type in Go (see
-        ``NamedText``).
+        ``GoNamedString``).
         """
-        shown_value = NamedText(value) if named else value
+        shown_value = GoNamedString(value) if named else value
         for detail in details:
-            self._report(field.invalid, shown_value, detail)
+            self._abort_on_first_error(field.invalid, shown_value, detail)
 
     def required(self, detail: str = "") -> None:
-        self._report(field.required, detail)
+        self._abort_on_first_error(field.required, detail)
 
     def forbidden(self, detail: str) -> None:
-        self._report(field.forbidden, detail)
+        self._abort_on_first_error(field.forbidden, detail)
 
-    def not_supported(self, value: object, supported: Iterable[str], *, named: bool = True) -> None:
-        """``named`` means that the value has a named string type in Go, as most enums do (see ``NamedText``)."""
-        shown_value = NamedText(value) if named and isinstance(value, str) else value
-        self._report(field.not_supported, shown_value, supported)
+    def add_not_supported_error(self, value: object, supported: Iterable[str], *, named: bool = True) -> None:
+        """``named`` means that the value has a named string type in Go, as most enums do (see ``GoNamedString``)."""
+        shown_value = GoNamedString(value) if named and isinstance(value, str) else value
+        self._abort_on_first_error(field.not_supported, shown_value, supported)
 
     def duplicate(self, value: object, detail: str = "") -> None:
-        self._report(field.duplicate, value, detail)
+        self._abort_on_first_error(field.duplicate, value, detail)
 
     def not_found(self, value: object, detail: str = "") -> None:
-        self._report(field.not_found, value, detail)
+        self._abort_on_first_error(field.not_found, value, detail)
 
     def too_long(self, max_bytes: int) -> None:
-        self._report(field.too_long, max_bytes)
+        self._abort_on_first_error(field.too_long, max_bytes)
 
-    def too_many(self, actual: int, most: int) -> None:
-        self._report(field.too_many, actual, most)
+    def add_too_many_error(self, actual: int, most: int) -> None:
+        self._abort_on_first_error(field.too_many, actual, most)
 
     def internal_error(self, error: Exception) -> None:
-        self._report(field.internal_error, error)
+        self._abort_on_first_error(field.internal_error, error)
 
     def check(self, value: T, complaints: Callable[[T], Iterable[str]]) -> None:
         """Records each error that ``complaints``, a function such as ``names.check_label_key``, returns for
         the value.
         """
         if found := complaints(value):
-            self.invalid(value, *found)
+            self.report_invalid(value, *found)
 
-    def check_joined(self, value: T, complaints: Callable[[T], Sequence[str]], prefix: str = "") -> bool:
+    def check_and_join_complaints(
+        self, value: T, complaints: Callable[[T], Sequence[str]], prefix: str = ""
+    ) -> bool:
         """Records all messages from ``complaints`` as a single error. Returns whether the value is valid."""
         if found := complaints(value):
-            self.invalid(value, prefix + ",".join(found))
+            self.report_invalid(value, prefix + ",".join(found))
         return not found
 
-    def check_each(self, values: Iterable[T], complaints: Callable[[T], Iterable[str]]) -> None:
+    def validate_each_item(self, values: Iterable[T], complaints: Callable[[T], Iterable[str]]) -> None:
         for at, value in self.iter_items(values):
             at.check(value, complaints)
 
@@ -149,14 +151,14 @@ class Field(Path, frozen=True, gc=False):
     def require_one_of(self, value: str, supported: Sequence[str], *, named: bool = True) -> None:
         if value not in supported:
             if value:
-                self.not_supported(value, supported, named=named)
+                self.add_not_supported_error(value, supported, named=named)
             else:
                 self.required()
 
     def check_enum(self, value: str | None, supported: Sequence[str], *, named: bool = True) -> None:
         """The value must be None, or one of ``supported``."""
         if value is not None and value not in supported:
-            self.not_supported(value, supported, named=named)
+            self.add_not_supported_error(value, supported, named=named)
 
     def check_unique(self, value: T, seen: set[T]) -> None:
         """Reports a duplicate if the value is in ``seen``, then adds it to ``seen``."""
@@ -166,7 +168,7 @@ class Field(Path, frozen=True, gc=False):
 
     def check_max_items(self, values: Sized, most: int) -> None:
         if len(values) > most:
-            self.too_many(len(values), most)
+            self.add_too_many_error(len(values), most)
 
     def check_max_bytes(self, text: str, most: int) -> None:
         if exceeds_bytes(text, most):
@@ -174,11 +176,11 @@ class Field(Path, frozen=True, gc=False):
 
     def check_non_negative(self, number: int | None) -> None:
         if number is not None and number < 0:
-            self.invalid(number, NEGATIVE)
+            self.report_invalid(number, NEGATIVE)
 
     # The following methods take a struct and the Python names of its attributes.
 
-    def require(self, struct: Any, *attributes: str) -> None:
+    def require_attributes(self, struct: Any, *attributes: str) -> None:
         for at, value in self.iter_members(struct, *attributes):
             if not value:
                 at.required()
@@ -188,7 +190,7 @@ class Field(Path, frozen=True, gc=False):
         for (at, value), supported in zip(self.iter_members(struct, *choices), choices.values(), strict=True):
             at.check_enum(value, supported, named=named)
 
-    def check_members(self, struct: Any, **checks: Callable[[Any], Iterable[str]]) -> None:
+    def check_non_default_attributes(self, struct: Any, **checks: Callable[[Any], Iterable[str]]) -> None:
         """Runs the given check on each attribute that differs from its default."""
         empty = _default_instance(struct.__class__)
         for (at, value), (attribute, check) in zip(
@@ -206,7 +208,7 @@ class Field(Path, frozen=True, gc=False):
         """Reports an error if the value changed. If ``attributes`` are given, compares only those."""
         if not attributes:
             if not semantic_equal(new, old):
-                self.invalid(new, IMMUTABLE)
+                self.report_invalid(new, IMMUTABLE)
             return
         for attribute, (at, value) in zip(attributes, self.iter_members(new, *attributes), strict=True):
             at.check_immutable(value, getattr(old, attribute))
@@ -218,7 +220,7 @@ def _default_instance(cls: Any) -> Any:
 
 
 @cache
-def _wire_names(cls: Any) -> dict[str, str]:
+def _json_names_by_attribute(cls: Any) -> dict[str, str]:
     return dict(zip(cls.__struct_fields__, cls.__struct_encode_fields__, strict=True))
 
 
@@ -231,7 +233,7 @@ class _FailFastField(Field, frozen=True, gc=False):
     the first error.
     """
 
-    work: WorkBudget = msgspec.field(default_factory=current_budget)
+    work: EventLoopWorkBudget = msgspec.field(default_factory=current_budget)
     """The current work budget. It is stored here because that is faster than calling the global ``spend``
     function, which looks it up each time.
     """
@@ -254,7 +256,7 @@ class _FailFastField(Field, frozen=True, gc=False):
             self.work.spend(COST_PER_ITEM * len(values))
         return zip(repeat(self), values)
 
-    def _report(self, *_: Any) -> None:
+    def _abort_on_first_error(self, *_: Any) -> None:
         raise _ValidationFailedError
 
     def warn(self, *_: Any, **__: Any) -> None:
@@ -264,7 +266,9 @@ class _FailFastField(Field, frozen=True, gc=False):
 _SIZED: Final = (tuple, list)
 
 
-def passes_validation(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> bool:
+def passes_validation(
+    validator: Callable[..., None], *values: Any, features: EnabledFeatureGates = LATEST
+) -> bool:
     """Returns whether the validator reports no errors or warnings for the values."""
     try:
         validator(*values, _FailFastField(features=features))
@@ -274,7 +278,7 @@ def passes_validation(validator: Callable[..., None], *values: Any, features: Fe
 
 
 def collect_errors(
-    validator: Callable[..., None], *values: Any, features: Features = LATEST
+    validator: Callable[..., None], *values: Any, features: EnabledFeatureGates = LATEST
 ) -> list[FieldError]:
     """Runs the validator on top-level objects and returns its errors."""
     try:
@@ -289,7 +293,9 @@ def collect_warnings(check: Callable[..., None], *values: Any) -> list[str]:
     return [] if passes_validation(check, *values) else _run_validator(check, *values).warnings
 
 
-def _run_validator(validator: Callable[..., None], *values: Any, features: Features = LATEST) -> Field:
+def _run_validator(
+    validator: Callable[..., None], *values: Any, features: EnabledFeatureGates = LATEST
+) -> Field:
     whole = Field(features=features)
     validator(*values, whole)
     return whole

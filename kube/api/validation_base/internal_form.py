@@ -14,7 +14,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.api.types.core_v1 import PodSecurityContext, PodSpec
-from kube.apimachinery.json.text import parse
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.struct import NO_RAW, ApiStruct
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import ZERO_TIME
@@ -22,7 +22,7 @@ from kube.apimachinery.time import ZERO_TIME
 _TABLE: Final = Path(__file__).parent.parent / "types" / "internal.tsv"
 
 
-def to_message_value(value: object) -> object:
+def to_error_message_value(value: object) -> object:
     """Prepares a value for an error message by converting API structs, also in lists and maps, to the internal form."""
     one = value
     if isinstance(value, (tuple, Mapping)):
@@ -36,7 +36,7 @@ def to_internal_form(value: Any) -> Any:
     """Converts an API value to nested dicts with upstream's internal field names and order."""
     if isinstance(value, ApiStruct):
         package = type(value).__module__.rpartition(".")[2].rpartition("_")[0]
-        return _convert_struct(value, package) if package else parse(encode(value))
+        return _convert_struct(value, package) if package else parse_json(encode(value))
     if isinstance(value, Mapping):
         return {key: to_internal_form(value[key]) for key in sorted(value)} or None
     if isinstance(value, tuple):
@@ -54,7 +54,7 @@ def _convert_struct(value: ApiStruct, package: str) -> dict[str, Any]:
         if name == "Metadata":
             tree |= to_internal_form(getattr(value, attribute))
         elif package == "apiextensions" and name in _UNION_FIELDS:
-            tree[name] = _convert_schema_union(name, getattr(value, attribute))
+            tree[name] = _schema_union_to_internal_form(name, getattr(value, attribute))
         else:
             tree[name] = to_internal_form(getattr(value, attribute))
     if isinstance(value, PodSpec):
@@ -66,7 +66,7 @@ _UNION_FIELDS: Final = ("Items", "AdditionalProperties", "AdditionalItems")
 """Fields that hold either a schema or another type. Upstream represents each as a struct with two members."""
 
 
-def _convert_schema_union(name: str, value: Any) -> dict[str, Any] | None:
+def _schema_union_to_internal_form(name: str, value: Any) -> dict[str, Any] | None:
     if value is None:
         return None
     schema = to_internal_form(value) if isinstance(value, ApiStruct) else None

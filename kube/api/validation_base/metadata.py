@@ -15,7 +15,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta, OwnerReference
 from kube.apimachinery.names import NameCheck
 from kube.base.cache import memoize, memoize_recent_calls
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 TOTAL_ANNOTATIONS_SIZE: Final = 256 * 1024
 """The maximum total size of all keys and values, in bytes."""
@@ -27,27 +27,27 @@ _STANDARD_FINALIZERS: Final = frozenset(("kubernetes", _ORPHAN, _FOREGROUND))
 
 
 def validate_labels(labels: Mapping[str, str], field: Field) -> None:
-    spend(COST_PER_ITEM * len(labels))
+    charge_loop_work_budget(COST_PER_ITEM * len(labels))
     for key, value in labels.items():
         if complaints := names.check_label_key(key):
-            field.invalid(key, *complaints)
+            field.report_invalid(key, *complaints)
         if complaints := names.check_label_value(value):
-            field.invalid(value, *complaints)
+            field.report_invalid(value, *complaints)
 
 
 def validate_annotations(annotations: Mapping[str, str], field: Field) -> None:
-    spend(COST_PER_ITEM * len(annotations))
+    charge_loop_work_budget(COST_PER_ITEM * len(annotations))
     size = 0
     for key, value in annotations.items():
         if complaints := names.check_label_key(key.lower()):
-            field.invalid(key, *complaints)
+            field.report_invalid(key, *complaints)
         size += len(key) + (len(value) if value.isascii() else len(value.encode(errors="surrogatepass")))
     if size > TOTAL_ANNOTATIONS_SIZE:
         field.too_long(TOTAL_ANNOTATIONS_SIZE)
 
 
 def validate_owner_references(references: Sequence[OwnerReference], field: Field) -> None:
-    spend(COST_PER_ITEM * len(references))
+    charge_loop_work_budget(COST_PER_ITEM * len(references))
     controller = ""
     for reference in references:
         _validate_owner_reference(reference, field)
@@ -58,7 +58,7 @@ def validate_owner_references(references: Sequence[OwnerReference], field: Field
                     'Only one reference can have Controller set to true. Found "true" in references for'
                     f" {controller} and {current}"
                 )
-                field.invalid(references, detail)
+                field.report_invalid(references, detail)
             else:
                 controller = current
 
@@ -72,31 +72,31 @@ def _validate_owner_reference(reference: OwnerReference, field: Field) -> None:
         ("uid", reference.uid, reference.uid, "must not be empty"),
     ):
         if not value:
-            field.child(name).invalid(given, detail)
+            field.child(name).report_invalid(given, detail)
     if (group, version, reference.kind) == ("", "v1", "Event"):
-        field.invalid(reference, "/v1, Kind=Event is disallowed from being an owner")
+        field.report_invalid(reference, "/v1, Kind=Event is disallowed from being an owner")
 
 
 def validate_finalizers(finalizers: Sequence[str], field: Field) -> None:
     for finalizer in finalizers:
         if complaints := names.check_label_key(finalizer):
-            field.invalid(finalizer, *complaints)
+            field.report_invalid(finalizer, *complaints)
     if _ORPHAN in finalizers and _FOREGROUND in finalizers:
-        field.invalid(finalizers, f"finalizer {_ORPHAN} and {_FOREGROUND} cannot be both set")
+        field.report_invalid(finalizers, f"finalizer {_ORPHAN} and {_FOREGROUND} cannot be both set")
 
 
 def validate_kube_finalizer_name(finalizer: str, field: Field) -> None:
     """A finalizer without a domain prefix must be one of the standard Kubernetes finalizers."""
     if "/" not in finalizer and finalizer not in _STANDARD_FINALIZERS:
-        field.invalid(finalizer, "name is neither a standard finalizer name nor is it fully qualified")
+        field.report_invalid(finalizer, "name is neither a standard finalizer name nor is it fully qualified")
 
 
 def validate_managed_fields(entries: Sequence[ManagedFieldsEntry], field: Field) -> None:
     for at, entry in field.iter_items(entries):
         if entry.operation not in ("Apply", "Update"):
-            at.child("operation").invalid(entry.operation, "must be `Apply` or `Update`")
+            at.child("operation").report_invalid(entry.operation, "must be `Apply` or `Update`")
         if entry.fields_type and entry.fields_type != "FieldsV1":
-            at.child("fieldsType").invalid(entry.fields_type, "must be `FieldsV1`")
+            at.child("fieldsType").report_invalid(entry.fields_type, "must be `FieldsV1`")
         manager = entry.manager
         if len(manager) > _FIELD_MANAGER_MAX or not _is_valid_field_manager(manager):
             validate_field_manager(entry.manager, at.child("manager"))
@@ -117,7 +117,7 @@ def validate_field_manager(manager: str, field: Field) -> None:
     position = 0
     for char in manager:
         if not char.isprintable():
-            field.invalid(manager, f"invalid character U+{ord(char):04X} (at position {position})")
+            field.report_invalid(manager, f"invalid character U+{ord(char):04X} (at position {position})")
         position += len(char.encode(errors="surrogatepass"))
 
 
@@ -181,16 +181,16 @@ def validate_object_meta(
     """
     field = field.child("metadata")
     if meta.generate_name and (complaints := name_check(meta.generate_name, True)):
-        field.child("generateName").invalid(meta.generate_name, *complaints)
+        field.child("generateName").report_invalid(meta.generate_name, *complaints)
     if not meta.name:
         field.child("name").required("name or generateName is required")
     elif complaints := name_check(meta.name, False):
-        field.child("name").invalid(meta.name, *complaints)
+        field.child("name").report_invalid(meta.name, *complaints)
     if namespaced:
         if not meta.namespace:
             field.child("namespace").required()
         elif complaints := names.name_is_dns_label(meta.namespace, False):
-            field.child("namespace").invalid(meta.namespace, *complaints)
+            field.child("namespace").report_invalid(meta.namespace, *complaints)
     elif meta.namespace:
         field.child("namespace").forbidden("not allowed on this type")
     if meta.generation < 0:
@@ -224,9 +224,9 @@ def validate_object_meta_update(
     if old.deletion_timestamp is not None:
         _validate_no_new_finalizers(new.finalizers, old.finalizers, field.child("finalizers"))
     if not new.resource_version:
-        field.child("resourceVersion").invalid("", "must be specified for an update")
+        field.child("resourceVersion").report_invalid("", "must be specified for an update")
     if new.generation < old.generation:
-        field.child("generation").invalid(new.generation, "must not be decremented")
+        field.child("generation").report_invalid(new.generation, "must not be decremented")
     values, before = _IMMUTABLE(new), _IMMUTABLE(old)
     if values != before:
         for name, value, old_value in zip(_IMMUTABLE_FIELDS.values(), values, before, strict=True):

@@ -12,9 +12,9 @@ from kube.api.validation_base.field import Field
 from kube.api.warnings.addresses import warn_about_cidr
 from kube.api.warnings.common import DEPRECATED
 from kube.api.warnings.key_pair import key_pair_error
-from kube.api.warnings.kinds import Warnings, build_warnings, warn_on_create_and_update
+from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.quantity import compare
+from kube.apimachinery.quantity import compare_quantities
 
 _MOUNTABLE: Final = "kubernetes.io/enforce-mountable-secrets"
 
@@ -36,7 +36,7 @@ def _warn_about_quota(obj: v1.ResourceQuota, field: Field) -> None:
         request, limit = f"requests.{name}", f"limits.{name}"
         if request not in hard and name in ("cpu", "memory"):
             request = name
-        if request in hard and limit in hard and compare(hard[request], hard[limit]) > 0:
+        if request in hard and limit in hard and compare_quantities(hard[request], hard[limit]) > 0:
             text = f"ResourceQuota {request} ({hard[request]}) should be less than {limit} ({hard[limit]})"
             field.warn(text, with_path=False)
 
@@ -72,11 +72,11 @@ def _warn_about_resource_slice(obj: ResourceSlice, field: Field) -> None:
         at.warn(f"driver names should be lowercase; {quote(driver)} contains uppercase characters")
 
 
-WARNINGS: Final[Mapping[type, Warnings]] = {
-    v1.Node: warn_on_create_and_update(_warn_about_node),
-    v1.ResourceQuota: build_warnings(_warn_about_quota),
-    ResourceSlice: warn_on_create_and_update(_warn_about_resource_slice),
-    RuntimeClass: warn_on_create_and_update(_warn_about_runtime_class),
-    v1.Secret: warn_on_create_and_update(_warn_about_secret),
-    v1.ServiceAccount: build_warnings(_warn_about_service_account, _warn_on_service_account_update),
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
+    v1.Node: build_create_and_update_warnings(_warn_about_node),
+    v1.ResourceQuota: build_warning_checks(_warn_about_quota),
+    ResourceSlice: build_create_and_update_warnings(_warn_about_resource_slice),
+    RuntimeClass: build_create_and_update_warnings(_warn_about_runtime_class),
+    v1.Secret: build_create_and_update_warnings(_warn_about_secret),
+    v1.ServiceAccount: build_warning_checks(_warn_about_service_account, _warn_on_service_account_update),
 }

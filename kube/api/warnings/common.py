@@ -46,13 +46,13 @@ def warn_about_node_selector_term(term: NodeSelectorTerm, field: Field, *, prefe
 
 
 @memoize(8192)
-def is_fractional(quantity: Quantity) -> bool:
+def is_fractional_quantity(quantity: Quantity) -> bool:
     return parse_quantity(quantity) % NANO != 0
 
 
 def warn_about_fractional_bytes(quantity: Quantity, field: Field) -> None:
     """Warns about a fractional byte count, which usually means that `m` was written instead of `M`."""
-    if is_fractional(quantity):
+    if is_fractional_quantity(quantity):
         field.warn(f"fractional byte value {quote(quantity)} is invalid, must be an integer")
 
 

@@ -9,7 +9,7 @@ from kube.api.helpers.reviews import REVIEWS
 from kube.api.types import admissionregistration_v1 as admission
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition, JSONSchemaProps
 from kube.api.validation_base.field import Field
-from kube.api.warnings.kinds import Warnings, build_warnings, warn_on_create_and_update
+from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
 from kube.apimachinery.gofmt import quote
 
 _FORMATS: Final[Mapping[str, frozenset[str]]] = {
@@ -46,7 +46,7 @@ def _has_unknown_format(schema: JSONSchemaProps) -> bool:
     return bool(schema.format) and name not in _FORMATS.get(kind, ())
 
 
-def _schema_warnings(obj: CustomResourceDefinition) -> list[str]:
+def _collect_crd_schema_warnings(obj: CustomResourceDefinition) -> list[str]:
     found: list[JSONSchemaProps] = []
     for version in obj.spec.versions:
         if version.schema is not None and version.schema.open_api_v3_schema is not None:
@@ -69,8 +69,8 @@ def _warn_about_crd(new: CustomResourceDefinition, field: Field) -> None:
 def _warn_about_crd_update(
     new: CustomResourceDefinition, old: CustomResourceDefinition | None, field: Field
 ) -> None:
-    known = () if old is None else _schema_warnings(old)
-    for text in _schema_warnings(new):
+    known = () if old is None else _collect_crd_schema_warnings(old)
+    for text in _collect_crd_schema_warnings(new):
         if text not in known:
             field.warn(text, with_path=False)
 
@@ -93,14 +93,14 @@ def _warn_about_webhooks(obj: Any, field: Field) -> None:
                         )
 
 
-_BY_NAME: Final = warn_on_create_and_update(_warn_about_reserved_name)
+_BY_NAME: Final = build_create_and_update_warnings(_warn_about_reserved_name)
 
-WARNINGS: Final[Mapping[type, Warnings]] = {
-    CustomResourceDefinition: build_warnings(_warn_about_crd, _warn_about_crd_update),
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
+    CustomResourceDefinition: build_warning_checks(_warn_about_crd, _warn_about_crd_update),
     admission.MutatingAdmissionPolicy: _BY_NAME,
     admission.MutatingAdmissionPolicyBinding: _BY_NAME,
-    admission.MutatingWebhookConfiguration: warn_on_create_and_update(_warn_about_webhooks),
+    admission.MutatingWebhookConfiguration: build_create_and_update_warnings(_warn_about_webhooks),
     admission.ValidatingAdmissionPolicy: _BY_NAME,
     admission.ValidatingAdmissionPolicyBinding: _BY_NAME,
-    admission.ValidatingWebhookConfiguration: warn_on_create_and_update(_warn_about_webhooks),
+    admission.ValidatingWebhookConfiguration: build_create_and_update_warnings(_warn_about_webhooks),
 }

@@ -15,7 +15,7 @@ Texts = list[str]
 Check = Callable[..., None]
 
 
-class Warnings(Struct, frozen=True):
+class KindWarningChecks(Struct, frozen=True):
     """The functions ``create(obj)``, ``update(new, old)`` and ``status(new, old)``, which return a kind's warnings."""
 
     create: Callable[[Any], Texts] | None = None
@@ -23,16 +23,20 @@ class Warnings(Struct, frozen=True):
     status: Callable[[Any, Any], Texts] | None = None
 
 
-def build_warnings(
+def build_warning_checks(
     create: Check | None = None, update: Check | None = None, status: Check | None = None
-) -> Warnings:
-    """Builds ``Warnings`` from the checks ``create(obj, field)``, ``update(new, old, field)`` and ``status``."""
-    return Warnings(*(check and partial(collect_warnings, check) for check in (create, update, status)))
+) -> KindWarningChecks:
+    """Builds ``KindWarningChecks`` from the checks ``create(obj, field)``, ``update(new, old, field)`` and
+    ``status``.
+    """
+    return KindWarningChecks(
+        *(check and partial(collect_warnings, check) for check in (create, update, status))
+    )
 
 
-def warn_on_create_and_update(check: Callable[[Any, Field], None]) -> Warnings:
-    """Builds ``Warnings`` that run the same check on create and on update."""
-    return build_warnings(check, lambda new, _, field: check(new, field))
+def build_create_and_update_warnings(check: Callable[[Any, Field], None]) -> KindWarningChecks:
+    """Builds ``KindWarningChecks`` that run the same check on create and on update."""
+    return build_warning_checks(check, lambda new, _, field: check(new, field))
 
 
 KINDS_BY_MODULE: Final[Mapping[str, tuple[str, ...]]] = {
@@ -82,14 +86,14 @@ KINDS_BY_MODULE: Final[Mapping[str, tuple[str, ...]]] = {
 """Maps each module of this package to the kinds that it handles."""
 
 _MODULES: Final = {kind: module for module, kinds in KINDS_BY_MODULE.items() for kind in kinds}
-_NONE: Final = Warnings()
+_NONE: Final = KindWarningChecks()
 
 
 @cache
-def warnings_for_kind(cls: type) -> Warnings:
-    """Returns the ``Warnings`` of a kind, importing its module on first use."""
+def get_warning_checks_for_kind(cls: type) -> KindWarningChecks:
+    """Returns the ``KindWarningChecks`` of a kind, importing its module on first use."""
     module = _MODULES.get(f"{cls.__module__.rpartition('.')[2]}.{cls.__name__}")
     if module is None:
         return _NONE
-    found: Warnings = import_module(f"kube.api.warnings.{module}").WARNINGS[cls]
+    found: KindWarningChecks = import_module(f"kube.api.warnings.{module}").WARNINGS[cls]
     return found

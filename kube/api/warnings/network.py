@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Endpoints, Service
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.api.validation_base.field import Field
 from kube.api.warnings.addresses import warn_about_cidr, warn_about_ip
-from kube.api.warnings.kinds import Warnings, build_warnings, warn_on_create_and_update
+from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
 
 _HINTS: Final = "service.kubernetes.io/topology-aware-hints"
 _ENDPOINTS_MANAGED_BY: Final = "endpoints.kubernetes.io/managed-by"
@@ -22,7 +22,7 @@ _SLICE_MANAGERS: Final = (
 )
 
 
-def _warn_about_service(obj: Service, field: Field) -> None:
+def _collect_service_warnings(obj: Service, field: Field) -> None:
     spec, at = obj.spec, field.child("spec")
     headless = spec.type == "ClusterIP" and spec.cluster_ip == "None"
     external_name = spec.type == "ExternalName"
@@ -111,16 +111,16 @@ def _warn_about_peers(peers: Iterable[networking_v1.NetworkPolicyPeer], field: F
                 warn_about_cidr(cidr, except_field)
 
 
-WARNINGS: Final[Mapping[type, Warnings]] = {
-    Endpoints: warn_on_create_and_update(_warn_about_endpoints),
-    EndpointSlice: build_warnings(
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
+    Endpoints: build_create_and_update_warnings(_warn_about_endpoints),
+    EndpointSlice: build_warning_checks(
         _warn_about_new_endpoint_slice, lambda new, _, field: _warn_about_endpoint_slice(new, field)
     ),
-    networking_v1.Ingress: build_warnings(_warn_about_ingress, status=_warn_about_load_balancer_status),
-    networking_v1.NetworkPolicy: warn_on_create_and_update(_warn_about_network_policy),
-    Service: build_warnings(
-        _warn_about_service,
-        lambda new, _, field: _warn_about_service(new, field),
+    networking_v1.Ingress: build_warning_checks(_warn_about_ingress, status=_warn_about_load_balancer_status),
+    networking_v1.NetworkPolicy: build_create_and_update_warnings(_warn_about_network_policy),
+    Service: build_warning_checks(
+        _collect_service_warnings,
+        lambda new, _, field: _collect_service_warnings(new, field),
         _warn_about_load_balancer_status,
     ),
 }

@@ -8,7 +8,7 @@ from typing import Final
 from kube.api.types import core_v1 as v1
 from kube.api.validation.security_context import APPARMOR_PREFIX, SECCOMP_CONTAINER_PREFIX
 from kube.api.validation_base.field import Field
-from kube.api.warnings.common import is_fractional, warn_about_fractional_bytes
+from kube.api.warnings.common import is_fractional_quantity, warn_about_fractional_bytes
 from kube.apimachinery.gofmt import quote
 
 APP_ARMOR_DEPRECATED: Final = 'deprecated since v1.30; use the "appArmorProfile" field instead'
@@ -23,7 +23,7 @@ def has_container_annotations(annotations: Mapping[str, str]) -> bool:
     return "container." in "\n".join(annotations)
 
 
-def warn_about_containers(
+def warn_about_pod_containers(
     spec: v1.PodSpec, annotations: Mapping[str, str], field: Field, *, is_pod: bool
 ) -> None:
     annotated = bool(annotations) and has_container_annotations(annotations)
@@ -32,7 +32,9 @@ def warn_about_containers(
         for at, container in field.child("spec", name).iter_items(containers) if containers else ():
             if annotated:
                 annotations_field = field.child("metadata", "annotations")
-                _warn_about_annotations(container, spec, annotations, annotations_field, is_pod=is_pod)
+                _warn_about_security_annotations(
+                    container, spec, annotations, annotations_field, is_pod=is_pod
+                )
             if container.resources.limits or container.resources.requests:
                 _warn_about_resources(container.resources, at)
             if len(container.env) > 1 and len({variable.name for variable in container.env}) < len(
@@ -42,14 +44,14 @@ def warn_about_containers(
             if container.ports:
                 ports.extend(at.child("ports").iter_items(container.ports))
     if len(ports) > 1 or (ports and ports[0][1].host_ip):
-        _warn_about_ports(ports)
+        _warn_about_container_ports(ports)
 
 
 def _warn_about_resources(resources: v1.ResourceRequirements, field: Field) -> None:
     lists = (("limits", resources.limits), ("requests", resources.requests))
     for name in BYTE_RESOURCES:
         for kind, amounts in lists:
-            if name in amounts and is_fractional(amounts[name]):
+            if name in amounts and is_fractional_quantity(amounts[name]):
                 warn_about_fractional_bytes(amounts[name], field.child("resources", kind).key(name))
 
 
@@ -67,7 +69,7 @@ def _warn_about_duplicate_env(env: Sequence[v1.EnvVar], field: Field) -> None:
             at.warn(f"{hidden}, which may be dropped when using apply")
 
 
-def _warn_about_annotations(
+def _warn_about_security_annotations(
     container: v1.Container, spec: v1.PodSpec, annotations: Mapping[str, str], field: Field, *, is_pod: bool
 ) -> None:
     context = container.security_context
@@ -78,11 +80,11 @@ def _warn_about_annotations(
     if is_pod or key not in annotations or (context is not None and context.app_armor_profile is not None):
         return  # A new pod's AppArmor annotations are converted to fields, and get their warning elsewhere.
     pod = spec.security_context.app_armor_profile if spec.security_context is not None else None
-    if pod is None or pod != app_armor_profile(annotations[key]):
+    if pod is None or pod != parse_app_armor_annotation(annotations[key]):
         field.key(key).warn(APP_ARMOR_DEPRECATED)
 
 
-def app_armor_profile(annotation: str) -> v1.AppArmorProfile | None:
+def parse_app_armor_annotation(annotation: str) -> v1.AppArmorProfile | None:
     """Converts an AppArmor annotation to a profile. Returns None if the annotation is invalid."""
     if annotation == "unconfined":
         return v1.AppArmorProfile(type="Unconfined")
@@ -94,7 +96,7 @@ def app_armor_profile(annotation: str) -> v1.AppArmorProfile | None:
     return None
 
 
-def _warn_about_ports(ports: Iterable[tuple[Field, v1.ContainerPort]]) -> None:
+def _warn_about_container_ports(ports: Iterable[tuple[Field, v1.ContainerPort]]) -> None:
     seen: dict[tuple[int, str], list[tuple[Field, v1.ContainerPort]]] = {}
     for at, port in ports:
         if port.host_ip and not port.host_port:

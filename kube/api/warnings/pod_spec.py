@@ -14,7 +14,11 @@ from kube.api.validation.security_context import SECCOMP_POD_ANNOTATION
 from kube.api.validation_base.field import Field
 from kube.api.warnings.addresses import warn_about_ip
 from kube.api.warnings.common import DEPRECATED, warn_about_fractional_bytes, warn_about_node_selector_term
-from kube.api.warnings.pod_containers import BYTE_RESOURCES, has_container_annotations, warn_about_containers
+from kube.api.warnings.pod_containers import (
+    BYTE_RESOURCES,
+    has_container_annotations,
+    warn_about_pod_containers,
+)
 from kube.api.warnings.pod_volumes import warn_about_volumes
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -40,14 +44,14 @@ def warn_about_template(template: v1.PodTemplateSpec, field: Field) -> None:
 
 def warn_about_pod(spec: v1.PodSpec, meta: ObjectMeta, field: Field, *, is_pod: bool = True) -> None:
     if spec.node_selector or spec.affinity is not None or spec.topology_spread_constraints:
-        _warn_about_placement(spec, field.child("spec"))
+        _warn_about_node_labels_and_spread(spec, field.child("spec"))
     if meta.annotations and not _OLD_FIELDS.isdisjoint(meta.annotations):
         _warn_about_annotations(spec, meta.annotations, field.child("metadata", "annotations"))
     if spec.volumes:
         warn_about_volumes(spec.volumes, field.child("spec", "volumes"))
     if spec.host_aliases or spec.image_pull_secrets or spec.overhead:
         _warn_about_list_fields(spec, field.child("spec"))
-    warn_about_containers(spec, meta.annotations, field, is_pod=is_pod)
+    warn_about_pod_containers(spec, meta.annotations, field, is_pod=is_pod)
     if spec.termination_grace_period_seconds is not None and spec.termination_grace_period_seconds < 0:
         at = field.child("spec", "terminationGracePeriodSeconds")
         at.warn("must be >= 0; negative values are invalid and will be treated as 1")
@@ -64,7 +68,7 @@ def warn_about_pod(spec: v1.PodSpec, meta: ObjectMeta, field: Field, *, is_pod: 
         warn_about_ip(alias.ip, at.child("ip"))
 
 
-def _warn_about_placement(spec: v1.PodSpec, field: Field) -> None:
+def _warn_about_node_labels_and_spread(spec: v1.PodSpec, field: Field) -> None:
     """Warns about deprecated node labels and about spread constraints that match no pod."""
     for key in spec.node_selector:
         if key in DEPRECATED:

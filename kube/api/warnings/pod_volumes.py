@@ -69,7 +69,9 @@ def _item_warnings(
     what = kind if name is None else f"{kind} {quote(name)}"
     return [
         f"({what}): overlapping paths: {overlap}"
-        for overlap in islice(_find_overlapping_paths(_item_files(items)), _MAX_OVERLAP_WARNINGS)
+        for overlap in islice(
+            _find_overlapping_paths(_files_for_key_to_path_items(items)), _MAX_OVERLAP_WARNINGS
+        )
     ]
 
 
@@ -85,7 +87,7 @@ def _projected_warnings(volume: v1.ProjectedVolumeSource) -> Sequence[str]:
 
 def _find_projected_warnings(volume: v1.ProjectedVolumeSource) -> tuple[str, ...]:
     empty = ["(Projected) has no sources provided" for source in volume.sources if source == _NO_SOURCE]
-    files = (file for source in volume.sources for file in _projection_files(source))
+    files = (file for source in volume.sources for file in _list_projected_source_files(source))
     return (
         *empty,
         *(
@@ -98,20 +100,24 @@ def _find_projected_warnings(volume: v1.ProjectedVolumeSource) -> tuple[str, ...
 _known_projected_warnings = memoize(256)(_find_projected_warnings)
 
 
-def _item_files(items: Iterable[v1.KeyToPath | v1.DownwardAPIVolumeFile], source: str = "") -> list[File]:
+def _files_for_key_to_path_items(
+    items: Iterable[v1.KeyToPath | v1.DownwardAPIVolumeFile], source: str = ""
+) -> list[File]:
     return [(item.path, source) for item in items]
 
 
 _NO_SOURCE: Final = v1.VolumeProjection()
 
 
-def _projection_files(source: v1.VolumeProjection) -> list[File]:
+def _list_projected_source_files(source: v1.VolumeProjection) -> list[File]:
     if source.config_map is not None:
-        return _item_files(source.config_map.items, f"ConfigMap {quote(source.config_map.name)}")
+        return _files_for_key_to_path_items(
+            source.config_map.items, f"ConfigMap {quote(source.config_map.name)}"
+        )
     if source.secret is not None:
-        return _item_files(source.secret.items, f"Secret {quote(source.secret.name)}")
+        return _files_for_key_to_path_items(source.secret.items, f"Secret {quote(source.secret.name)}")
     if source.downward_api is not None:
-        return _item_files(source.downward_api.items, "DownwardAPI")
+        return _files_for_key_to_path_items(source.downward_api.items, "DownwardAPI")
     if source.service_account_token is not None:
         return [(source.service_account_token.path, "ServiceAccountToken")]
     if (bundle := source.cluster_trust_bundle) is not None:
@@ -146,7 +152,7 @@ def _find_overlapping_paths(files: Iterable[File]) -> Iterator[str]:
             place = place.parts[part]
             overlapping += place.files
         for below in place.parts.values():
-            overlapping += _iter_subtree_files(below)
+            overlapping += _iter_subtree_file_indexes(below)
         for index in sorted(overlapping):
             other, origin = seen[index]
             yield f"{_format_file(path, source)} with {_format_file(other, origin)}"
@@ -162,7 +168,7 @@ class _PathNode(NamedTuple):
     parts: dict[str, _PathNode]
 
 
-def _iter_subtree_files(folder: _PathNode) -> Iterator[int]:
+def _iter_subtree_file_indexes(folder: _PathNode) -> Iterator[int]:
     """Yields the indexes of the files at or below a node."""
     waiting = [folder]
     while waiting:

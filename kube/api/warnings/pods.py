@@ -8,7 +8,7 @@ from typing import Final
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.api.validation_base.field import Field, passes_validation
 from kube.api.warnings.addresses import ip_warning, warn_about_ip
-from kube.api.warnings.kinds import Warnings, build_warnings
+from kube.api.warnings.kinds import KindWarningChecks, build_warning_checks
 from kube.api.warnings.pod_spec import annotations_need_checking, warn_about_pod
 from kube.apimachinery import names
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -30,13 +30,13 @@ def _warn_about_new_pod(pod: Pod, field: Field) -> None:
     if (
         spec.node_name
         or (annotations and annotations_need_checking(annotations))
-        or not _has_no_warnings(spec)
+        or not _spec_has_no_warnings(spec)
     ):
         warn_about_pod(spec, pod.metadata, field)
 
 
 @memoize_recent_calls
-def _has_no_warnings(spec: PodSpec) -> bool:
+def _spec_has_no_warnings(spec: PodSpec) -> bool:
     """Returns whether the spec, without the metadata, causes no warnings."""
     return passes_validation(warn_about_pod, spec, _NO_METADATA)
 
@@ -52,7 +52,7 @@ def _warn_about_pod_status(new: Pod, _: Pod, field: Field) -> None:
             warn_about_ip(address.ip, at.child("ip"))
 
 
-WARNINGS: Final[Mapping[type, Warnings]] = {
-    Pod: build_warnings(_warn_about_new_pod, status=_warn_about_pod_status)
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
+    Pod: build_warning_checks(_warn_about_new_pod, status=_warn_about_pod_status)
 }
 """Pod updates get no warnings, as upstream, because they are frequent and rarely made by people."""

@@ -14,7 +14,7 @@ from kube.api.warnings.common import (
     warn_about_node_selector_term,
     warn_about_storage_size,
 )
-from kube.api.warnings.kinds import Warnings, build_warnings, warn_on_create_and_update
+from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
 from kube.api.warnings.pod_volumes import warn_about_removed_drivers
 
 _CLASS: Final = (
@@ -89,10 +89,10 @@ def _warn_about_csi_driver_update(new: CSIDriver, old: CSIDriver, field: Field) 
         _warn_about_csi_driver(new, field)
 
 
-WARNINGS: Final[Mapping[type, Warnings]] = {
-    CSIDriver: build_warnings(_warn_about_csi_driver, _warn_about_csi_driver_update),
-    CSIStorageCapacity: warn_on_create_and_update(_warn_about_storage_capacity),
-    PersistentVolume: warn_on_create_and_update(_warn_about_persistent_volume),
-    PersistentVolumeClaim: warn_on_create_and_update(_warn_about_pvc),
-    StorageClass: warn_on_create_and_update(_warn_about_storage_class),
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
+    CSIDriver: build_warning_checks(_warn_about_csi_driver, _warn_about_csi_driver_update),
+    CSIStorageCapacity: build_create_and_update_warnings(_warn_about_storage_capacity),
+    PersistentVolume: build_create_and_update_warnings(_warn_about_persistent_volume),
+    PersistentVolumeClaim: build_create_and_update_warnings(_warn_about_pvc),
+    StorageClass: build_create_and_update_warnings(_warn_about_storage_class),
 }

@@ -10,7 +10,7 @@ from kube.api.types.batch_v1 import CronJob, Job, JobSpec
 from kube.api.types.core_v1 import PodTemplate, ReplicationController
 from kube.api.validation_base.field import Field
 from kube.api.warnings.common import warn_about_storage_size
-from kube.api.warnings.kinds import Check, Warnings, build_warnings
+from kube.api.warnings.kinds import Check, KindWarningChecks, build_warning_checks
 from kube.api.warnings.pod_spec import warn_about_template
 from kube.apimachinery import names
 
@@ -18,13 +18,14 @@ _MANY_COMPLETIONS: Final = 100_000
 _HIGH_PARALLELISM: Final = 10_000
 
 
-def _workload_warnings(check: Check, *, named: bool = False) -> Warnings:
-    """Builds the ``Warnings`` of a workload kind. Set ``named`` if its pods are named after the workload.
+def _build_workload_warning_checks(check: Check, *, named: bool = False) -> KindWarningChecks:
+    """Builds the ``KindWarningChecks`` of a workload kind. Set ``named`` if its pods are named after the
+    workload.
 
     ``check`` is skipped for updates that do not change the spec, such as label changes.
     """
 
-    def check_create(obj: Any, field: Field) -> None:
+    def warn_on_create(obj: Any, field: Field) -> None:
         complaints = names.check_dns1123_label(obj.metadata.name) if named else ()
         if complaints:
             text = "this is used in Pod names and hostnames, which can result in surprising behavior"
@@ -32,13 +33,13 @@ def _workload_warnings(check: Check, *, named: bool = False) -> Warnings:
             field.child("metadata", "name").warn(detail)
         check(obj, field)
 
-    def check_update(new: Any, old: Any, field: Field) -> None:
+    def warn_on_update(new: Any, old: Any, field: Field) -> None:
         if new.metadata.generation != old.metadata.generation:
             check(new, field)
         if isinstance(new, CronJob) and "TZ" in new.spec.schedule:
             field.warn(_ZONE_IN_SCHEDULE, with_path=False)
 
-    return build_warnings(check_create, check_update)
+    return build_warning_checks(warn_on_create, warn_on_update)
 
 
 _ZONE_IN_SCHEDULE: Final = (
@@ -87,13 +88,13 @@ def _warn_about_pod_template(obj: PodTemplate, field: Field) -> None:
     warn_about_template(obj.template, field.child("template"))
 
 
-WARNINGS: Final[Mapping[type, Warnings]] = {
-    CronJob: _workload_warnings(_warn_about_cron_job, named=True),
-    apps_v1.DaemonSet: _workload_warnings(_warn_about_workload_template),
-    apps_v1.Deployment: _workload_warnings(_warn_about_workload_template, named=True),
-    Job: _workload_warnings(_warn_about_job, named=True),
-    PodTemplate: _workload_warnings(_warn_about_pod_template),
-    apps_v1.ReplicaSet: _workload_warnings(_warn_about_workload_template, named=True),
-    ReplicationController: _workload_warnings(_warn_about_workload_template, named=True),
-    apps_v1.StatefulSet: _workload_warnings(_warn_about_stateful_set),
+WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
+    CronJob: _build_workload_warning_checks(_warn_about_cron_job, named=True),
+    apps_v1.DaemonSet: _build_workload_warning_checks(_warn_about_workload_template),
+    apps_v1.Deployment: _build_workload_warning_checks(_warn_about_workload_template, named=True),
+    Job: _build_workload_warning_checks(_warn_about_job, named=True),
+    PodTemplate: _build_workload_warning_checks(_warn_about_pod_template),
+    apps_v1.ReplicaSet: _build_workload_warning_checks(_warn_about_workload_template, named=True),
+    ReplicationController: _build_workload_warning_checks(_warn_about_workload_template, named=True),
+    apps_v1.StatefulSet: _build_workload_warning_checks(_warn_about_stateful_set),
 }

@@ -17,7 +17,7 @@ import msgspec
 
 from kube.apimachinery.errors import ApiError, bad_request, request_entity_too_large
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonSyntaxError, require_float64_range
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 MAX_BYTES: Final = 3 * 1024 * 1024
 """The maximum body size, as in Kubernetes."""
@@ -102,12 +102,12 @@ class _MetadataEnvelope(msgspec.Struct):
     metadata: msgspec.Raw = msgspec.Raw()
 
 
-class _Metadata(msgspec.Struct, rename="camel"):
+class _ManagedFieldsOnlyMetadata(msgspec.Struct, rename="camel"):
     managed_fields: msgspec.Raw = msgspec.Raw()
 
 
 _OBJECT: Final = msgspec.json.Decoder(_MetadataEnvelope)
-_METADATA: Final = msgspec.json.Decoder(_Metadata)
+_METADATA: Final = msgspec.json.Decoder(_ManagedFieldsOnlyMetadata)
 
 
 def _extract_raw_metadata(data: bytes) -> tuple[bytes, bytes]:
@@ -132,7 +132,7 @@ class _JsonElementCounts(NamedTuple):
         )
 
     @property
-    def distinct_names(self) -> int:
+    def distinct_field_name_count(self) -> int:
         """The number of distinct field names. ``name`` and ``f:name`` count as one, because an embedded
         object repeats its field names in its managed fields.
         """
@@ -143,7 +143,7 @@ class _JsonElementCounts(NamedTuple):
 def _enforce_count_limits(data: bytes, stored: bytes, max_objects: int) -> None:
     if len(data) > MAX_BYTES:
         raise request_entity_too_large(f"limit is {MAX_BYTES}")
-    spend(len(data))
+    charge_loop_work_budget(len(data))
     if (
         data.count(b":") <= MAX_NAMES
         and data.count(b"{") <= max_objects
@@ -160,7 +160,7 @@ def _enforce_count_limits(data: bytes, stored: bytes, max_objects: int) -> None:
             raise too_many_values_error()
         if new.objects > max(objects, old.objects):
             raise request_entity_too_large(f"limit is {objects} JSON objects")
-        if new.distinct_names > max(names, old.distinct_names):
+        if new.distinct_field_name_count > max(names, old.distinct_field_name_count):
             raise _too_many_names_error(names)
 
 
@@ -230,7 +230,7 @@ def _reject_overflowing_integers(data: bytes, stored: bytes) -> None:
 
 
 def _strip_strings(data: bytes) -> bytes:
-    spend(len(data))
+    charge_loop_work_budget(len(data))
     return b"".join(_strip_escapes(data).split(b'"')[::2])
 
 

@@ -11,14 +11,14 @@ from typing import Any, Final
 
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.shapes import shape_for_type
-from kube.apimachinery.json.text import Pairs, json_type_name
+from kube.apimachinery.json.text import JsonObjectPairs, json_type_name
 from kube.apimachinery.json.walk import BadValueError, DecodeContext
 
 
 def normalize_body(kind: type, data: bytes, walk: DecodeContext) -> Any:
     """Parses the body into a tree that msgspec accepts for ``kind``. Raises JsonSyntaxError or BadValueError."""
     tree = jsontext.parse_exact(data)
-    return shape_for_type(kind).normalize(Pairs() if tree is None else tree, walk)
+    return shape_for_type(kind).normalize(JsonObjectPairs() if tree is None else tree, walk)
 
 
 def find_duplicate_fields(data: bytes) -> tuple[str, ...]:
@@ -32,7 +32,7 @@ def _report_duplicate_keys(value: Any, walk: DecodeContext) -> None:
     """Reports the duplicate keys in a value, recursively. Each nesting level uses only one stack frame, so
     that the deepest allowed body does not overflow the stack.
     """
-    is_object = isinstance(value, Pairs)
+    is_object = isinstance(value, JsonObjectPairs)
     members: Iterable[tuple[Any, Any]] = value if is_object else enumerate(value)
     seen: set[str] = set()
     for step, each in members:
@@ -49,7 +49,7 @@ def _report_duplicate_keys(value: Any, walk: DecodeContext) -> None:
 def peek_type_meta(data: bytes) -> tuple[str, str]:
     """Returns the apiVersion and kind of a body. Raises JsonSyntaxError or BadValueError."""
     tree = jsontext.parse_exact(data)
-    if not isinstance(tree, Pairs):
+    if not isinstance(tree, JsonObjectPairs):
         raise DecodeContext().type_mismatch_error(tree, _GO_TYPE_META)
     return _get_optional_string(dict(tree), "apiVersion"), _get_optional_string(dict(tree), "kind")
 

@@ -1,4 +1,4 @@
-"""``Shape`` subclasses for scalars (strings, numbers and times) and for free-form values. See `shapes`."""
+"""``GoDecodeShape`` subclasses for scalars (strings, numbers and times) and for free-form values. See `shapes`."""
 
 from __future__ import annotations
 
@@ -14,15 +14,15 @@ from kube.apimachinery.json.text import (
     reject_overflowing_numbers,
     to_plain_tree,
 )
-from kube.apimachinery.json.walk import BadValueError, DecodeContext, Shape, to_int64_or_float
+from kube.apimachinery.json.walk import BadValueError, DecodeContext, GoDecodeShape, to_int64_or_float
 from kube.apimachinery.quantity import Quantity
-from kube.apimachinery.time import is_zero
+from kube.apimachinery.time import is_zero_time
 
 KEPT_ZERO: Final = ""
 """A placeholder in normalized trees for a zero time that must be preserved."""
 
 
-class AnyShape(Shape):
+class AnyShape(GoDecodeShape):
     """The shape of free-form types such as RawExtension and JSON, which accept any value."""
 
     def normalize(self, value: Any, walk: DecodeContext) -> Any:
@@ -31,7 +31,7 @@ class AnyShape(Shape):
         return to_plain_tree(value, verbatim=True)
 
 
-class StringShape(Shape):
+class StringShape(GoDecodeShape):
     go = "string"
 
     def zero_value(self) -> Any:
@@ -43,7 +43,7 @@ class StringShape(Shape):
         raise walk.type_mismatch_error(value, self.go)
 
 
-class BoolShape(Shape):
+class BoolShape(GoDecodeShape):
     go = "bool"
 
     def zero_value(self) -> Any:
@@ -55,7 +55,7 @@ class BoolShape(Shape):
         raise walk.type_mismatch_error(value, self.go)
 
 
-class IntShape(Shape):
+class IntShape(GoDecodeShape):
     def __init__(self, bits: int) -> None:
         self.go = f"int{bits}"
         self._limit = 1 << (bits - 1)
@@ -81,7 +81,7 @@ class IntShape(Shape):
         return kind == "number"
 
 
-class FloatShape(Shape):
+class FloatShape(GoDecodeShape):
     go = "float64"
 
     def zero_value(self) -> Any:
@@ -93,7 +93,7 @@ class FloatShape(Shape):
         raise walk.type_mismatch_error(value, self.go)
 
 
-class BytesShape(Shape):
+class BytesShape(GoDecodeShape):
     go = "[]uint8"
 
     def zero_value(self) -> Any:
@@ -126,7 +126,7 @@ def _base64_error_offset(text: str) -> int:
     return end + len(padding) if padding in ("=", "==") else end + 1
 
 
-class QuantityShape(Shape):
+class QuantityShape(GoDecodeShape):
     go = "resource.Quantity"
 
     def zero_value(self) -> Any:
@@ -137,7 +137,7 @@ class QuantityShape(Shape):
         return _parse_scalar(Quantity, value if isinstance(value, str | int | float) else "{}")
 
 
-class TimeShape(Shape):
+class TimeShape(GoDecodeShape):
     """The shape of Time, MicroTime and Duration values."""
 
     def __init__(self, kind: type[str], *, keeps_zero: bool = False) -> None:
@@ -148,7 +148,7 @@ class TimeShape(Shape):
     def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if isinstance(value, str):
             moment = _parse_scalar(self._kind, value)
-            return moment if not is_zero(moment) else KEPT_ZERO if self._keeps_zero else None
+            return moment if not is_zero_time(moment) else KEPT_ZERO if self._keeps_zero else None
         raise walk.type_mismatch_error(value, "string")
 
     def with_zero_preserved(self) -> TimeShape:
@@ -162,7 +162,7 @@ def _parse_scalar(kind: type[str], value: Any) -> str:
         raise BadValueError(str(error)) from None
 
 
-class IntOrStringShape(Shape):
+class IntOrStringShape(GoDecodeShape):
     go = "intstr.IntOrString"
 
     def zero_value(self) -> Any:

@@ -1,8 +1,8 @@
 """Describes API types as Go's JSON decoder sees them, for bodies that msgspec rejects.
 
-``Shape.normalize`` converts a tree from ``jsontext.parse_exact`` into one that msgspec accepts. It drops and
-reports unknown fields, and replaces nulls with Go's zero values. Valid bodies skip this code, so speed is not
-a concern.
+``GoDecodeShape.normalize`` converts a tree from ``jsontext.parse_exact`` into one that msgspec accepts. It
+drops and reports unknown fields, and replaces nulls with Go's zero values. Valid bodies skip this code, so
+speed is not a concern.
 
 Sources of the behaviour and the messages: Go's encoding/json, sigs.k8s.io/json (strict decoding).
 """
@@ -17,20 +17,20 @@ from typing import Annotated, Any, Final, Union, get_args, get_origin
 import msgspec
 
 from kube.apimachinery.json import scalar_shapes
-from kube.apimachinery.json.text import Pairs, json_type_name
-from kube.apimachinery.json.walk import DecodeContext, Shape
+from kube.apimachinery.json.text import JsonObjectPairs, json_type_name
+from kube.apimachinery.json.walk import DecodeContext, GoDecodeShape
 from kube.apimachinery.meta.struct import IntOrString
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import Duration, MicroTime, Time
 
 
-class UnionShape(Shape):
+class UnionShape(GoDecodeShape):
     """The shape of a union. The value's JSON type selects the member.
 
     In Go such types have custom decoders, which do not report unknown or duplicate fields.
     """
 
-    def __init__(self, members: tuple[Shape, ...]) -> None:
+    def __init__(self, members: tuple[GoDecodeShape, ...]) -> None:
         self._members = members
         self.go = members[0].go
 
@@ -43,8 +43,8 @@ class UnionShape(Shape):
         return cleaned
 
 
-class ListShape(Shape):
-    def __init__(self, item: Shape) -> None:
+class ListShape(GoDecodeShape):
+    def __init__(self, item: GoDecodeShape) -> None:
         self._item = item
         self.go = f"[]{item.go}"
 
@@ -52,7 +52,7 @@ class ListShape(Shape):
         return []
 
     def normalize(self, value: Any, walk: DecodeContext) -> Any:
-        if not isinstance(value, list) or isinstance(value, Pairs):
+        if not isinstance(value, list) or isinstance(value, JsonObjectPairs):
             raise walk.type_mismatch_error(value, self.go)
         item = self._item
         return [
@@ -64,8 +64,8 @@ class ListShape(Shape):
         return kind == "array"
 
 
-class MapShape(Shape):
-    def __init__(self, item: Shape) -> None:
+class MapShape(GoDecodeShape):
+    def __init__(self, item: GoDecodeShape) -> None:
         self._item = item
         self.go = f"map[string]{item.go}"
 
@@ -73,7 +73,7 @@ class MapShape(Shape):
         return {}
 
     def normalize(self, value: Any, walk: DecodeContext) -> Any:
-        if not isinstance(value, Pairs):
+        if not isinstance(value, JsonObjectPairs):
             raise walk.type_mismatch_error(value, self.go)
         item = self._item
         cleaned: dict[str, Any] = {}
@@ -87,17 +87,17 @@ class MapShape(Shape):
         return kind == "object"
 
 
-class StructShape(Shape):
+class StructShape(GoDecodeShape):
     """The shape of a Struct. Its fields are resolved on first use, because types can refer to each other."""
 
     def __init__(self, kind: type[msgspec.Struct]) -> None:
         self._struct = kind
-        self._fields: dict[str, Shape] | None = None
+        self._fields: dict[str, GoDecodeShape] | None = None
         version = kind.__module__.rpartition(".")[2].rpartition("_")[2]
         self.go = f"{version}.{kind.__name__}"
 
     @property
-    def fields(self) -> dict[str, Shape]:
+    def fields(self) -> dict[str, GoDecodeShape]:
         if self._fields is None:
             self._fields = {
                 field.encode_name: _shape_of_field(self._struct, field)
@@ -109,7 +109,7 @@ class StructShape(Shape):
         return {}
 
     def normalize(self, value: Any, walk: DecodeContext) -> Any:
-        if not isinstance(value, Pairs):
+        if not isinstance(value, JsonObjectPairs):
             raise walk.type_mismatch_error(value, self.go)
         fields = self.fields
         cleaned: dict[str, Any] = {}
@@ -130,7 +130,7 @@ class StructShape(Shape):
 
 
 _INT32: Final = scalar_shapes.IntShape(32)
-_SCALARS: Final[dict[Any, Shape]] = {
+_SCALARS: Final[dict[Any, GoDecodeShape]] = {
     str: scalar_shapes.StringShape(),
     bool: scalar_shapes.BoolShape(),
     int: scalar_shapes.IntShape(64),
@@ -147,7 +147,7 @@ _SCALARS: Final[dict[Any, Shape]] = {
 
 
 @cache
-def shape_for_type(annotation: Any) -> Shape:
+def shape_for_type(annotation: Any) -> GoDecodeShape:
     if (scalar := _SCALARS.get(annotation)) is not None:
         return scalar
     if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
@@ -164,7 +164,7 @@ def shape_for_type(annotation: Any) -> Shape:
     raise TypeError(f"no JSON shape for {annotation!r}")
 
 
-def _shape_of_field(struct: type[msgspec.Struct], field: msgspec.structs.FieldInfo) -> Shape:
+def _shape_of_field(struct: type[msgspec.Struct], field: msgspec.structs.FieldInfo) -> GoDecodeShape:
     shape = shape_for_type(field.type)
     if isinstance(shape, scalar_shapes.TimeShape) and field.name != "creation_timestamp":
         is_pointer = field.default is None
@@ -179,12 +179,12 @@ distinguishes a zero time from an absent time.
 """
 
 
-def _int_shape(annotation: Any) -> Shape:
+def _int_shape(annotation: Any) -> GoDecodeShape:
     bounds = [meta.le for meta in annotation.__metadata__ if isinstance(meta, msgspec.Meta)]
     return _INT32 if bounds == [2**31 - 1] else _SCALARS[int]
 
 
-def _union_shape(members: tuple[Any, ...]) -> Shape:
+def _union_shape(members: tuple[Any, ...]) -> GoDecodeShape:
     if len(members) == 1:
         return shape_for_type(members[0])
     if members == get_args(IntOrString):

@@ -22,7 +22,7 @@ class JsonSyntaxError(ValueError):
     """Raised for invalid JSON. The message matches that of Go's decoder."""
 
 
-class Pairs(list[tuple[str, Any]]):
+class JsonObjectPairs(list[tuple[str, Any]]):
     """A JSON object from the exact parser: a list of (key, value) pairs that may contain duplicate keys."""
 
     __slots__ = ()
@@ -65,7 +65,7 @@ _ENCODE: Final = msgspec.json.Encoder().encode
 MAX_DEPTH_EXCEEDED: Final = "exceeded max depth"
 
 
-def parse(data: bytes, *, verbatim: bool = False, in_range: bool = False) -> JsonTree:
+def parse_json(data: bytes, *, verbatim: bool = False, in_range: bool = False) -> JsonTree:
     """Parses JSON into a tree. If a key is duplicated, the last value wins. Raises JsonSyntaxError.
 
     With ``verbatim``, numbers with a fraction or an exponent become ``Number`` and keep their spelling. With
@@ -90,7 +90,7 @@ def to_single_line(data: bytes) -> bytes:
 
 
 def parse_exact(data: bytes) -> JsonTree:
-    """Parses JSON using ``Pairs`` for objects and ``Number`` for non-integers. Raises JsonSyntaxError."""
+    """Parses JSON using ``JsonObjectPairs`` for objects and ``Number`` for non-integers. Raises JsonSyntaxError."""
     text = data.decode("utf-8", "replace")
     try:
         tree = _EXACT.decode(text)
@@ -106,7 +106,7 @@ def parse_exact(data: bytes) -> JsonTree:
 
 def to_plain_tree(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
     """Converts a tree from ``parse_exact`` to plain dicts and numbers. ``verbatim`` keeps ``Number`` values."""
-    if isinstance(tree, Pairs):
+    if isinstance(tree, JsonObjectPairs):
         return {key: to_plain_tree(value, verbatim=verbatim) for key, value in tree}
     if isinstance(tree, list):
         return [to_plain_tree(value, verbatim=verbatim) for value in tree]
@@ -135,7 +135,7 @@ def json_type_name(value: Any) -> str:
             return "bool"
         case None:
             return "null"
-        case Pairs():
+        case JsonObjectPairs():
             return "object"
         case list():
             return "array"
@@ -169,7 +169,7 @@ def may_have_duplicate_keys(data: bytes) -> bool:
         return True
 
 
-def _reject_constant(name: str) -> Any:
+def _reject_nan_and_infinity(name: str) -> Any:
     if name.startswith("-"):
         raise JsonSyntaxError("invalid character 'I' in numeric literal")
     raise JsonSyntaxError(f"invalid character '{name[0]}' looking for beginning of value")
@@ -179,11 +179,11 @@ def _parse_int(text: str) -> int | Number:
     return int(text) if len(text) < 40 else _to_raw_number(text)
 
 
-def _object_pairs_hook(items: list[tuple[str, Any]]) -> Pairs:
-    """Wraps ``Pairs`` in a Python function. Running Python code lets other threads take the GIL while a long
-    document is parsed.
+def _object_pairs_hook(items: list[tuple[str, Any]]) -> JsonObjectPairs:
+    """Wraps ``JsonObjectPairs`` in a Python function. Running Python code lets other threads take the GIL
+    while a long document is parsed.
     """
-    return Pairs(items)
+    return JsonObjectPairs(items)
 
 
 class _ExactDecoder(json.JSONDecoder):
@@ -192,7 +192,7 @@ class _ExactDecoder(json.JSONDecoder):
             object_pairs_hook=_object_pairs_hook,
             parse_float=_to_raw_number,
             parse_int=_parse_int,
-            parse_constant=_reject_constant,
+            parse_constant=_reject_nan_and_infinity,
         )
 
 

@@ -8,16 +8,16 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.elements import (
     ABSENT,
     COST_PER_ITEM,
+    classify_as_map_list_or_scalar,
     list_item_path_element,
-    resolve_value_form,
     values_equal,
 )
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path
-from kube.apimachinery.managedfields.schema import DEDUCED, List, Map, Node
-from kube.base.cost import spend
+from kube.apimachinery.managedfields.schema import DEDUCED, ListSchema, MapSchema, SchemaNode
+from kube.base.cost import charge_loop_work_budget
 
 
-class Comparison(msgspec.Struct, frozen=True):
+class FieldSetComparison(msgspec.Struct, frozen=True):
     """The fields that were added, modified and removed between two objects."""
 
     added: FieldSet
@@ -25,11 +25,13 @@ class Comparison(msgspec.Struct, frozen=True):
     removed: FieldSet
 
 
-def compare(node: Node, old: JsonTree, new: JsonTree) -> Comparison:
+def compare_objects(node: SchemaNode, old: JsonTree, new: JsonTree) -> FieldSetComparison:
     """Compares two valid trees of a type. Raises ElementError."""
     walk = _CompareWalker()
     walk.visit(node, old, new, ())
-    return Comparison(_to_field_set(walk.added), _to_field_set(walk.modified), _to_field_set(walk.removed))
+    return FieldSetComparison(
+        _to_field_set(walk.added), _to_field_set(walk.modified), _to_field_set(walk.removed)
+    )
 
 
 def _to_field_set(paths: list[Path]) -> FieldSet:
@@ -45,18 +47,23 @@ class _CompareWalker:
         self.modified: list[Path] = []
         self.removed: list[Path] = []
 
-    def visit(self, node: Node, old: JsonTree, new: JsonTree, path: Path) -> None:
+    def visit(self, node: SchemaNode, old: JsonTree, new: JsonTree, path: Path) -> None:
         if old is ABSENT:
             _collect_all_paths(node, new, path, self.added)
         elif new is ABSENT:
             _collect_all_paths(node, old, path, self.removed)
         elif not values_equal(old, new):
-            before, after = resolve_value_form(node, old), resolve_value_form(node, new)
+            before, after = (
+                classify_as_map_list_or_scalar(node, old),
+                classify_as_map_list_or_scalar(node, new),
+            )
             if before != after:
-                self._visit_unequal(node, before, old, new, path)
-            self._visit_unequal(node, after, old, new, path)
+                self._compare_unequal_values(node, before, old, new, path)
+            self._compare_unequal_values(node, after, old, new, path)
 
-    def _visit_unequal(self, node: Node, form: str, old: JsonTree, new: JsonTree, path: Path) -> None:
+    def _compare_unequal_values(
+        self, node: SchemaNode, form: str, old: JsonTree, new: JsonTree, path: Path
+    ) -> None:
         """Compares two unequal values. ``form`` says whether to treat them as maps, lists or scalars. A value
         that does not have this form counts as empty.
         """
@@ -76,8 +83,10 @@ class _CompareWalker:
                 return
         self.modified.append(path)
 
-    def _visit_map(self, kind: Map, old: dict[str, JsonTree], new: dict[str, JsonTree], path: Path) -> None:
-        spend(COST_PER_ITEM * (len(old) + len(new)))
+    def _visit_map(
+        self, kind: MapSchema, old: dict[str, JsonTree], new: dict[str, JsonTree], path: Path
+    ) -> None:
+        charge_loop_work_budget(COST_PER_ITEM * (len(old) + len(new)))
         fields, other = kind.fields, kind.element or DEDUCED
         for key, value in new.items():
             held = old.get(key, ABSENT)
@@ -87,7 +96,7 @@ class _CompareWalker:
             if key not in new:
                 _collect_all_paths(fields.get(key) or other, value, (*path, f"f:{key}"), self.removed)
 
-    def _visit_list(self, kind: List, old: list[JsonTree], new: list[JsonTree], path: Path) -> None:
+    def _visit_list(self, kind: ListSchema, old: list[JsonTree], new: list[JsonTree], path: Path) -> None:
         """List items with duplicate keys are compared together, as a single value."""
         before, after = _group_by_path_element(kind, old), _group_by_path_element(kind, new)
         for element in {**before, **after}:
@@ -108,21 +117,21 @@ class _CompareWalker:
                 self.added.append(at)
 
 
-def _group_by_path_element(kind: List, items: list[JsonTree]) -> dict[str, list[JsonTree]]:
-    spend(COST_PER_ITEM * len(items))
+def _group_by_path_element(kind: ListSchema, items: list[JsonTree]) -> dict[str, list[JsonTree]]:
+    charge_loop_work_budget(COST_PER_ITEM * len(items))
     found: dict[str, list[JsonTree]] = {}
     for item in items:
         found.setdefault(list_item_path_element(kind, item), []).append(item)
     return found
 
 
-def _collect_all_paths(node: Node, value: JsonTree, path: Path, found: list[Path]) -> None:
+def _collect_all_paths(node: SchemaNode, value: JsonTree, path: Path, found: list[Path]) -> None:
     """Appends the path of a field, and the paths of everything below it, to ``found``."""
     if value:
         if isinstance(value, dict):
             kind = node.map
             if kind is not None and not kind.atomic:
-                spend(COST_PER_ITEM * len(value) + len(path))
+                charge_loop_work_budget(COST_PER_ITEM * len(value) + len(path))
                 fields, other = kind.fields, kind.element or DEDUCED
                 for key, below in value.items():
                     at = (*path, f"f:{key}")
@@ -142,18 +151,18 @@ def _collect_all_paths(node: Node, value: JsonTree, path: Path, found: list[Path
     found.append(path)
 
 
-def field_set(node: Node, tree: JsonTree) -> FieldSet:
+def applied_field_set(node: SchemaNode, tree: JsonTree) -> FieldSet:
     """Returns the fields that an applied configuration sets: its leaves, map keys and list items.
 
     Raises ElementError.
     """
     found: list[Path] = []
-    _collect_applied_paths(node, tree, (), found)
+    _collect_applied_field_paths(node, tree, (), found)
     return _to_field_set(found)
 
 
-def _collect_applied_paths(node: Node, value: JsonTree, path: Path, found: list[Path]) -> None:
-    form = resolve_value_form(node, value)
+def _collect_applied_field_paths(node: SchemaNode, value: JsonTree, path: Path, found: list[Path]) -> None:
+    form = classify_as_map_list_or_scalar(node, value)
     if form == "map" and node.map is not None:
         if node.map.atomic:
             found.append(path)
@@ -166,20 +175,22 @@ def _collect_applied_paths(node: Node, value: JsonTree, path: Path, found: list[
             for element, group in _group_by_path_element(node.list, value).items():
                 at = (*path, element)
                 if len(group) == 1:
-                    _collect_applied_paths(node.list.element, group[0], at, found)
+                    _collect_applied_field_paths(node.list.element, group[0], at, found)
                 found.append(at)
     else:
         found.append(path)
 
 
-def _collect_applied_map_paths(kind: Map, value: dict[str, JsonTree], path: Path, found: list[Path]) -> None:
+def _collect_applied_map_paths(
+    kind: MapSchema, value: dict[str, JsonTree], path: Path, found: list[Path]
+) -> None:
     """Collects the owned paths of a map: every undeclared key, and every declared field that is a leaf."""
-    spend(COST_PER_ITEM * len(value))
+    charge_loop_work_budget(COST_PER_ITEM * len(value))
     fields, other = kind.fields, kind.element or DEDUCED
     for key, below in value.items():
         at = (*path, f"f:{key}")
         if below.__class__ is list or (below and below.__class__ is dict):
-            _collect_applied_paths(fields.get(key) or other, below, at, found)
+            _collect_applied_field_paths(fields.get(key) or other, below, at, found)
             if key not in fields:
                 found.append(at)
         else:

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.managedfields.fieldsets import format_path, path_sort_key
-from kube.apimachinery.managedfields.updater import Conflict, Manager
+from kube.apimachinery.managedfields.updater import Conflict, FieldManagerIdentity
 from kube.apimachinery.meta.v1 import StatusCause, StatusDetails
 from kube.base.cost import sort_in_chunks
 
@@ -31,7 +31,7 @@ def _format_conflicts(conflicts: Sequence[Conflict]) -> str:
         only = conflicts[0]
         return f"Apply failed with 1 conflict: conflict with {_format_manager(only.manager)}: {format_path(only.path)}"
     lines = [f"Apply failed with {len(conflicts)} conflicts: "]
-    last: Manager | None = None
+    last: FieldManagerIdentity | None = None
     for each in conflicts:
         if each.manager != last:
             lines.append(f"conflicts with {_format_manager(each.manager)}:")
@@ -40,7 +40,7 @@ def _format_conflicts(conflicts: Sequence[Conflict]) -> str:
     return lines[0] + "\n".join(lines[1:])
 
 
-def _manager_sort_key(manager: Manager) -> tuple[str, str, str, bool, str]:
+def _manager_sort_key(manager: FieldManagerIdentity) -> tuple[str, str, str, bool, str]:
     """Sorts managers as upstream does, by their JSON encoding. A manager of a subresource therefore comes
     before a manager of the object itself.
     """
@@ -48,7 +48,7 @@ def _manager_sort_key(manager: Manager) -> tuple[str, str, str, bool, str]:
     return manager.name, manager.operation, manager.api_version, not subresource, subresource
 
 
-def _format_manager(manager: Manager) -> str:
+def _format_manager(manager: FieldManagerIdentity) -> str:
     text = quote(manager.name)
     if manager.subresource:
         text += f" with subresource {quote(manager.subresource)}"

@@ -5,20 +5,20 @@ from __future__ import annotations
 from typing import Any, Final
 
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.managedfields.fieldsets import key_element, value_element
-from kube.apimachinery.managedfields.schema import List, Node
-from kube.apimachinery.patch.json_patch import equal
+from kube.apimachinery.managedfields.fieldsets import encode_list_key_path_element, path_element_for_set_value
+from kube.apimachinery.managedfields.schema import ListSchema, SchemaNode
+from kube.apimachinery.patch.json_patch import json_values_equal
 from kube.apimachinery.serializer import encode
 
 COST_PER_ITEM: Final = 10
 """The cost of visiting one map entry or list item, as passed to ``spend``."""
 
 
-class Absent:
+class AbsentSentinel:
     """The type of ABSENT."""
 
 
-ABSENT: Final = Absent()
+ABSENT: Final = AbsentSentinel()
 """A sentinel for a missing value, as opposed to null."""
 
 
@@ -26,7 +26,7 @@ class ElementError(ValueError):
     """Raised for an item that is not valid in an associative list."""
 
 
-def list_item_path_element(kind: List, item: JsonTree) -> str:
+def list_item_path_element(kind: ListSchema, item: JsonTree) -> str:
     """Returns the path element that identifies an item of an associative list. Raises ElementError."""
     if kind.relation == "set":
         return _set_item_path_element(item)
@@ -44,7 +44,7 @@ def list_item_path_element(kind: List, item: JsonTree) -> str:
             f"associative list with keys has an element that omits all key fields [{names}]"
             " (and doesn't have default values for any key fields)"
         )
-    return key_element(values)
+    return encode_list_key_path_element(values)
 
 
 def _set_item_path_element(item: JsonTree) -> str:
@@ -54,7 +54,7 @@ def _set_item_path_element(item: JsonTree) -> str:
         raise ElementError("not supported: associative list with lists as elements")
     if item is None:
         raise ElementError("associative list without keys has an element that's an explicit null")
-    return value_element(item)
+    return path_element_for_set_value(item)
 
 
 def values_equal(left: JsonTree, right: JsonTree) -> bool:
@@ -65,10 +65,10 @@ def values_equal(left: JsonTree, right: JsonTree) -> bool:
         return False
     if type(left) is type(right) and not isinstance(left, dict | list):
         return True
-    return encode(left) == encode(right) or equal(left, right)
+    return encode(left) == encode(right) or json_values_equal(left, right)
 
 
-def resolve_value_form(node: Node, value: JsonTree) -> str:
+def classify_as_map_list_or_scalar(node: SchemaNode, value: JsonTree) -> str:
     """Returns "map", "list" or "scalar". For null or a value of the wrong type, returns the first form that
     the schema allows.
     """

@@ -16,7 +16,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonTree
 from kube.apimachinery.serializer import encode
 from kube.base.cache import memoize
-from kube.base.cost import sort_in_chunks, spend
+from kube.base.cost import charge_loop_work_budget, sort_in_chunks
 
 Path = tuple[str, ...]
 FieldSet = frozenset[Path]
@@ -29,18 +29,18 @@ _SET_BYTES: Final = 8
 """The approximate memory that a decoded set uses per byte of its ``fieldsV1``."""
 
 
-def key_element(values: dict[str, Any]) -> str:
+def encode_list_key_path_element(values: dict[str, Any]) -> str:
     """Returns the path element for a list item with this key. ``values`` must be sorted by field name."""
     return f"k:{encode(values).decode()}"
 
 
-def value_element(value: Any) -> str:
+def path_element_for_set_value(value: Any) -> str:
     """Returns the path element for an item of a set."""
     return f"v:{encode(value).decode()}"
 
 
 @memoize(_CACHE_SIZE)
-def _cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the cache key
+def _get_field_set_cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the cache key
     """Returns the list that caches the decoded form of this ``fieldsV1``. The list is empty until the caller
     appends the field set.
     """
@@ -49,8 +49,8 @@ def _cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the cache key
 
 @memoize(_CACHE_SIZE, 8 << 20, lambda text: _SET_BYTES * len(text))
 def encode_fields_v1(fields: FieldSet) -> msgspec.Raw:
-    data = _ENCODE(_sort_tree(_to_nested_dicts(fields)))
-    if not (known := _cache_slot(data)):
+    data = _ENCODE(_sort_fields_tree(_to_nested_dicts(fields)))
+    if not (known := _get_field_set_cache_slot(data)):
         known.append(fields)
     return msgspec.Raw(data)
 
@@ -78,12 +78,12 @@ _LEAF: Final[dict[str, Any]] = {}
 """The shared value for members without children."""
 
 
-def _sort_tree(tree: dict[str, Any]) -> dict[str, Any]:
+def _sort_fields_tree(tree: dict[str, Any]) -> dict[str, Any]:
     """Returns the tree with its keys sorted in upstream's order."""
     keys = sort_in_chunks(tuple(tree))
     if keys and not keys[-1].startswith("f"):  # `f:` keys alone are already in order
         keys = sort_in_chunks(keys, _element_sort_key)
-    return {key: _sort_tree(below) if (below := tree[key]) else _LEAF for key in keys}
+    return {key: _sort_fields_tree(below) if (below := tree[key]) else _LEAF for key in keys}
 
 
 def _element_sort_key(element: str) -> tuple[Any, ...]:
@@ -117,38 +117,38 @@ def _value_sort_key(value: Any) -> tuple[int, Any]:
 
 def decode_fields_v1(data: bytes) -> FieldSet:
     """Decodes a ``fieldsV1``, skipping elements with an unknown prefix. Raises ValueError."""
-    known = _cache_slot(data)
+    known = _get_field_set_cache_slot(data)
     if known:
         return known[0]
-    spend(5 * len(data))
+    charge_loop_work_budget(5 * len(data))
     found: list[Path] = []
     try:
         tree = msgspec.json.decode(data)
         if tree is not None:
-            _collect_paths(tree, (), found)
+            _collect_field_paths(tree, (), found)
     except RecursionError:
         raise ValueError(MAX_DEPTH_EXCEEDED) from None
     known.append(frozenset(found))
     return known[0]
 
 
-def _collect_paths(tree: JsonTree, path: Path, found: list[Path]) -> None:
+def _collect_field_paths(tree: JsonTree, path: Path, found: list[Path]) -> None:
     if not isinstance(tree, dict):
         raise ValueError(f"expected an object at {format_path(path)}")  # noqa: TRY004  # bad data, not a bug
     for key, below in tree.items():
         if key == _SELF:
             continue
-        element = _canonicalize_element(key)
+        element = _canonicalize_path_element(key)
         if element is None:
             continue
         at = (*path, element)
-        _collect_paths(below, at, found)
+        _collect_field_paths(below, at, found)
         if not below or _SELF in below:
             found.append(at)
 
 
 @memoize(_CACHE_SIZE)
-def _canonicalize_element(element: str) -> str | None:
+def _canonicalize_path_element(element: str) -> str | None:
     """Returns the element in canonical form, or None if its prefix is unknown. Raises ValueError."""
     if len(element) < 2 or element[1] != ":":
         raise ValueError(f"missing colon: {element}")
@@ -159,16 +159,16 @@ def _canonicalize_element(element: str) -> str | None:
         return element
     value = msgspec.json.decode(element[2:])
     if kind == "k":
-        return key_element(dict(sorted(value.items())))
-    return value_element(value) if kind == "v" else f"i:{value}"
+        return encode_list_key_path_element(dict(sorted(value.items())))
+    return path_element_for_set_value(value) if kind == "v" else f"i:{value}"
 
 
 def format_path(path: Path) -> str:
     """Formats a path for messages: ``.spec.containers[name="a"].image``."""
-    return "".join(map(_format_element, path))
+    return "".join(map(_format_path_element, path))
 
 
-def _format_element(element: str) -> str:
+def _format_path_element(element: str) -> str:
     kind, text = element[0], element[2:]
     if kind == "f":
         return f".{text}"

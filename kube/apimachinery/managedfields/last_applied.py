@@ -12,7 +12,7 @@ from kube.apimachinery.gofmt import escape_json_like_go
 from kube.apimachinery.json import text as jsontext
 from kube.apimachinery.json.text import JsonSyntaxError, JsonTree
 from kube.apimachinery.managedfields.fieldsets import FieldSet
-from kube.apimachinery.managedfields.updater import Updater
+from kube.apimachinery.managedfields.updater import ManagedFieldsUpdater
 from kube.apimachinery.serializer import encode
 
 ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
@@ -20,13 +20,15 @@ MAX_ANNOTATIONS: Final = 256 * 1024
 """The maximum total size of an object's annotations, in bytes."""
 
 
-def client_side_applied_fields(updater: Updater, live: JsonTree, api_version: str) -> FieldSet | None:
+def client_side_applied_fields(
+    updater: ManagedFieldsUpdater, live: JsonTree, api_version: str
+) -> FieldSet | None:
     """Returns the fields that are unchanged since the last client-side apply, or None if the annotation is unusable."""
-    text = _annotations(live).get(ANNOTATION)
+    text = _get_annotations_from_tree(live).get(ANNOTATION)
     if not text:
         return None
     try:
-        applied = jsontext.parse(text.encode())
+        applied = jsontext.parse_json(text.encode())
     except JsonSyntaxError:
         return None
     if not isinstance(applied, dict) or applied.get("apiVersion") != api_version:
@@ -36,7 +38,7 @@ def client_side_applied_fields(updater: Updater, live: JsonTree, api_version: st
 
 def with_last_applied(tree: JsonTree, config: JsonTree) -> JsonTree:
     """Returns the object with its last-applied annotation, if it has one, updated to ``config``."""
-    held = _annotations(tree)
+    held = _get_annotations_from_tree(tree)
     if not held.get(ANNOTATION):
         return tree
     metadata = dict(config.get("metadata") or {})
@@ -53,5 +55,5 @@ def with_last_applied(tree: JsonTree, config: JsonTree) -> JsonTree:
     return {**tree, "metadata": {**tree["metadata"], "annotations": annotations}}
 
 
-def _annotations(tree: JsonTree) -> dict[str, str]:
+def _get_annotations_from_tree(tree: JsonTree) -> dict[str, str]:
     return (tree.get("metadata") or {}).get("annotations") or {}

@@ -17,11 +17,11 @@ from kube.apimachinery.managedfields.fieldsets import FieldSet, decode_fields_v1
 from kube.apimachinery.managedfields.last_applied import client_side_applied_fields, with_last_applied
 from kube.apimachinery.managedfields.updater import (
     ConflictsError,
-    Manager,
+    FieldManagerIdentity,
+    ManagedFieldsUpdater,
     OwnedFields,
     Owners,
     Trees,
-    Updater,
 )
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry
 from kube.apimachinery.time import Time
@@ -34,7 +34,7 @@ MAX_UPDATERS: Final = 10
 _ANCIENT: Final = "ancient-changes"
 _BEFORE_FIRST_APPLY: Final = "before-first-apply"
 _KUBECTL: Final = "kubectl"
-_CURRENT: Final = Manager("current-operation", "")
+_CURRENT: Final = FieldManagerIdentity("current-operation", "")
 
 _OWNER: Final = b'"k:{\\"uid\\":\\"'
 _UID_LENGTH: Final = 36
@@ -83,8 +83,8 @@ class ManagedFieldsState:
         Raises ManagedFieldsError.
         """
         self.owners: Owners = {}
-        self.times: dict[Manager, Time | None] = {}
-        self._sources: dict[Manager, tuple[OwnedFields, ManagedFieldsEntry]] = {}
+        self.times: dict[FieldManagerIdentity, Time | None] = {}
+        self._sources: dict[FieldManagerIdentity, tuple[OwnedFields, ManagedFieldsEntry]] = {}
         for index, entry in enumerate(entries):
             manager = _parse_manager(entry, index)
             try:
@@ -107,7 +107,7 @@ class ManagedFieldsState:
         """Returns the encoded entries, reusing the original entries that have not changed."""
         return sort_entries([self._build_entry(*each) for each in self.owners.items()])
 
-    def _build_entry(self, manager: Manager, owned: OwnedFields) -> ManagedFieldsEntry:
+    def _build_entry(self, manager: FieldManagerIdentity, owned: OwnedFields) -> ManagedFieldsEntry:
         time = self.times.get(manager)
         source, entry = self._sources.get(manager, (None, None))
         if entry is not None and source is owned and entry.time == time:
@@ -133,7 +133,7 @@ def _entry_sort_key(entry: ManagedFieldsEntry) -> tuple[str, str, str, str, str]
     return (entry.operation, entry.time or "", entry.manager, entry.api_version, entry.subresource)
 
 
-def _parse_manager(entry: ManagedFieldsEntry, index: int) -> Manager:
+def _parse_manager(entry: ManagedFieldsEntry, index: int) -> FieldManagerIdentity:
     """Validates the entry and returns its manager. Raises ManagedFieldsError."""
     if entry.operation not in (APPLY, UPDATE):
         raise ManagedFieldsError("operation must be `Apply` or `Update`")
@@ -144,13 +144,13 @@ def _parse_manager(entry: ManagedFieldsEntry, index: int) -> Manager:
     if entry.fields_type != "FieldsV1":
         raise ManagedFieldsError(f'invalid fieldsType "{entry.fields_type}" in managed fields entry {index}')
     version = "" if entry.operation == APPLY else entry.api_version
-    return Manager(entry.manager, entry.operation, version, entry.subresource)
+    return FieldManagerIdentity(entry.manager, entry.operation, version, entry.subresource)
 
 
 class FieldManager:
     """Maintains the entries for the writes to one resource or subresource in one API version."""
 
-    def __init__(self, updater: Updater, api_version: str, subresource: str) -> None:
+    def __init__(self, updater: ManagedFieldsUpdater, api_version: str, subresource: str) -> None:
         self._updater = updater
         self._version = api_version
         self._subresource = subresource
@@ -167,7 +167,7 @@ class FieldManager:
         own = (manager or "unknown", UPDATE, self._version, self._subresource)
         found = None
         for entry in entries:
-            fields = _decode_without_owner_uid(bytes(entry.fields_v1))
+            fields = _decode_fields_without_owner_uid(bytes(entry.fields_v1))
             if fields is None:
                 return None
             if entry.api_version != self._version:
@@ -186,7 +186,7 @@ class FieldManager:
         return sort_entries([renewed if entry is found else entry for entry in entries])
 
     def update(self, state: ManagedFieldsState, trees: Trees, manager: str, now: Time) -> ManagedFieldsState:
-        owner = Manager(manager or "unknown", UPDATE, self._version, self._subresource)
+        owner = FieldManagerIdentity(manager or "unknown", UPDATE, self._version, self._subresource)
         owners = self._updater.update(state.owners, trees, _CURRENT)
         current = owners.pop(_CURRENT, None)
         after = state.with_owners(owners)
@@ -218,7 +218,7 @@ class FieldManager:
         if not state.owners:
             state = self.update(state, lambda _: (zero, live), _BEFORE_FIRST_APPLY, now)
         try:
-            return self._apply(state, live, config, manager, now=now, force=force)
+            return self._apply_config_to_owner_state(state, live, config, manager, now=now, force=force)
         except ConflictsError as error:
             conflicts = error.conflicts
         if manager == _KUBECTL:
@@ -226,10 +226,12 @@ class FieldManager:
             if allowed is not None:
                 conflicts = tuple(each for each in conflicts if each.path not in allowed)
                 if not conflicts:
-                    return self._apply(state, live, config, manager, now=now, force=True)
+                    return self._apply_config_to_owner_state(
+                        state, live, config, manager, now=now, force=True
+                    )
         raise apply_conflict_error(conflicts)
 
-    def _apply(
+    def _apply_config_to_owner_state(
         self,
         state: ManagedFieldsState,
         live: JsonTree,
@@ -239,7 +241,7 @@ class FieldManager:
         now: Time,
         force: bool,
     ) -> tuple[JsonTree, ManagedFieldsState]:
-        owner = Manager(manager, APPLY, "", self._subresource)
+        owner = FieldManagerIdentity(manager, APPLY, "", self._subresource)
         merged, owners = self._updater.apply(dict(state.owners), live, config, owner, force=force)
         after = state.with_owners(owners)
         if owner in owners:
@@ -256,7 +258,7 @@ class FieldManager:
         return merged, after
 
 
-def _decode_without_owner_uid(text: bytes) -> FieldSet | None:
+def _decode_fields_without_owner_uid(text: bytes) -> FieldSet | None:
     """Decodes a ``fieldsV1`` with the owner reference's UID removed. Returns None if it is malformed.
 
     Objects that differ only in their owner's UID, such as the Leases of thousands of nodes, then share one
@@ -283,7 +285,7 @@ def _merge_oldest_update_entries(state: ManagedFieldsState) -> None:
     if surplus <= 0:
         return
     updaters.sort(key=lambda manager: (times.get(manager) or "", _manager_identifier(manager)))
-    first: dict[str, Manager] = {}
+    first: dict[str, FieldManagerIdentity] = {}
     for manager in updaters:
         if surplus <= 0:
             break
@@ -292,7 +294,7 @@ def _merge_oldest_update_entries(state: ManagedFieldsState) -> None:
         if version not in first:
             first[version] = manager
             continue
-        bucket = Manager(_ANCIENT, UPDATE, version)
+        bucket = FieldManagerIdentity(_ANCIENT, UPDATE, version)
         if bucket not in owners:
             owners[bucket] = owners.pop(first[version])
         owners[bucket] = OwnedFields(owned.fields | owners[bucket].fields, version, False)
@@ -301,7 +303,7 @@ def _merge_oldest_update_entries(state: ManagedFieldsState) -> None:
         surplus -= 1
 
 
-def _manager_identifier(manager: Manager) -> bytes:
+def _manager_identifier(manager: FieldManagerIdentity) -> bytes:
     """Returns the key by which upstream orders managers that have the same timestamp."""
     text = {"manager": manager.name, "operation": manager.operation, "apiVersion": manager.api_version}
     if manager.subresource:

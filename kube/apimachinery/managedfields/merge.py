@@ -13,21 +13,21 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.elements import (
     ABSENT,
     COST_PER_ITEM,
+    classify_as_map_list_or_scalar,
     list_item_path_element,
-    resolve_value_form,
     values_equal,
 )
 from kube.apimachinery.managedfields.fieldsets import Path
-from kube.apimachinery.managedfields.schema import DEDUCED, List, Map, Node
-from kube.base.cost import spend
+from kube.apimachinery.managedfields.schema import DEDUCED, ListSchema, MapSchema, SchemaNode
+from kube.base.cost import charge_loop_work_budget
 
 
-def merge(node: Node, live: JsonTree, applied: JsonTree) -> JsonTree:
+def merge_applied_into_live(node: SchemaNode, live: JsonTree, applied: JsonTree) -> JsonTree:
     """Returns ``live`` with ``applied`` merged into it. Both must be valid under the schema ``node``."""
     if live is applied:
         return live
-    form = resolve_value_form(node, applied)
-    if applied is not None and form != resolve_value_form(node, live):
+    form = classify_as_map_list_or_scalar(node, applied)
+    if applied is not None and form != classify_as_map_list_or_scalar(node, live):
         return applied
     if form == "map" and node.map is not None and not node.map.atomic:
         held = live if isinstance(live, dict) else {}
@@ -40,14 +40,16 @@ def merge(node: Node, live: JsonTree, applied: JsonTree) -> JsonTree:
     return live if values_equal(live, applied) else applied
 
 
-def _merge_map(kind: Map, live: dict[str, JsonTree], applied: dict[str, JsonTree]) -> dict[str, JsonTree]:
-    spend(COST_PER_ITEM * len(applied))
+def _merge_map(
+    kind: MapSchema, live: dict[str, JsonTree], applied: dict[str, JsonTree]
+) -> dict[str, JsonTree]:
+    charge_loop_work_budget(COST_PER_ITEM * len(applied))
     merged, fields, other = live, kind.fields, kind.element or DEDUCED
     for key, value in applied.items():
         held = live.get(key, ABSENT)
         if value == held and (value.__class__ is str or values_equal(value, held)):
             continue
-        result = value if held is ABSENT else merge(fields.get(key) or other, held, value)
+        result = value if held is ABSENT else merge_applied_into_live(fields.get(key) or other, held, value)
         if result is not held:
             if merged is live:
                 merged = dict(live)
@@ -55,9 +57,9 @@ def _merge_map(kind: Map, live: dict[str, JsonTree], applied: dict[str, JsonTree
     return merged
 
 
-def _merge_list(kind: List, live: list[JsonTree], applied: list[JsonTree]) -> list[JsonTree]:
+def _merge_list(kind: ListSchema, live: list[JsonTree], applied: list[JsonTree]) -> list[JsonTree]:
     """Merges two associative lists. Applied items keep the order in which they were applied."""
-    spend(COST_PER_ITEM * (len(live) + len(applied)))
+    charge_loop_work_budget(COST_PER_ITEM * (len(live) + len(applied)))
     left = [list_item_path_element(kind, item) for item in live]
     wanted = {list_item_path_element(kind, item): item for item in applied}
     counts: dict[str, int] = {}
@@ -68,7 +70,7 @@ def _merge_list(kind: List, live: list[JsonTree], applied: list[JsonTree]) -> li
     def merge_item(element: str) -> JsonTree:
         """Returns the merged item. Duplicates in the live list are replaced by the applied item."""
         value = wanted[element]
-        return merge(kind.element, held[element], value) if element in held else value
+        return merge_applied_into_live(kind.element, held[element], value) if element in held else value
 
     order = _merged_list_order(left, list(wanted), counts)
     result = [merge_item(element) if place is None else live[place] for element, place in order]
@@ -129,7 +131,7 @@ class FieldTrie:
             node.members.add(path[-1])
 
 
-def remove_fields(node: Node, tree: JsonTree, fields: FieldTrie) -> JsonTree:
+def remove_fields(node: SchemaNode, tree: JsonTree, fields: FieldTrie) -> JsonTree:
     """Returns the tree without the given fields. A list or object that becomes empty turns into null, as upstream."""
     if isinstance(tree, dict) and node.map is not None and not node.map.atomic:
         kept: dict[str, Any] = {}

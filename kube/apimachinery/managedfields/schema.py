@@ -12,12 +12,17 @@ Scalar = Literal["", "string", "numeric", "boolean", "untyped"]
 Relation = Literal["atomic", "set", "map"]
 
 
-class Node:
+class SchemaNode:
     """The schema of a value, which may allow any combination of scalar, map and list."""
 
     __slots__ = ("list", "map", "scalar")
 
-    def __init__(self, scalar: Scalar = "", map: Map | None = None, list: List | None = None) -> None:  # noqa: A002  # upstream's terms
+    def __init__(
+        self,
+        scalar: Scalar = "",
+        map: MapSchema | None = None,  # noqa: A002  # upstream's term
+        list: ListSchema | None = None,  # noqa: A002  # upstream's term
+    ) -> None:
         self.scalar: Scalar = scalar
         self.map = map
         self.list = list
@@ -30,17 +35,17 @@ class Node:
         return not self.scalar and self.list is not None and self.list.relation == "atomic"
 
 
-class Map:
+class MapSchema:
     """The schema of an object. ``element`` is the schema for undeclared keys, or None if they are not allowed."""
 
     __slots__ = ("_declare", "atomic", "element", "fields")
 
-    fields: Mapping[str, Node]
+    fields: Mapping[str, SchemaNode]
 
     def __init__(
         self,
-        fields: Mapping[str, Node] | Callable[[], Mapping[str, Node]] = {},  # noqa: B006  # never written to
-        element: Node | None = None,
+        fields: Mapping[str, SchemaNode] | Callable[[], Mapping[str, SchemaNode]] = {},  # noqa: B006  # never written to
+        element: SchemaNode | None = None,
         *,
         atomic: bool = False,
     ) -> None:
@@ -61,12 +66,12 @@ class Map:
         self.fields = self._declare()
         return self.fields
 
-    def child(self, key: str) -> Node:
+    def child(self, key: str) -> SchemaNode:
         """Returns the schema of a key's value, or ``DEDUCED`` for a key that the schema does not allow."""
         return self.fields.get(key) or self.element or DEDUCED
 
 
-class List:
+class ListSchema:
     """The schema of an array. The items of a ``set`` are scalars, and those of a ``map`` are identified by
     key fields.
 
@@ -76,25 +81,25 @@ class List:
     __slots__ = ("element", "keys", "relation")
 
     def __init__(
-        self, element: Node, relation: Relation = "atomic", keys: tuple[tuple[str, Any], ...] = ()
+        self, element: SchemaNode, relation: Relation = "atomic", keys: tuple[tuple[str, Any], ...] = ()
     ) -> None:
         self.element = element
         self.relation: Relation = relation
         self.keys = tuple(sorted(keys, key=lambda pair: pair[0]))
 
 
-STRING: Final = Node("string")
-NUMERIC: Final = Node("numeric")
-BOOLEAN: Final = Node("boolean")
-SCALAR: Final = Node("untyped")
+STRING: Final = SchemaNode("string")
+NUMERIC: Final = SchemaNode("numeric")
+BOOLEAN: Final = SchemaNode("boolean")
+SCALAR: Final = SchemaNode("untyped")
 """A scalar of any type: a quantity, a time, a port by number or name."""
 
-UNTYPED: Final = Node("untyped")
+UNTYPED: Final = SchemaNode("untyped")
 """Any value, treated as atomic."""
-UNTYPED.map = Map(element=UNTYPED, atomic=True)
-UNTYPED.list = List(UNTYPED)
+UNTYPED.map = MapSchema(element=UNTYPED, atomic=True)
+UNTYPED.list = ListSchema(UNTYPED)
 
-DEDUCED: Final = Node("untyped")
+DEDUCED: Final = SchemaNode("untyped")
 """Any value, with objects merged key by key."""
-DEDUCED.map = Map(element=DEDUCED)
-DEDUCED.list = List(UNTYPED)
+DEDUCED.map = MapSchema(element=DEDUCED)
+DEDUCED.list = ListSchema(UNTYPED)

@@ -16,65 +16,72 @@ from kube.apimachinery.managedfields.schema import (
     SCALAR,
     STRING,
     UNTYPED,
-    List,
-    Map,
-    Node,
+    ListSchema,
+    MapSchema,
+    SchemaNode,
 )
 
-_SCALARS: Final[Mapping[str, Node]] = {"integer": NUMERIC, "number": NUMERIC, "boolean": BOOLEAN}
+_SCALARS: Final[Mapping[str, SchemaNode]] = {"integer": NUMERIC, "number": NUMERIC, "boolean": BOOLEAN}
 _EMBEDDED: Final = "x-kubernetes-embedded-resource"
 _PLAIN_STRINGS: Final = ("", "byte")
 """The string formats that only accept strings. Other formats also accept numbers."""
 
 
-def build_merge_schema(schema: JsonTree, metadata: Node, *, preserve_unknown_fields: bool = False) -> Node:
+def build_merge_schema(
+    schema: JsonTree, metadata: SchemaNode, *, preserve_unknown_fields: bool = False
+) -> SchemaNode:
     """``schema`` is a structural ``openAPIV3Schema``, and ``metadata`` the schema of ObjectMeta."""
-    root = _build_node({**schema, _EMBEDDED: True}, preserve_unknown_fields, metadata)
-    return DEDUCED if root.map is None else Node(root.scalar, root.map)
+    root = _build_merge_schema_node({**schema, _EMBEDDED: True}, preserve_unknown_fields, metadata)
+    return DEDUCED if root.map is None else SchemaNode(root.scalar, root.map)
 
 
-def _build_node(schema: JsonTree, preserve: bool, metadata: Node) -> Node:
+def _build_merge_schema_node(schema: JsonTree, preserve: bool, metadata: SchemaNode) -> SchemaNode:
     preserve = preserve or schema.get("x-kubernetes-preserve-unknown-fields") is True
     kind = schema.get("type", "")
     if kind == "object":
-        return Node(map=_build_map_schema(schema, preserve, metadata))
+        return SchemaNode(map=_build_map_schema(schema, preserve, metadata))
     if kind == "array":
-        return Node(list=_build_list_schema(schema, preserve, metadata))
+        return SchemaNode(list=_build_list_schema(schema, preserve, metadata))
     if kind == "string":
         return STRING if schema.get("format", "") in _PLAIN_STRINGS else SCALAR
     if kind in _SCALARS:
         return _SCALARS[kind]
-    return Node(
+    return SchemaNode(
         "untyped",
         _build_map_schema(schema, preserve, metadata),
         _build_list_schema(schema, preserve, metadata),
     )
 
 
-def _build_map_schema(schema: JsonTree, preserve: bool, metadata: Node) -> Map:
+def _build_map_schema(schema: JsonTree, preserve: bool, metadata: SchemaNode) -> MapSchema:
     properties: dict[str, Any] = schema.get("properties") or {}
     other = schema.get("additionalProperties")
-    element: Node | None = None
+    element: SchemaNode | None = None
     if isinstance(other, dict):
-        element = _build_node(other, preserve, metadata)
+        element = _build_merge_schema_node(other, preserve, metadata)
     elif other is True or (other is None and (preserve or not properties)):
         element = DEDUCED
     typed = {"apiVersion": STRING, "kind": STRING, "metadata": metadata} if schema.get(_EMBEDDED) else {}
-    return Map(
-        lambda: {name: _build_node(below, preserve, metadata) for name, below in properties.items()} | typed,
+    return MapSchema(
+        lambda: (
+            {name: _build_merge_schema_node(below, preserve, metadata) for name, below in properties.items()}
+            | typed
+        ),
         element,
         atomic=schema.get("x-kubernetes-map-type") == "atomic",
     )
 
 
-def _build_list_schema(schema: JsonTree, preserve: bool, metadata: Node) -> List:
+def _build_list_schema(schema: JsonTree, preserve: bool, metadata: SchemaNode) -> ListSchema:
     items = schema.get("items")
     if items is None:
-        return List(UNTYPED)
-    element = _build_node(items, preserve, metadata)
+        return ListSchema(UNTYPED)
+    element = _build_merge_schema_node(items, preserve, metadata)
     relation = schema.get("x-kubernetes-list-type", "atomic")
     if relation != "map":
-        return List(element, relation)
+        return ListSchema(element, relation)
     properties = items.get("properties") or {}
     names = schema.get("x-kubernetes-list-map-keys") or ()
-    return List(element, "map", tuple((name, properties.get(name, {}).get("default")) for name in names))
+    return ListSchema(
+        element, "map", tuple((name, properties.get(name, {}).get("default")) for name in names)
+    )

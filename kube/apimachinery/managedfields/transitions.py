@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from kube.apimachinery.managedfields.manager import MAX_UPDATERS, Entries, sort_entries
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry
-from kube.apimachinery.time import Time, from_seconds
+from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.base.cache import LruCache
 
 _VARYING_STRING: Final = (
@@ -35,7 +35,7 @@ _KEY_VALUE: Final = b'\\":\\"'
 _VARYING_KEY: Final = re.compile(re.escape(_KEY_VALUE) + _VARYING_STRING)
 """Matches a per-object string in the key of a list item, as encoded in ``fieldsV1``."""
 
-_TIME_PLACEHOLDER: Final = from_seconds(253_402_300_799)
+_TIME_PLACEHOLDER: Final = time_from_unix_seconds(253_402_300_799)
 """A placeholder for the time of the change."""
 
 _MAX_STRINGS: Final = 100
@@ -74,7 +74,9 @@ class ManagedFieldsUpdateCache:
 
         ``change`` is the cache key for the update, so equal updates must have equal bytes.
         """
-        identities = b"\0".join([_entry_identity(entry).encode() + bytes(entry.fields_v1) for entry in held])
+        identities = b"\0".join(
+            [_managed_fields_entry_key(entry).encode() + bytes(entry.fields_v1) for entry in held]
+        )
         if len(change) + len(identities) > _MAX_BYTES or len(held) >= MAX_UPDATERS:
             return find(now)
         if _KEY_VALUE in change:  # JSON inside a name could be mistaken for the key of a list item
@@ -88,21 +90,29 @@ class ManagedFieldsUpdateCache:
         key: _Key = (manager, *pieces)
         known = self._known.get(key)
         if known is None:
-            known = tuple(_to_entry_template(entry, held, texts) for entry in find(_TIME_PLACEHOLDER))
+            known = tuple(
+                _to_managed_fields_template(entry, held, texts) for entry in find(_TIME_PLACEHOLDER)
+            )
             self._known[key] = known
-        return sort_entries([_instantiate_entry(outcome, held, texts, now) for outcome in known])
+        return sort_entries(
+            [_instantiate_managed_fields_entry(outcome, held, texts, now) for outcome in known]
+        )
 
 
-def _entry_identity(entry: ManagedFieldsEntry) -> str:
+def _managed_fields_entry_key(entry: ManagedFieldsEntry) -> str:
     return f"{entry.manager}\0{entry.operation}\0{entry.api_version}\0{entry.subresource}\0"
 
 
-def _to_entry_template(entry: ManagedFieldsEntry, held: Entries, texts: list[bytes]) -> _EntryTemplate:
+def _to_managed_fields_template(
+    entry: ManagedFieldsEntry, held: Entries, texts: list[bytes]
+) -> _EntryTemplate:
     same_as = next((place for place, each in enumerate(held) if each is entry), -1)
     time_of = -1
     if entry.time != _TIME_PLACEHOLDER:
         time_of = next(
-            place for place, each in enumerate(held) if _entry_identity(each) == _entry_identity(entry)
+            place
+            for place, each in enumerate(held)
+            if _managed_fields_entry_key(each) == _managed_fields_entry_key(entry)
         )
     first, *others = _VARYING_KEY.split(bytes(entry.fields_v1))
     fields: list[bytes | int] = [first]
@@ -113,7 +123,7 @@ def _to_entry_template(entry: ManagedFieldsEntry, held: Entries, texts: list[byt
     return _EntryTemplate(same_as, time_of, entry, tuple(fields) if others else ())
 
 
-def _instantiate_entry(
+def _instantiate_managed_fields_entry(
     outcome: _EntryTemplate, held: Entries, texts: list[bytes], now: Time
 ) -> ManagedFieldsEntry:
     if outcome.same_as >= 0:

@@ -6,19 +6,19 @@ from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple, Protocol
 
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.managedfields.compare import Comparison, compare, field_set
+from kube.apimachinery.managedfields.compare import FieldSetComparison, applied_field_set, compare_objects
 from kube.apimachinery.managedfields.elements import COST_PER_ITEM, values_equal
 from kube.apimachinery.managedfields.fieldsets import EMPTY, FieldSet, Path
-from kube.apimachinery.managedfields.merge import FieldTrie, merge, remove_fields
-from kube.apimachinery.managedfields.schema import Node
+from kube.apimachinery.managedfields.merge import FieldTrie, merge_applied_into_live, remove_fields
+from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.base.cache import memoize
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 Filter = Callable[[FieldSet], FieldSet]
 """Drops the fields that a write can't change, such as the status in an update of the main resource."""
 
 
-class Manager(NamedTuple):
+class FieldManagerIdentity(NamedTuple):
     """Identifies an owner. ``api_version`` is empty for an applier, which has one entry for all versions."""
 
     name: str
@@ -35,7 +35,7 @@ class OwnedFields(NamedTuple):
     is_applied: bool
 
 
-Owners = dict[Manager, OwnedFields]
+Owners = dict[FieldManagerIdentity, OwnedFields]
 
 
 class MissingVersionError(Exception):
@@ -55,7 +55,7 @@ class VersionConverter(Protocol):
     raise MissingVersionError for a version that is not served.
     """
 
-    def schema_for(self, api_version: str) -> Node:
+    def schema_for(self, api_version: str) -> SchemaNode:
         """Returns the merge schema of a version."""
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
@@ -65,7 +65,7 @@ class VersionConverter(Protocol):
 class Conflict(NamedTuple):
     """A field that an apply would change, and its present owner."""
 
-    manager: Manager
+    manager: FieldManagerIdentity
     path: Path
 
 
@@ -84,7 +84,7 @@ Raises MissingVersionError.
 """
 
 
-class Updater:
+class ManagedFieldsUpdater:
     """Computes field ownership for writes to one resource or subresource in one API version."""
 
     def __init__(
@@ -100,10 +100,10 @@ class Updater:
         # The cache is per instance, because a global one would keep the schemas of deleted CRDs alive.
         self._under_schema = memoize(256)(reconcile_field_set)
 
-    def update(self, owners: Owners, trees: Trees, manager: Manager) -> Owners:
+    def update(self, owners: Owners, trees: Trees, manager: FieldManagerIdentity) -> Owners:
         """Returns the field owners after an update."""
         owners = self._reconcile_with_schema(owners)
-        changes = _VersionedComparisons(self._versions, self._filter_for_version, trees)
+        changes = _PerVersionComparisonCache(self._versions, self._field_filter_for_api_version, trees)
         change = changes.compare_in_version(self._version)
         owners = _take_ownership(owners, changes, manager, force=True)
         held = owners[manager].fields if manager in owners else EMPTY
@@ -115,7 +115,7 @@ class Updater:
         return owners
 
     def apply(
-        self, owners: Owners, live: JsonTree, config: JsonTree, manager: Manager, *, force: bool
+        self, owners: Owners, live: JsonTree, config: JsonTree, manager: FieldManagerIdentity, *, force: bool
     ) -> tuple[JsonTree, Owners]:
         """Returns the merged object and the new owners. The object is ``live`` itself if nothing changes.
 
@@ -123,10 +123,10 @@ class Updater:
         """
         owners = self._reconcile_with_schema(owners)
         node = self._versions.schema_for(self._version)
-        merged = merge(node, live, config)
+        merged = merge_applied_into_live(node, live, config)
         last = owners.get(manager)
-        owners[manager] = OwnedFields(self.keep(field_set(node, config)), self._version, True)
-        if last is not None and not _includes_previous_fields(owners[manager], last):
+        owners[manager] = OwnedFields(self.keep(applied_field_set(node, config)), self._version, True)
+        if last is not None and not _includes_previously_applied_fields(owners[manager], last):
             merged = self._prune_unapplied_fields(merged, owners, last)
         if merged is not live and values_equal(live, merged):
             merged = live
@@ -134,16 +134,18 @@ class Updater:
         def convert_old_and_new(version: str) -> tuple[JsonTree, JsonTree]:
             return self._versions.convert(live, version), self._versions.convert(merged, version)
 
-        changes = _VersionedComparisons(self._versions, self._filter_for_version, convert_old_and_new)
+        changes = _PerVersionComparisonCache(
+            self._versions, self._field_filter_for_api_version, convert_old_and_new
+        )
         return merged, _take_ownership(owners, changes, manager, force=force)
 
     def unchanged_fields(self, applied: JsonTree, live: JsonTree) -> FieldSet:
         """Returns the fields of an applied configuration that have the same values in ``live``."""
         node = self._versions.schema_for(self._version)
-        change = compare(node, applied, live)
-        return field_set(node, applied) - change.modified - change.added - change.removed
+        change = compare_objects(node, applied, live)
+        return applied_field_set(node, applied) - change.modified - change.added - change.removed
 
-    def _filter_for_version(self, version: str) -> Filter:
+    def _field_filter_for_api_version(self, version: str) -> Filter:
         return self.keep if version == self._version else self._keep_elsewhere
 
     def _reconcile_with_schema(self, owners: Owners) -> Owners:
@@ -170,8 +172,8 @@ class Updater:
         pruned = self._versions.convert(
             self._add_back_owned_fields(tree, pruned, owners, last.api_version), last.api_version
         )
-        present = add_parent_fields(node, field_set(node, tree))
-        kept = add_parent_fields(node, field_set(node, pruned))
+        present = add_parent_fields(node, applied_field_set(node, tree))
+        kept = add_parent_fields(node, applied_field_set(node, pruned))
         return self._versions.convert(
             remove_fields(node, tree, FieldTrie((present - kept) & dropped)), self._version
         )
@@ -193,34 +195,34 @@ class Updater:
                 merged, pruned = (self._versions.convert(tree, version) for tree in (merged, pruned))
             except MissingVersionError:
                 continue
-            present = add_parent_fields(node, field_set(node, merged))
-            kept = add_parent_fields(node, field_set(node, pruned)) | add_parent_fields(node, fields)
+            present = add_parent_fields(node, applied_field_set(node, merged))
+            kept = add_parent_fields(node, applied_field_set(node, pruned)) | add_parent_fields(node, fields)
             pruned = remove_fields(node, merged, FieldTrie(present - kept))
         return pruned
 
 
-class _VersionedComparisons:
+class _PerVersionComparisonCache:
     """Lazily compares the old and new object of a write, in each API version that a manager uses."""
 
     def __init__(self, versions: VersionConverter, filter_of: Callable[[str], Filter], trees: Trees) -> None:
         self._versions = versions
         self._filter_of = filter_of
         self._trees = trees
-        self._found: dict[str, Comparison] = {}
+        self._found: dict[str, FieldSetComparison] = {}
 
-    def compare_in_version(self, version: str) -> Comparison:
+    def compare_in_version(self, version: str) -> FieldSetComparison:
         """Returns the comparison in the given API version. Raises MissingVersionError."""
         found = self._found.get(version)
         if found is None:
-            whole = compare(self._versions.schema_for(version), *self._trees(version))
+            whole = compare_objects(self._versions.schema_for(version), *self._trees(version))
             keep = self._filter_of(version)
-            found = Comparison(keep(whole.added), keep(whole.modified), keep(whole.removed))
+            found = FieldSetComparison(keep(whole.added), keep(whole.modified), keep(whole.removed))
             self._found[version] = found
         return found
 
 
 def _take_ownership(
-    owners: Owners, changes: _VersionedComparisons, manager: Manager, *, force: bool
+    owners: Owners, changes: _PerVersionComparisonCache, manager: FieldManagerIdentity, *, force: bool
 ) -> Owners:
     """Removes the changed fields from the other managers. Raises ConflictsError on a conflict unless
     ``force`` is set.
@@ -246,16 +248,16 @@ def _take_ownership(
     return left
 
 
-def _includes_previous_fields(new: OwnedFields, last: OwnedFields) -> bool:
+def _includes_previously_applied_fields(new: OwnedFields, last: OwnedFields) -> bool:
     """Returns whether the new apply includes all fields of the previous one, so that there is nothing to prune."""
     return new.api_version == last.api_version and last.fields <= new.fields
 
 
-def add_parent_fields(node: Node, fields: FieldSet) -> FieldSet:
+def add_parent_fields(node: SchemaNode, fields: FieldSet) -> FieldSet:
     """Returns the set plus every declared field that is an ancestor of one of its members."""
     found = set(fields)
     for path in fields:
-        at: Node | None = node
+        at: SchemaNode | None = node
         for depth, element in enumerate(path[:-1], 1):
             if at is None:
                 break
@@ -265,16 +267,16 @@ def add_parent_fields(node: Node, fields: FieldSet) -> FieldSet:
     return frozenset(found)
 
 
-def reconcile_field_set(node: Node, fields: FieldSet) -> FieldSet:
+def reconcile_field_set(node: SchemaNode, fields: FieldSet) -> FieldSet:
     """Adapts a field set to a schema in which some maps or lists may have become atomic."""
-    spend(COST_PER_ITEM * len(fields))
+    charge_loop_work_budget(COST_PER_ITEM * len(fields))
     found = frozenset([_truncate_at_atomic(node, path) for path in fields])
     return fields if found == fields else found
 
 
-def _truncate_at_atomic(node: Node, path: Path) -> Path:
+def _truncate_at_atomic(node: SchemaNode, path: Path) -> Path:
     """Truncates the path at the first atomic map or list."""
-    at: Node | None = node
+    at: SchemaNode | None = node
     for depth, element in enumerate(path):
         if at is None:
             break
@@ -284,7 +286,7 @@ def _truncate_at_atomic(node: Node, path: Path) -> Path:
     return path
 
 
-def _child_schema(node: Node, element: str) -> Node | None:
+def _child_schema(node: SchemaNode, element: str) -> SchemaNode | None:
     """Returns the schema of the child that ``element`` names, or None if there is no such child."""
     if element.startswith("f:"):
         return None if node.map is None else node.map.fields.get(element[2:]) or node.map.element

@@ -10,18 +10,18 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.managedfields.elements import (
     COST_PER_ITEM,
     ElementError,
+    classify_as_map_list_or_scalar,
     list_item_path_element,
-    resolve_value_form,
 )
 from kube.apimachinery.managedfields.fieldsets import Path, format_path
-from kube.apimachinery.managedfields.schema import STRING, List, Map, Node, Scalar
-from kube.base.cost import spend
+from kube.apimachinery.managedfields.schema import STRING, ListSchema, MapSchema, Scalar, SchemaNode
+from kube.base.cost import charge_loop_work_budget
 
 
-def find_schema_errors(node: Node, tree: JsonTree) -> list[str]:
+def find_schema_errors(node: SchemaNode, tree: JsonTree) -> list[str]:
     """Returns error messages for values of the wrong type, unknown fields and duplicate list items."""
     found: list[str] = []
-    _check_value(node, tree, (), found)
+    _check_value_against_schema(node, tree, (), found)
     return found
 
 
@@ -30,10 +30,10 @@ def format_errors(found: list[str]) -> str:
     return found[0] if len(found) == 1 else "\n  ".join(("errors:", *found))
 
 
-def _check_value(node: Node, value: JsonTree, path: Path, found: list[str]) -> None:
+def _check_value_against_schema(node: SchemaNode, value: JsonTree, path: Path, found: list[str]) -> None:
     if value is None:
         return
-    form = resolve_value_form(node, value)
+    form = classify_as_map_list_or_scalar(node, value)
     if form == "map" and node.map is not None:
         if isinstance(value, dict):
             _check_map(node.map, value, path, found)
@@ -41,15 +41,15 @@ def _check_value(node: Node, value: JsonTree, path: Path, found: list[str]) -> N
             _add_error(found, path, f"expected map, got {_format_go_value(value)}")
     elif form == "list" and node.list is not None:
         if isinstance(value, list):
-            _check_list(node.list, value, path, found)
+            _validate_list_items(node.list, value, path, found)
         else:
             _add_error(found, path, f"expected list, got {_format_go_value(value)}")
     elif (why := _SCALARS[node.scalar](value)) is not None:
         _add_error(found, path, why)
 
 
-def _check_map(kind: Map, value: dict[str, JsonTree], path: Path, found: list[str]) -> None:
-    spend(COST_PER_ITEM * len(value))
+def _check_map(kind: MapSchema, value: dict[str, JsonTree], path: Path, found: list[str]) -> None:
+    charge_loop_work_budget(COST_PER_ITEM * len(value))
     fields = kind.fields
     for key, below in value.items():
         child = fields.get(key) or kind.element
@@ -57,11 +57,11 @@ def _check_map(kind: Map, value: dict[str, JsonTree], path: Path, found: list[st
             _add_error(found, (*path, f"f:{key}"), "field not declared in schema")
             return
         if child is not STRING or below.__class__ is not str:
-            _check_value(child, below, (*path, f"f:{key}"), found)
+            _check_value_against_schema(child, below, (*path, f"f:{key}"), found)
 
 
-def _check_list(kind: List, value: list[JsonTree], path: Path, found: list[str]) -> None:
-    spend(COST_PER_ITEM * len(value))
+def _validate_list_items(kind: ListSchema, value: list[JsonTree], path: Path, found: list[str]) -> None:
+    charge_loop_work_budget(COST_PER_ITEM * len(value))
     seen: set[str] = set()
     for index, item in enumerate(value):
         element = f"i:{index}"
@@ -74,7 +74,7 @@ def _check_list(kind: List, value: list[JsonTree], path: Path, found: list[str])
             if element in seen:
                 _add_error(found, path, f"duplicate entries for key {format_path((element,))}")
             seen.add(element)
-        _check_value(kind.element, item, (*path, element), found)
+        _check_value_against_schema(kind.element, item, (*path, element), found)
 
 
 def _add_error(found: list[str], path: Path, why: str) -> None:

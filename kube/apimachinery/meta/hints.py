@@ -19,7 +19,7 @@ _OBJECT_HINTS: Final = {
 }
 
 
-class _AttributeHint:
+class _WrongAttributeHintDescriptor:
     __slots__ = ("_name", "_right")
 
     def __init__(self, name: str, right: str) -> None:
@@ -55,5 +55,5 @@ def install_attribute_hints(values: Iterable[Any]) -> None:
                     and name[0] != "_"
                     and not hasattr(builtins, name)
                 ):
-                    setattr(cls, name, _AttributeHint(name, right))
+                    setattr(cls, name, _WrongAttributeHintDescriptor(name, right))
             cls.__setattr__ = _reject_assignment  # type: ignore[method-assign, assignment]  # see above

@@ -36,7 +36,7 @@ NULL_RAW = msgspec.Raw(b"null")
 """The zero value of a ``Raw`` field that is always encoded."""
 
 
-class _AbsentList(tuple[Any, ...]):
+class _AbsentListSentinel(tuple[Any, ...]):
     """An empty tuple that differs from ``()``."""
 
     __slots__ = ()
@@ -52,7 +52,7 @@ class _AbsentList(tuple[Any, ...]):
         return "NOT_GIVEN"
 
 
-NOT_GIVEN: Final = _AbsentList()
+NOT_GIVEN: Final = _AbsentListSentinel()
 
 
 class _EmptyMap(dict[Any, Any]):

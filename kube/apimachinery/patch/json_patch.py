@@ -34,7 +34,7 @@ _NO_PARENT: Final = object()
 _FIELDS: Final = frozenset({"op", "path", "from", "value"})
 
 
-def apply(document: JsonTree, patch: JsonTree) -> JsonTree:
+def apply_json_patch(document: JsonTree, patch: JsonTree) -> JsonTree:
     """Returns the patched document. The arguments are not mutated, but the result may share parts with them.
 
     Raises PatchFormatError for a malformed patch, PatchTooLargeError for more than MAX_OPERATIONS operations,
@@ -60,7 +60,7 @@ def apply(document: JsonTree, patch: JsonTree) -> JsonTree:
     return run.document
 
 
-def unknown_fields(patch: JsonTree) -> tuple[str, ...]:
+def describe_unknown_patch_fields(patch: JsonTree) -> tuple[str, ...]:
     """Returns a message for each unknown field in the patch. Raises PatchFormatError for a malformed operation."""
     if not isinstance(patch, list | None):
         raise _unmarshal_error(patch, "[]handlers.jsonPatchOp")
@@ -84,16 +84,18 @@ def _unmarshal_error(value: object, go_type: str) -> PatchFormatError:
     return PatchFormatError(f"json: cannot unmarshal {held} into Go value of type {go_type}")
 
 
-def equal(left: JsonTree, right: JsonTree) -> bool:
+def json_values_equal(left: JsonTree, right: JsonTree) -> bool:
     """Compares two JSON values. Unlike in Python, true does not equal 1."""
     if isinstance(left, dict):
         return (
             isinstance(right, dict)
             and left.keys() == right.keys()
-            and all(equal(value, right[name]) for name, value in left.items())
+            and all(json_values_equal(value, right[name]) for name, value in left.items())
         )
     if isinstance(left, list):
-        return isinstance(right, list) and len(left) == len(right) and all(map(equal, left, right))
+        return (
+            isinstance(right, list) and len(left) == len(right) and all(map(json_values_equal, left, right))
+        )
     if isinstance(right, Number):  # upstream compares numbers as written
         return msgspec.json.encode(left) == bytes(right)
     return isinstance(left, bool) is isinstance(right, bool) and bool(left == right)
@@ -125,11 +127,11 @@ class _PatchApplier:
         self._copied = 0
         self._own: dict[int, Any] = {}
         self._steps: Final[dict[str, Callable[[dict[str, Any]], None]]] = {
-            "add": self._add,
-            "remove": self._remove,
+            "add": self._apply_add,
+            "remove": self._apply_remove,
             "replace": self._replace,
             "move": self._move,
-            "copy": self._copy,
+            "copy": self._apply_copy,
             "test": self._apply_test,
         }
 
@@ -200,7 +202,7 @@ class _PatchApplier:
     def _get_operation_value(self, operation: dict[str, Any]) -> Any:
         return operation.get("value")
 
-    def _add(self, operation: dict[str, Any]) -> None:
+    def _apply_add(self, operation: dict[str, Any]) -> None:
         self._insert("add", self._get_operation_path(operation), self._get_operation_value(operation))
 
     def _insert(self, kind: str, path: str, value: Any) -> None:
@@ -219,7 +221,7 @@ class _PatchApplier:
             except PatchConflictError as error:
                 raise PatchConflictError(f"error in {kind} for path: '{path}': {error}") from None
 
-    def _remove(self, operation: dict[str, Any]) -> None:
+    def _apply_remove(self, operation: dict[str, Any]) -> None:
         path = self._get_operation_path(operation)
         tokens = _split_pointer(path)
         container = self._find_parent(tokens, change=True)
@@ -269,7 +271,7 @@ class _PatchApplier:
             )
         self._insert("move", path, self._pop_value("move", tokens[-1], container, tokens[-1]))
 
-    def _copy(self, operation: dict[str, Any]) -> None:
+    def _apply_copy(self, operation: dict[str, Any]) -> None:
         source, path = self._get_operation_path(operation, "from"), self._get_operation_path(operation)
         try:
             value = self._get_value(_split_pointer(source))
@@ -300,5 +302,5 @@ class _PatchApplier:
             raise PatchConflictError(f"error in test for path: '{path}': {error}") from None
         if held is _NO_PARENT:
             raise PatchConflictError(f"test operation does not apply: is missing path: {path}: {_MISSING}")
-        if not equal(held, self._get_operation_value(operation)):
+        if not json_values_equal(held, self._get_operation_value(operation)):
             raise PatchTestError(f"testing value {path} failed: test failed")

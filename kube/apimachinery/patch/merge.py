@@ -8,23 +8,23 @@ from __future__ import annotations
 
 from kube.apimachinery.json.text import MAX_DEPTH_EXCEEDED, JsonTree
 from kube.apimachinery.patch.errors import PatchFormatError
-from kube.apimachinery.patch.json_patch import equal
+from kube.apimachinery.patch.json_patch import json_values_equal
 
 
-def merge(target: JsonTree, patch: JsonTree) -> JsonTree:
+def apply_merge_patch(target: JsonTree, patch: JsonTree) -> JsonTree:
     """Returns the patched target. The arguments are not mutated, but the result may share parts with them.
 
     Raises PatchFormatError if the nesting is too deep.
     """
     try:
-        return _merge(target, patch)
+        return _apply_merge_patch(target, patch)
     except RecursionError:
         raise PatchFormatError(MAX_DEPTH_EXCEEDED) from None
 
 
-def _merge(target: JsonTree, patch: JsonTree) -> JsonTree:
+def _apply_merge_patch(target: JsonTree, patch: JsonTree) -> JsonTree:
     if isinstance(patch, list):
-        return [_merge(None, item) for item in patch]
+        return [_apply_merge_patch(None, item) for item in patch]
     if not isinstance(patch, dict):
         return patch
     merged = dict(target) if isinstance(target, dict) else {}
@@ -32,11 +32,11 @@ def _merge(target: JsonTree, patch: JsonTree) -> JsonTree:
         if value is None:
             merged.pop(name, None)
         else:
-            merged[name] = _merge(merged.get(name), value)
+            merged[name] = _apply_merge_patch(merged.get(name), value)
     return merged
 
 
-def diff(original: JsonTree, modified: JsonTree) -> JsonTree:
+def create_merge_patch(original: JsonTree, modified: JsonTree) -> JsonTree:
     """Returns the merge patch that turns the object `original` into the object `modified`.
 
     A merge patch cannot set a member to null. Such members of `modified` will be absent.
@@ -45,8 +45,8 @@ def diff(original: JsonTree, modified: JsonTree) -> JsonTree:
     for name, value in modified.items():
         held = original.get(name)
         if isinstance(held, dict) and isinstance(value, dict):
-            if changes := diff(held, value):
+            if changes := create_merge_patch(held, value):
                 patch[name] = changes
-        elif name not in original or not equal(held, value):
+        elif name not in original or not json_values_equal(held, value):
             patch[name] = value
     return patch

@@ -28,11 +28,11 @@ Object = dict[str, Any]
 class PatchSchema(Protocol):
     """Describes how the fields of one type are patched."""
 
-    def child(self, json_name: str) -> PatchSchema:
+    def field_schema(self, json_name: str) -> PatchSchema:
         """Returns the schema of a field, or of its items if it is a list. Raises patch.errors.UnknownFieldError."""
 
-    def strategies(self, json_name: str) -> tuple[str, ...]:
-        """Returns the field's patchStrategy values: `merge`, `replace` or `retainKeys`."""
+    def patch_strategies(self, json_name: str) -> tuple[str, ...]:
+        """Returns the field's patchStrategy values: `apply_strategic_merge_patch`, `replace` or `retainKeys`."""
 
     def merge_key(self, json_name: str) -> str:
         """Returns the field's patchMergeKey, or an empty string."""
@@ -41,10 +41,10 @@ class PatchSchema(Protocol):
 class _UntypedSchema:
     """The schema for untyped values such as a RawExtension. Objects are merged, and lists are replaced."""
 
-    def child(self, json_name: str) -> PatchSchema:  # noqa: ARG002  # required by the protocol
+    def field_schema(self, json_name: str) -> PatchSchema:  # noqa: ARG002  # required by the protocol
         return self
 
-    def strategies(self, json_name: str) -> tuple[str, ...]:  # noqa: ARG002  # required by the protocol
+    def patch_strategies(self, json_name: str) -> tuple[str, ...]:  # noqa: ARG002  # required by the protocol
         return ()
 
     def merge_key(self, json_name: str) -> str:  # noqa: ARG002  # required by the protocol
@@ -54,7 +54,7 @@ class _UntypedSchema:
 UNTYPED: Final[PatchSchema] = _UntypedSchema()
 
 
-def merge(original: Object, patch: JsonTree, schema: PatchSchema) -> Object:
+def apply_strategic_merge_patch(original: Object, patch: JsonTree, schema: PatchSchema) -> Object:
     """Returns the patched object, which may share parts with the unmodified arguments. Raises PatchError."""
     if not isinstance(patch, dict):
         raise PatchFormatError("invalid JSON document")
@@ -83,7 +83,7 @@ def _merge_object(original: Object, patch: Object, schema: PatchSchema) -> Objec
         _merge_with_element_order(merged, remaining, key, schema)
     for key, value in remaining.items():
         deletes = key.startswith(DELETE_FROM_LIST)
-        name = _directive_field_name(key, DELETE_FROM_LIST) if deletes else key
+        name = _field_name_from_directive(key, DELETE_FROM_LIST) if deletes else key
         if value is None:
             merged.pop(name, None)
         elif name in merged and _go_type_name(merged[name]) == _go_type_name(value):
@@ -122,7 +122,7 @@ _BAD_FORMAT: Final = {
 }
 
 
-def _directive_field_name(key: str, prefix: str) -> str:
+def _field_name_from_directive(key: str, prefix: str) -> str:
     """Returns the field name in a directive key of the form `prefix/name`."""
     head, slash, name = key.partition("/")
     if not slash or head != prefix:
@@ -148,16 +148,16 @@ def _go_type_name(value: Any) -> str:
 
 def _get_patch_strategy(schema: PatchSchema, name: str) -> str:
     """Returns the field's patch strategy, ignoring retainKeys. Raises PatchError if there are several."""
-    others = [strategy for strategy in schema.strategies(name) if strategy != RETAIN]
+    others = [strategy for strategy in schema.patch_strategies(name) if strategy != RETAIN]
     if len(others) > 1:
-        raise PatchError(f"unexpected patch strategy: {format_value(schema.strategies(name))}")
+        raise PatchError(f"unexpected patch strategy: {format_value(schema.patch_strategies(name))}")
     return others[0] if others else ""
 
 
 def _merge_value(held: Any, value: Any, schema: PatchSchema, name: str, *, deletes: bool) -> Any:
     """Merges two values of the same JSON type."""
     if isinstance(value, dict):
-        child = schema.child(name)
+        child = schema.field_schema(name)
         return value if _get_patch_strategy(schema, name) == REPLACE else _merge_object(held, value, child)
     if isinstance(value, list):
         return _merge_list(held, value, schema, name, deletes=deletes)
@@ -199,7 +199,7 @@ def _strip_directives(value: Any) -> Any:
 def _merge_list(
     held: list[Any], patch: list[Any], schema: PatchSchema, name: str, *, deletes: bool
 ) -> list[Any]:
-    child = schema.child(name)
+    child = schema.field_schema(name)
     if _get_patch_strategy(schema, name) != MERGE:
         return patch
     if not held and not patch:
@@ -214,8 +214,8 @@ def _merge_list(
     else:
         if not key:
             raise PatchError("cannot merge lists without merge key for type struct")
-        held, patch = _apply_directives(held, patch, key)
-        merged = _merge_elements(held, patch, key, child)
+        held, patch = _apply_list_patch_directives(held, patch, key)
+        merged = _merge_list_by_merge_key(held, patch, key, child)
     return _apply_element_order(merged, patch, held, key)
 
 
@@ -247,7 +247,7 @@ def _item_merge_key(item: Any, key: str) -> tuple[bool, Any]:
     return _scalar_key(item[key])
 
 
-def _apply_directives(held: list[Any], patch: list[Any], key: str) -> tuple[list[Any], list[Any]]:
+def _apply_list_patch_directives(held: list[Any], patch: list[Any], key: str) -> tuple[list[Any], list[Any]]:
     """Applies `$patch: delete` and `$patch: replace` items, and returns the remaining live and patch lists."""
     others = [item for item in patch if DIRECTIVE not in item]
     gone: set[tuple[bool, Any]] = set()
@@ -270,7 +270,7 @@ def _apply_directives(held: list[Any], patch: list[Any], key: str) -> tuple[list
     return held, others
 
 
-def _merge_elements(held: list[Any], patch: list[Any], key: str, schema: PatchSchema) -> list[Any]:
+def _merge_list_by_merge_key(held: list[Any], patch: list[Any], key: str, schema: PatchSchema) -> list[Any]:
     merged = list(held)
     places: dict[tuple[bool, Any], int] = {}
     for place, item in enumerate(merged):
@@ -288,10 +288,10 @@ def _merge_elements(held: list[Any], patch: list[Any], key: str, schema: PatchSc
 def _merge_with_element_order(merged: Object, patch: Object, directive: str, schema: PatchSchema) -> None:
     """Merges a list in the order given by `$setElementOrder`, and removes the list and the directive from the patch."""
     order = _as_list(patch.pop(directive))
-    name = _directive_field_name(directive, SET_ORDER)
+    name = _field_name_from_directive(directive, SET_ORDER)
     held = _as_list(merged.get(name, []))
     changes = _as_list(patch.get(name, []))
-    schema.child(name)
+    schema.field_schema(name)
     key = schema.merge_key(name) if _items_are_objects(held, changes, order) else ""
     _check_patch_follows_order(changes, order, key)
     if name in merged and name in patch:

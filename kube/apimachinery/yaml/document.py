@@ -33,9 +33,9 @@ _MAX_EVENTS_PER_VALUE: Final = 3
 _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
 
-def convert(data: bytes, repeated: list[str] | None, max_values: int | None) -> bytes:
+def convert_yaml_to_json(data: bytes, repeated: list[str] | None, max_values: int | None) -> bytes:
     """See `kube.apimachinery.yaml.yaml_to_json`."""
-    builder = _Builder()
+    builder = _YamlDocumentBuilder()
     most = math.inf if max_values is None else _MAX_EVENTS_PER_VALUE * max_values
     try:
         for number, event in enumerate(_parse_events(data)):
@@ -81,7 +81,7 @@ class _AnchoredValue(NamedTuple):
     depth: int
 
 
-class _Frame:
+class _OpenYamlCollection:
     """A collection being parsed, with its node count, total scalar length and nesting depth."""
 
     __slots__ = ("anchor", "depth", "items", "key", "length", "line", "merged", "nodes")
@@ -96,13 +96,13 @@ class _Frame:
         self.length = 0
 
 
-class _Builder:
+class _YamlDocumentBuilder:
     """Builds a document from YAML parser events. Additional documents in the stream must be empty."""
 
     def __init__(self) -> None:
         self.document: Any = None
         self.repeated: list[str] = []
-        self._stack: list[_Frame] = []
+        self._stack: list[_OpenYamlCollection] = []
         self._anchors: dict[str, _AnchoredValue] = {}
         self._is_found = False
         self._aliased_nodes = self._aliased_bytes = 0
@@ -122,21 +122,21 @@ class _Builder:
             case yaml.ScalarEvent():
                 self._add_value(_parse_scalar(event), event.anchor, (1, len(event.value), 0), event)
             case yaml.MappingStartEvent():
-                self._start_collection({}, event)
+                self._start_mapping_or_sequence({}, event)
             case yaml.SequenceStartEvent():
-                self._start_collection([], event)
+                self._start_mapping_or_sequence([], event)
             case yaml.MappingEndEvent() | yaml.SequenceEndEvent():
                 frame = self._stack.pop()
                 self._add_value(frame.items, frame.anchor, (frame.nodes, frame.length, frame.depth), event)
             case yaml.AliasEvent():
                 self._add_alias(event)
 
-    def _start_collection(self, items: dict[str, Any] | list[Any], event: Any) -> None:
+    def _start_mapping_or_sequence(self, items: dict[str, Any] | list[Any], event: Any) -> None:
         if len(self._stack) >= MAX_DEPTH:
             raise YamlError(f"yaml: exceeded max depth of {MAX_DEPTH}")
         if event.anchor is not None:
             self._anchors.pop(event.anchor, None)
-        self._stack.append(_Frame(items, event.anchor))
+        self._stack.append(_OpenYamlCollection(items, event.anchor))
 
     def _add_alias(self, event: Any) -> None:
         if event.anchor not in self._anchors:
@@ -175,7 +175,7 @@ class _Builder:
             self._set_map_entry(frame, frame.items, "<<" if value is _MERGE else value)
             frame.key = _NO_KEY
 
-    def _set_map_entry(self, frame: _Frame, items: dict[str, Any], value: Any) -> None:
+    def _set_map_entry(self, frame: _OpenYamlCollection, items: dict[str, Any], value: Any) -> None:
         if frame.key is _MERGE:
             for merged in reversed(value if isinstance(value, list) else [value]):
                 if not isinstance(merged, dict):
@@ -237,7 +237,7 @@ def _parse_scalar(event: yaml.ScalarEvent) -> Any:
         value = _resolve_tagged_scalar(text, tag)
     else:
         return text
-    return _json_number(value) if isinstance(value, float) else value
+    return _to_json_number(value) if isinstance(value, float) else value
 
 
 def _resolve_plain_scalar(text: str) -> Any:
@@ -259,7 +259,7 @@ _DATE_OR_TIME: Final = re.compile(
 )
 
 
-def is_string(text: str) -> bool:
+def is_safe_as_unquoted_string(text: str) -> bool:
     """Returns whether all YAML parsers read this unquoted scalar as a string. If not, go-yaml quotes it on output."""
     if text in _WORDS:
         return text == "<<"
@@ -289,7 +289,7 @@ def _decode_binary(text: str) -> str:
 _NOT_FINITE: Final = {"nan": "NaN", "inf": "+Inf", "-inf": "-Inf"}
 
 
-def _json_number(value: float) -> int | float:
+def _to_json_number(value: float) -> int | float:
     """Returns a whole float as an int, since Go prints it that way. Raises YamlError for NaN and infinity."""
     if not math.isfinite(value):
         raise YamlError(f"json: unsupported value: {_NOT_FINITE[str(value)]}")

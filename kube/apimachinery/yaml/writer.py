@@ -7,7 +7,7 @@ from typing import Any, Final
 import yaml
 
 from kube.apimachinery.json.text import Number
-from kube.apimachinery.yaml.document import is_string
+from kube.apimachinery.yaml.document import is_safe_as_unquoted_string
 
 _STRING: Final = "tag:yaml.org,2002:str"
 _BASE: Final[Any] = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
@@ -16,12 +16,12 @@ _WIDTH: Final = 2**31 - 1
 """Disables line folding, to match Go's output."""
 
 
-class _Dumper(_BASE):  # type: ignore[misc]  # the C library's class has no types
+class _GoCompatibleYamlDumper(_BASE):  # type: ignore[misc]  # the C library's class has no types
     """PyYAML alone would write the strings ``y`` and ``1e3`` without quotes, which Go reads as other values."""
 
 
 def _represent_string(dumper: Any, text: str) -> yaml.ScalarNode:
-    style = "|" if "\n" in text else None if is_string(text) else '"'
+    style = "|" if "\n" in text else None if is_safe_as_unquoted_string(text) else '"'
     node: yaml.ScalarNode = dumper.represent_scalar(_STRING, text, style)
     return node
 
@@ -31,11 +31,13 @@ def _represent_number(dumper: Any, number: Number) -> yaml.ScalarNode:
     return _represent_string(dumper, bytes(number).decode())
 
 
-_Dumper.add_representer(str, _represent_string)
-_Dumper.add_representer(Number, _represent_number)
+_GoCompatibleYamlDumper.add_representer(str, _represent_string)
+_GoCompatibleYamlDumper.add_representer(Number, _represent_number)
 
 
 def write(tree: Any) -> str:
     """Serializes a JSON tree as a YAML document."""
-    text: str = yaml.dump(tree, Dumper=_Dumper, default_flow_style=False, allow_unicode=True, width=_WIDTH)
+    text: str = yaml.dump(
+        tree, Dumper=_GoCompatibleYamlDumper, default_flow_style=False, allow_unicode=True, width=_WIDTH
+    )
     return text.removesuffix("...\n")  # libyaml adds this after a string that ends in blank lines

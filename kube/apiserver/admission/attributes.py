@@ -19,7 +19,7 @@ _ALL: Final = ("All",)
 GVK = tuple[str, str, str]
 
 
-class Attributes(Struct, frozen=True):
+class AdmissionAttributes(Struct, frozen=True):
     operation: Operation
     resource: Resource
     """The resource, in the version that was requested."""
@@ -34,13 +34,13 @@ class Attributes(Struct, frozen=True):
         return request_gvk(self.resource, self.subresource)
 
 
-def build_attributes(ctx: AdmissionContext) -> Attributes:
+def build_attributes(ctx: AdmissionContext) -> AdmissionAttributes:
     resource = ctx.resource
     name = ctx.name
     if not name and ctx.operation == "CREATE":
         name = ctx.object.metadata.name
     is_namespace = (resource.group, resource.plural) == _NAMESPACES
-    return Attributes(
+    return AdmissionAttributes(
         operation=ctx.operation,
         resource=resource,
         subresource=ctx.subresource,
@@ -60,7 +60,9 @@ def request_gvk(resource: Resource, subresource: str) -> GVK:
     return body.group, body.version, body.kind
 
 
-def admission_request(ctx: AdmissionContext, attributes: Attributes, row: Resource) -> AdmissionRequest:
+def build_admission_request(
+    ctx: AdmissionContext, attributes: AdmissionAttributes, row: Resource
+) -> AdmissionRequest:
     """Builds the AdmissionRequest for webhooks and CEL, without its objects. `row` is the resource version
     that the rules matched.
     """

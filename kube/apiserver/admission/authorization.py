@@ -3,23 +3,23 @@
 from typing import Any
 
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.admission.attributes import Attributes
+from kube.apiserver.admission.attributes import AdmissionAttributes
 from kube.apiserver.authentication.interface import service_account_user
 from kube.apiserver.authorization import interface
-from kube.cel.library.authorizer import AuthorizationQuery, Authorizer, Decision, ResourceCheck
+from kube.cel.library.authorizer import AuthorizationDecision, AuthorizationQuery, Authorizer, ResourceCheck
 
 
-def authorizer_values(
-    authorizer: interface.Authorizer, user: UserInfo, attributes: Attributes
+def build_authorizer_cel_variables(
+    authorizer: interface.Authorizer, user: UserInfo, attributes: AdmissionAttributes
 ) -> dict[str, Any]:
     """Returns the CEL authorizer variables. Their functions raise AuthorizationPendingError if a webhook
     must be called first.
     """
 
-    def decide(question: AuthorizationQuery) -> Decision:
+    def decide_authorization(question: AuthorizationQuery) -> AuthorizationDecision:
         who = user if question.service_account is None else service_account_user(*question.service_account)
         verdict = authorizer.authorize(_to_authorizer_attributes(question, who))
-        return Decision(verdict.decision is interface.Decision.ALLOW, verdict.reason)
+        return AuthorizationDecision(verdict.decision is interface.Decision.ALLOW, verdict.reason)
 
     resource = attributes.resource
     requested = AuthorizationQuery(
@@ -30,8 +30,8 @@ def authorizer_values(
         name=attributes.name,
     )
     return {
-        "authorizer": Authorizer(decide),
-        "authorizer.requestResource": ResourceCheck(decide, requested),
+        "authorizer": Authorizer(decide_authorization),
+        "authorizer.requestResource": ResourceCheck(decide_authorization, requested),
     }
 
 

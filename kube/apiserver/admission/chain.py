@@ -10,9 +10,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.interface import Mutator, Validator
-from kube.apiserver.admission.metrics import Step, StepLatencyRecorder
-from kube.apiserver.storage.interface import EmptinessTracker
+from kube.apiserver.admission.interface import Mutator, ValidatingPlugin
+from kube.apiserver.admission.metrics import AdmissionLatencyRecorder, Step
+from kube.apiserver.storage.interface import ResourceEmptinessTracker
 from kube.base.metrics import Metrics
 
 _MAX_PLANS: Final = 1024
@@ -22,14 +22,14 @@ _Key = tuple[str, str, str, str]
 """Operation, group, plural and subresource."""
 
 
-class _PluginCallPlan(Struct, frozen=True):
+class _AdmissionCallPlan(Struct, frozen=True):
     """The plugin methods to call in one admission step, for one operation on one resource."""
 
     calls: tuple[Callable[[AdmissionContext], Any], ...]
-    times: StepLatencyRecorder
+    times: AdmissionLatencyRecorder
 
 
-class Chain:
+class AdmissionChain:
     """Runs the admission plugins in order. A plugin can be both a mutator and a validator. ``stopwatch``
     returns the time in seconds, for metrics.
     """
@@ -37,24 +37,24 @@ class Chain:
     def __init__(
         self,
         mutators: Sequence[Mutator] = (),
-        validators: Sequence[Validator] = (),
+        validators: Sequence[ValidatingPlugin] = (),
         *,
         metrics: Metrics | None = None,
         stopwatch: Callable[[], float] = time.perf_counter,
     ) -> None:
         self.mutators = tuple(mutators)
         self.validators = tuple(validators)
-        self._plans: dict[Step, dict[_Key, _PluginCallPlan]] = {"admit": {}, "validate": {}}
-        self._times = cache(partial(StepLatencyRecorder, metrics or Metrics()))
+        self._plans: dict[Step, dict[_Key, _AdmissionCallPlan]] = {"admit": {}, "validate": {}}
+        self._times = cache(partial(AdmissionLatencyRecorder, metrics or Metrics()))
         """Plans with the same plugins share one latency recorder, so that the number of recorders does not
         grow with the number of resources.
         """
         self._stopwatch = stopwatch
         for plugin in {*self.mutators, *self.validators}:
             if (presence := getattr(plugin, "configured_by", None)) is not None:
-                presence.readers.append(self._clear_plans)
+                presence.readers.append(self._clear_cached_call_plans)
 
-    def _clear_plans(self) -> None:
+    def _clear_cached_call_plans(self) -> None:
         for plans in self._plans.values():
             plans.clear()
 
@@ -63,19 +63,19 @@ class Chain:
 
         If a webhook or policy changes the object, all plugins are reinvoked once (KEP-1144).
         """
-        return self._run("admit", ctx, ctx.object)
+        return self._run_admission_step("admit", ctx, ctx.object)
 
     def validate(self, ctx: AdmissionContext) -> Awaitable[None]:
         """Runs the validating plugins, and raises the ApiError of the first one that rejects the request."""
-        return self._run("validate", ctx, None)
+        return self._run_admission_step("validate", ctx, None)
 
-    async def _run(self, step: Step, ctx: AdmissionContext, result: Any) -> Any:
+    async def _run_admission_step(self, step: Step, ctx: AdmissionContext, result: Any) -> Any:
         """Runs the plugins of one admission step. ``result`` is the value that a plugin returns if it changes
         nothing.
         """
         resource = ctx.resource
         key = ctx.operation, resource.group, resource.plural, ctx.subresource
-        plan = self._plans[step].get(key) or self._build_plan(step, key)
+        plan = self._plans[step].get(key) or self._build_plugin_call_plan(step, key)
         stopwatch = self._stopwatch
         readings = [stopwatch()]
         try:
@@ -92,12 +92,12 @@ class Chain:
                     break
                 ctx.reinvocation.is_second = True
         except BaseException:
-            plan.times.record_rejected([*readings, stopwatch()])
+            plan.times.record_rejected_admission([*readings, stopwatch()])
             raise
-        plan.times.record_admitted(readings)
+        plan.times.record_admitted_request(readings)
         return result
 
-    def _build_plan(self, step: Step, key: _Key) -> _PluginCallPlan:
+    def _build_plugin_call_plan(self, step: Step, key: _Key) -> _AdmissionCallPlan:
         """Builds and caches the list of plugin calls for an operation on a resource. A plugin that is
         configured by API objects is left out while there are none. The plan is rebuilt when the first such
         object is created.
@@ -113,14 +113,14 @@ class Chain:
                 or subresource not in getattr(plugin, "subresources", (subresource,))
             ):
                 continue
-            presence: EmptinessTracker | None = getattr(plugin, "configured_by", None)
+            presence: ResourceEmptinessTracker | None = getattr(plugin, "configured_by", None)
             if presence is not None and presence.is_empty:
                 idle.append(plugin.name)
             else:
                 called.append(plugin.name)
                 calls.append(getattr(plugin, step))
-        found = _PluginCallPlan(tuple(calls), self._times(step, operation, tuple(called), tuple(idle)))
+        found = _AdmissionCallPlan(tuple(calls), self._times(step, operation, tuple(called), tuple(idle)))
         if len(self._plans[step]) >= _MAX_PLANS:
-            self._clear_plans()
+            self._clear_cached_call_plans()
         self._plans[step][key] = found
         return found

@@ -10,7 +10,7 @@ from kube.apiserver.registry.context import Context, Undo
 Operation = Literal["CREATE", "UPDATE", "DELETE", "CONNECT"]
 
 
-class Reinvocation(Struct):
+class ReinvocationState(Struct):
     """The state that mutating admission carries from its first pass to a possible reinvocation."""
 
     is_second: bool = False
@@ -30,7 +30,7 @@ class AdmissionContext(Context, frozen=True):
     old_object: Any = None
     """The stored object in the same type; None for a CREATE."""
     undo: Undo = field(default_factory=list)
-    reinvocation: Reinvocation = field(default_factory=Reinvocation)
+    reinvocation: ReinvocationState = field(default_factory=ReinvocationState)
 
 
 def new_admission_context(

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec import Struct
 
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import EVERY_OPERATION, Lookup, Stores
+from kube.apiserver.admission.plugins.lookup import EVERY_OPERATION, CachedObjectReader, Stores
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.rest import Registry
 from kube.base.chance import SeededRandom
@@ -46,7 +46,7 @@ class _DynamicPlugin:
 
     def __init__(self, name: str, plural: str, module: str, parts: AdmissionDependencies) -> None:
         self.name = name
-        self._objects = Lookup(parts.stores[GROUP, plural])
+        self._objects = CachedObjectReader(parts.stores[GROUP, plural])
         self.configured_by = parts.stores[GROUP, plural].storage.presence
         self._module = f"kube.apiserver.admission.{module}"
         self._parts = parts
@@ -56,26 +56,32 @@ class _DynamicPlugin:
         return import_module(self._module).Dispatcher(self._parts)
 
 
-class _Mutator(_DynamicPlugin):
+class _DynamicMutatingPlugin(_DynamicPlugin):
     async def admit(self, ctx: AdmissionContext) -> Any:
         objects = await self._objects.list()
         return await self._dispatcher.admit(ctx, objects) if objects else ctx.object
 
 
-class _Validator(_DynamicPlugin):
+class _DynamicValidatingPlugin(_DynamicPlugin):
     async def validate(self, ctx: AdmissionContext) -> None:
         objects = await self._objects.list()
         if objects:
             await self._dispatcher.validate(ctx, objects)
 
 
-def dynamic_plugins(parts: AdmissionDependencies) -> tuple[_DynamicPlugin, ...]:
+def build_dynamic_admission_plugins(parts: AdmissionDependencies) -> tuple[_DynamicPlugin, ...]:
     """Returns the webhook and policy plugins, in upstream's order."""
     return (
-        _Mutator("MutatingAdmissionPolicy", "mutatingadmissionpolicies", "policies.mutating", parts),
-        _Mutator("MutatingAdmissionWebhook", "mutatingwebhookconfigurations", "webhooks.mutating", parts),
-        _Validator("ValidatingAdmissionPolicy", "validatingadmissionpolicies", "policies.validating", parts),
-        _Validator(
+        _DynamicMutatingPlugin(
+            "MutatingAdmissionPolicy", "mutatingadmissionpolicies", "policies.mutating", parts
+        ),
+        _DynamicMutatingPlugin(
+            "MutatingAdmissionWebhook", "mutatingwebhookconfigurations", "webhooks.mutating", parts
+        ),
+        _DynamicValidatingPlugin(
+            "ValidatingAdmissionPolicy", "validatingadmissionpolicies", "policies.validating", parts
+        ),
+        _DynamicValidatingPlugin(
             "ValidatingAdmissionWebhook", "validatingwebhookconfigurations", "webhooks.validating", parts
         ),
     )

@@ -8,12 +8,12 @@ from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery import field
-from kube.apiserver.authorization.interface import run_with_authz_webhooks
-from kube.base.offload import offload
+from kube.apiserver.authorization.interface import retry_after_authz_webhooks
+from kube.base.offload import run_in_thread_if_slow
 from kube.cel.errors import EvaluationError
 
 if TYPE_CHECKING:
-    from kube.api.admission.expressions import Expression
+    from kube.api.admission.expressions import CompiledExpression
 
 Runner = Callable[[Callable[[], Any]], Awaitable[Any]]
 
@@ -40,19 +40,22 @@ def choose_expression_runner(*, asks: bool) -> Runner:
     thread. If ``asks`` is true, the expressions call the authorizer, so they must stay on the event loop,
     where its state is safe to read.
     """
-    return run_with_authz_webhooks if asks else offload
+    return retry_after_authz_webhooks if asks else run_in_thread_if_slow
 
 
 class Activation:
     """The CEL variable bindings for one request, and the remaining cost budget."""
 
     def __init__(
-        self, values: Mapping[str, Any], budget: int, variables: "Mapping[str, Expression] | None" = None
+        self,
+        values: Mapping[str, Any],
+        budget: int,
+        variables: "Mapping[str, CompiledExpression] | None" = None,
     ) -> None:
         self.budget = budget
-        self._values = {**values, "variables": _Variables(self, variables or {})}
+        self._values = {**values, "variables": _LazyPolicyVariables(self, variables or {})}
 
-    def run(self, expression: "Expression") -> Any:
+    def run(self, expression: "CompiledExpression") -> Any:
         """Returns the value of an expression. Raises ExpressionError or CostBudgetExceededError."""
         if expression.program is None:
             raise ExpressionError(f"compilation error: {expression.fault}")
@@ -62,7 +65,7 @@ class Activation:
             text = f"expression '{expression.source}' resulted in error: {error}"
             raise ExpressionError(text) from None
 
-    def evaluate(self, expression: "Expression") -> Any:
+    def evaluate(self, expression: "CompiledExpression") -> Any:
         """Evaluates an expression that compiled successfully. Raises EvaluationError or CostBudgetExceededError."""
         assert expression.program is not None
         try:
@@ -79,10 +82,10 @@ class Activation:
             raise CostBudgetExceededError(_BUDGET_EXHAUSTED)
 
 
-class _Variables(Mapping[str, Any]):
+class _LazyPolicyVariables(Mapping[str, Any]):
     """The variables of a policy. Each is evaluated when an expression first reads it."""
 
-    def __init__(self, activation: Activation, expressions: "Mapping[str, Expression]") -> None:
+    def __init__(self, activation: Activation, expressions: "Mapping[str, CompiledExpression]") -> None:
         self._activation = activation
         self._expressions = expressions
         self._known: dict[str, Any] = {}
@@ -106,7 +109,9 @@ class _Variables(Mapping[str, Any]):
         return len(self._expressions)
 
 
-def meets_conditions(conditions: "Sequence[Expression]", activation: Activation, *, ignore: bool) -> bool:
+def meets_conditions(
+    conditions: "Sequence[CompiledExpression]", activation: Activation, *, ignore: bool
+) -> bool:
     """Returns whether a request meets all match conditions. A false condition takes precedence over errors.
 
     Otherwise a failing condition raises ExpressionError, or counts as false with `ignore` (failurePolicy
@@ -123,5 +128,5 @@ def meets_conditions(conditions: "Sequence[Expression]", activation: Activation,
             faults = [str(error)]
             break
     if faults and not ignore:
-        raise ExpressionError(field.aggregate(faults))
+        raise ExpressionError(field.aggregate_error_messages(faults))
     return not faults

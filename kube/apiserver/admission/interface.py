@@ -11,9 +11,9 @@ class Plugin(Protocol):
     all).
 
     An optional ``subresources`` attribute lists the subresources to handle, with "" for the main resource. A
-    plugin that depends on configuration objects may set ``configured_by`` to the ``EmptinessTracker`` of
-    their resource, and is then skipped while none exist. Plugins return synchronously if they can, and return
-    a coroutine only if they have to wait.
+    plugin that depends on configuration objects may set ``configured_by`` to the ``ResourceEmptinessTracker``
+    of their resource, and is then skipped while none exist. Plugins return synchronously if they can, and
+    return a coroutine only if they have to wait.
     """
 
     name: str
@@ -27,7 +27,7 @@ class Mutator(Plugin, Protocol):
         ...
 
 
-class Validator(Plugin, Protocol):
+class ValidatingPlugin(Plugin, Protocol):
     def validate(self, ctx: AdmissionContext) -> Coroutine[Any, Any, None] | None:
         """Raises ApiError to reject the request."""
         ...

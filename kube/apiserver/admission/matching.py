@@ -14,9 +14,9 @@ from kube.api.types.admissionregistration_v1 import NamedRuleWithOperations, Rul
 from kube.apimachinery.errors import internal_error
 from kube.apimachinery.labels import EVERYTHING, Selector, SelectorError, from_label_selector
 from kube.apimachinery.meta.v1 import LabelSelector
-from kube.apiserver.admission.attributes import Attributes
+from kube.apiserver.admission.attributes import AdmissionAttributes
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.versions import VersionConverter
 
 Rule = RuleWithOperations | NamedRuleWithOperations
@@ -47,7 +47,7 @@ class MatchCriteria(Struct, frozen=True):
     """
 
 
-def criteria_from_rules(
+def match_criteria_from_rules(
     rules: Sequence[Rule],
     match_policy: str | None,
     namespaces: LabelSelector | None,
@@ -64,7 +64,7 @@ def criteria_from_rules(
     return MatchCriteria(rules, match_policy != "Exact", selectors[0], selectors[1], excluded, error)
 
 
-def is_exempt_from_dynamic_admission(attributes: Attributes) -> bool:
+def is_exempt_from_dynamic_admission(attributes: AdmissionAttributes) -> bool:
     group, _, kind = attributes.kind
     if group == "admissionregistration.k8s.io":
         return kind in EXEMPT
@@ -72,21 +72,25 @@ def is_exempt_from_dynamic_admission(attributes: Attributes) -> bool:
 
 
 def find_matching_resource(
-    criteria: MatchCriteria, attributes: Attributes, equivalents: Callable[[Resource], Sequence[Resource]]
+    criteria: MatchCriteria,
+    attributes: AdmissionAttributes,
+    equivalents: Callable[[Resource], Sequence[Resource]],
 ) -> Resource | None:
     """Returns the resource in the version that the rules match, preferring the requested version, or None."""
 
     def find_match(rules: Sequence[Rule]) -> Resource | None:
         requested = attributes.resource
-        if any(matches(rule, attributes, requested) for rule in rules):
+        if any(rule_matches_request(rule, attributes, requested) for rule in rules):
             return requested
         others = equivalents(requested) if criteria.any_version and rules else ()
-        return next((row for rule in rules for row in others if matches(rule, attributes, row)), None)
+        return next(
+            (row for rule in rules for row in others if rule_matches_request(rule, attributes, row)), None
+        )
 
     return None if find_match(criteria.excluded) is not None else find_match(criteria.rules)
 
 
-def matches(rule: Rule, attributes: Attributes, resource: Resource) -> bool:
+def rule_matches_request(rule: Rule, attributes: AdmissionAttributes, resource: Resource) -> bool:
     """Returns whether the rule would match the request if it were made for ``resource``."""
     return (
         _contains_or_wildcard(rule.operations, attributes.operation)
@@ -117,15 +121,15 @@ def _matches_resource_pattern(text: str, plural: str, subresource: str) -> bool:
     return resource in ("*", plural) and sub in ("*", subresource)
 
 
-class Matcher:
+class AdmissionRequestMatcher:
     """Matches requests against ``MatchCriteria``, looking up namespaces in the server's watch cache."""
 
-    def __init__(self, namespaces: Lookup, versions: VersionConverter) -> None:
+    def __init__(self, namespaces: CachedObjectReader, versions: VersionConverter) -> None:
         self._namespaces = namespaces
         self._versions = versions
 
     async def match_resource(
-        self, criteria: MatchCriteria, ctx: AdmissionContext, attributes: Attributes
+        self, criteria: MatchCriteria, ctx: AdmissionContext, attributes: AdmissionAttributes
     ) -> Resource | None:
         """Returns the version in which the webhook or policy gets the request, or None if it does not match.
 
@@ -142,10 +146,10 @@ class Matcher:
 
     async def get_namespace(self, name: str) -> Any:
         """Returns the Namespace. Raises ApiError (404) if it does not exist."""
-        return await self._namespaces.require("", name)
+        return await self._namespaces.get_or_raise_not_found("", name)
 
     async def _matches_namespace(
-        self, selector: Selector, ctx: AdmissionContext, attributes: Attributes
+        self, selector: Selector, ctx: AdmissionContext, attributes: AdmissionAttributes
     ) -> bool:
         """Returns whether the request's namespace matches the selector. Cluster-scoped objects always match,
         except for a Namespace, which is matched by its own labels.

@@ -11,7 +11,7 @@ Step = Literal["admit", "validate"]
 _SECONDS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 
 
-class StepLatencyRecorder:
+class AdmissionLatencyRecorder:
     """Records the latency of an admission step and of each plugin in ``called``. Plugins in ``idle`` are
     recorded as taking no time.
 
@@ -40,32 +40,32 @@ class StepLatencyRecorder:
         self._width = len(called) + 1
         self._recent: list[float] = []
         """The concatenated stopwatch readings of runs that have not been added to the histograms yet."""
-        metrics.collect(f"admission {step} {operation} {called} {idle}", self._flush)
+        metrics.collect(f"admission {step} {operation} {called} {idle}", self._flush_to_histograms)
 
-    def record_admitted(self, readings: list[float]) -> None:
+    def record_admitted_request(self, readings: list[float]) -> None:
         """Records a run in which no plugin rejected the request."""
         if len(readings) != self._width:  # the plugins were reinvoked
-            self._observe(readings, "false")
+            self._observe_plugin_latencies(readings, "false")
             return
         self._recent += readings
         if len(self._recent) >= MAX_BUFFERED_OBSERVATIONS * self._width:
-            self._flush()
+            self._flush_to_histograms()
 
-    def record_rejected(self, readings: list[float]) -> None:
+    def record_rejected_admission(self, readings: list[float]) -> None:
         """Records a run whose last plugin rejected the request."""
-        self._observe(readings, "true")
+        self._observe_plugin_latencies(readings, "true")
 
-    def _observe(self, readings: list[float], rejected: str) -> None:
+    def _observe_plugin_latencies(self, readings: list[float], rejected: str) -> None:
         *passed, last = zip(cycle(self._called), map(sub, readings[1:], readings), strict=False)
         for name, seconds in passed:
-            self._plugins.child(name, *self._labels, "false").observe(seconds)
+            self._plugins.get_or_create_series(name, *self._labels, "false").observe(seconds)
         name, seconds = last
-        self._plugins.child(name, *self._labels, rejected).observe(seconds)
-        self._steps.child(*self._labels, rejected).observe(readings[-1] - readings[0])
+        self._plugins.get_or_create_series(name, *self._labels, rejected).observe(seconds)
+        self._steps.get_or_create_series(*self._labels, rejected).observe(readings[-1] - readings[0])
         for name in self._idle if rejected == "false" else ():
-            self._plugins.child(name, *self._labels, "false").observe(0.0)
+            self._plugins.get_or_create_series(name, *self._labels, "false").observe(0.0)
 
-    def _flush(self) -> None:
+    def _flush_to_histograms(self) -> None:
         """Adds the buffered runs to the histograms, one plugin at a time."""
         recent, self._recent = self._recent, []
         if not recent:
@@ -73,7 +73,7 @@ class StepLatencyRecorder:
         columns = [recent[at :: self._width] for at in range(self._width)]
         labels = *self._labels, "false"
         for name, (began, ended) in zip(self._called, pairwise(columns), strict=True):
-            self._plugins.child(name, *labels).observe_all(list(map(sub, ended, began)))
-        self._steps.child(*labels).observe_all(list(map(sub, columns[-1], columns[0])))
+            self._plugins.get_or_create_series(name, *labels).observe_all(list(map(sub, ended, began)))
+        self._steps.get_or_create_series(*labels).observe_all(list(map(sub, columns[-1], columns[0])))
         for name in self._idle:
-            self._plugins.child(name, *labels).observe_all([0.0] * len(columns[0]))
+            self._plugins.get_or_create_series(name, *labels).observe_all([0.0] * len(columns[0]))

@@ -9,13 +9,13 @@ from typing import Any
 from msgspec import Struct, field
 
 from kube.api.validation_base.equality import semantic_equal
-from kube.apiserver.admission.context import AdmissionContext, Reinvocation
+from kube.apiserver.admission.context import AdmissionContext, ReinvocationState
 
 
-class PluginCalls(Struct):
+class PluginReinvocationState(Struct):
     """The webhook or policy calls that one admission plugin has made for a request, tracked by unique name."""
 
-    reinvocation: Reinvocation
+    reinvocation: ReinvocationState
     last: Any = None
     """The object as it was after this plugin's first admission pass."""
     seen_by: set[str] = field(default_factory=set)
@@ -23,14 +23,14 @@ class PluginCalls(Struct):
     due: set[str] = field(default_factory=set)
     """The webhooks or policies that must be reinvoked."""
 
-    def begin_round(self, obj: Any) -> None:
+    def begin_admission_pass(self, obj: Any) -> None:
         """Starts an admission pass. In the second pass (reinvocation), webhooks and policies are also called
         again if a built-in plugin has changed the object.
         """
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
             self.require_reinvocation()
 
-    def should_call(self, name: str) -> bool:
+    def should_call_plugin(self, name: str) -> bool:
         """Returns whether to call this webhook or policy. During reinvocation, only those called in the first
         admission pass can be called again.
         """
@@ -49,9 +49,9 @@ class PluginCalls(Struct):
         self.seen_by = set()
 
 
-def get_plugin_calls(ctx: AdmissionContext, plugin: str) -> PluginCalls:
+def get_plugin_call_record(ctx: AdmissionContext, plugin: str) -> PluginReinvocationState:
     """Returns the plugin's call record for this request, creating it on first use."""
-    found: PluginCalls | None = ctx.reinvocation.states.get(plugin)
+    found: PluginReinvocationState | None = ctx.reinvocation.states.get(plugin)
     if found is None:
-        found = ctx.reinvocation.states[plugin] = PluginCalls(ctx.reinvocation)
+        found = ctx.reinvocation.states[plugin] = PluginReinvocationState(ctx.reinvocation)
     return found

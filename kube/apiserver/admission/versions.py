@@ -14,16 +14,16 @@ from kube.api.resources import ObjectHandler, Resource
 from kube.api.types.admission_v1 import AdmissionRequest
 from kube.apimachinery.serializer import IGNORE, STRICT, DecodeError, encode, strict_decoding_message
 from kube.apiserver.admission.attributes import (
-    Attributes,
-    admission_request,
+    AdmissionAttributes,
+    build_admission_request,
     request_body_resource,
     to_raw_json,
 )
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.rest import Registry
-from kube.base.cost import spend
-from kube.base.offload import offload
+from kube.base.cost import charge_loop_work_budget
+from kube.base.offload import run_in_thread_if_slow
 from kube.base.on_demand import cached_property
 
 
@@ -52,23 +52,26 @@ class VersionConverter:
         return found
 
     async def convert_request(
-        self, ctx: AdmissionContext, attributes: Attributes, row: Resource
-    ) -> "VersionedRequest":
+        self, ctx: AdmissionContext, attributes: AdmissionAttributes, row: Resource
+    ) -> "VersionedAdmissionRequest":
         """Converts the request to the version of `row`. Raises ApiError if a conversion webhook fails."""
         new, old = ctx.object, ctx.old_object
         if request_body_resource(row, attributes.subresource) is row:
-            new, old = await self._convert(new, row), await self._convert(old, row)
-        return VersionedRequest(ctx, attributes, row, (new, old), self._authorizer)
+            new, old = (
+                await self._convert_to_api_version(new, row),
+                await self._convert_to_api_version(old, row),
+            )
+        return VersionedAdmissionRequest(ctx, attributes, row, (new, old), self._authorizer)
 
-    async def _convert(self, obj: Any, row: Resource) -> Any:
+    async def _convert_to_api_version(self, obj: Any, row: Resource) -> Any:
         if obj is None or (obj.api_version == row.api_version and obj.kind == row.kind):
             return obj
         if row.objects.is_converted_by_webhook:
-            return await self._registry.find(row).rest.storage.converted(obj)
-        return row.objects.convert(obj)
+            return await self._registry.find_handlers(row).rest.storage.converted(obj)
+        return row.objects.convert_to_own_version(obj)
 
     async def decode_mutated(
-        self, versioned: "VersionedRequest", data: bytes, *, strict: bool = False
+        self, versioned: "VersionedAdmissionRequest", data: bytes, *, strict: bool = False
     ) -> Any:
         """Decodes an object mutated by a webhook or policy, applies defaults and converts it to the storage
         version.
@@ -77,15 +80,19 @@ class VersionConverter:
         """
         row = versioned.row
         body = request_body_resource(row, versioned.attributes.subresource)
-        obj = await offload(partial(_decode_with_defaults, body.objects, data, STRICT if strict else IGNORE))
+        obj = await run_in_thread_if_slow(
+            partial(_decode_with_defaults, body.objects, data, STRICT if strict else IGNORE)
+        )
         if body is not row:
             return obj
-        return await self._convert(obj, self._registry.find(versioned.attributes.resource).resource)
+        return await self._convert_to_api_version(
+            obj, self._registry.find_handlers(versioned.attributes.resource).resource
+        )
 
 
 def _decode_with_defaults(objects: ObjectHandler, data: bytes, mode: str) -> Any:
     """Decodes an object and applies its defaults. Raises DecodeError."""
-    spend(2 * len(data))
+    charge_loop_work_budget(2 * len(data))
     decoded = objects.decode_strict(data, mode)
     if decoded.problems:
         raise DecodeError(strict_decoding_message(decoded.problems))
@@ -93,16 +100,16 @@ def _decode_with_defaults(objects: ObjectHandler, data: bytes, mode: str) -> Any
     if (obj.api_version, obj.kind) != (zero.api_version, zero.kind):
         given, wanted = (f"({each.api_version.rpartition('/')[2]}.{each.kind})" for each in (obj, zero))
         raise DecodeError(f"converting {given} to {wanted}: unknown conversion")
-    return objects.default_merged(obj)
+    return objects.apply_defaults_after_merge(obj)
 
 
-class VersionedRequest:
+class VersionedAdmissionRequest:
     """An admission request converted to one API version. Its encoded forms are computed lazily."""
 
     def __init__(
         self,
         ctx: AdmissionContext,
-        attributes: Attributes,
+        attributes: AdmissionAttributes,
         row: Resource,
         objects: tuple[Any, Any],
         authorizer: Authorizer,
@@ -115,9 +122,9 @@ class VersionedRequest:
         self._ctx = ctx
 
     @cached_property
-    def request(self) -> AdmissionRequest:
+    def admission_request(self) -> AdmissionRequest:
         """The AdmissionRequest without its `object` and `oldObject` fields."""
-        return admission_request(self._ctx, self.attributes, self.row)
+        return build_admission_request(self._ctx, self.attributes, self.row)
 
     @cached_property
     def encoded_object(self) -> Raw:
@@ -131,10 +138,10 @@ class VersionedRequest:
     def cel_variables(self) -> dict[str, Any]:
         """The CEL variables that depend only on the request."""
         # Imported lazily because most webhooks have no CEL expressions.
-        from kube.apiserver.admission.authorization import authorizer_values  # noqa: PLC0415
+        from kube.apiserver.admission.authorization import build_authorizer_cel_variables  # noqa: PLC0415
 
-        return authorizer_values(self._authorizer, self._ctx.user, self.attributes) | {
+        return build_authorizer_cel_variables(self._authorizer, self._ctx.user, self.attributes) | {
             "object": json.decode(self.encoded_object),
             "oldObject": json.decode(self.encoded_old_object),
-            "request": json.decode(encode(self.request)),
+            "request": json.decode(encode(self.admission_request)),
         }

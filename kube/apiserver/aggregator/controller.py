@@ -11,7 +11,7 @@ from kube.api.types.apiregistration_v1 import APIService
 from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import APIResourceList
 from kube.apiserver.aggregator.api_services import AUTOMANAGED, local_api_services
-from kube.apiserver.aggregator.rest import ExtensionRest
+from kube.apiserver.aggregator.rest import ExtensionServerRestHandler
 from kube.apiserver.pki import KeyPair
 from kube.apiserver.registry.api_services import with_available_condition
 from kube.apiserver.registry.rest import Registry, ResourceHandlers
@@ -83,15 +83,15 @@ class Aggregator:
         for each in substitutes:
             self._substitutes.setdefault(each.resource.group_version, []).append(each)
         self._substituted: set[GroupVersion] = set()
-        self._install_substitutes(())
+        self._install_fallback_api_resources(())
 
     async def start(self) -> None:
         """Returns once the APIServices for local groups are stored. May be retried if it raises ApiError."""
         while self._unwatched:
-            await self._watch_storage(self._unwatched[0])
+            await self._watch_api_services(self._unwatched[0])
             del self._unwatched[0]
-        await self._sync(is_start=True)
-        self._tasks.start(self._run(), name="api services")
+        await self._sync_api_services(is_start=True)
+        self._tasks.start(self._run_api_service_sync_loop(), name="api services")
 
     async def aclose(self) -> None:
         await self._tasks.aclose()
@@ -104,20 +104,20 @@ class Aggregator:
         """Returns the extension server for a group version, or None if it is served locally."""
         return self._servers.get((group, version))
 
-    async def _watch_storage(self, storage: Storage) -> None:
+    async def _watch_api_services(self, storage: Storage) -> None:
         """Raises ApiError."""
         again = partial(
-            restart_watch, "apiservices", partial(self._watch_storage, storage), self._tasks, self._clock
+            restart_watch, "apiservices", partial(self._watch_api_services, storage), self._tasks, self._clock
         )
-        await storage.watch(WatchOptions(), _NotifyingSink(self._changed.set, again))
+        await storage.watch(WatchOptions(), _ChangeCallbackWatchSink(self._changed.set, again))
 
-    async def _run(self) -> None:
+    async def _run_api_service_sync_loop(self) -> None:
         attempt = 0
         while True:
             await self._changed.wait()
             self._changed.clear()
             try:
-                await self._sync()
+                await self._sync_api_services()
                 attempt = 0
             except ApiError as error:
                 self._log.warning("failed to write APIServices", error=error.message)
@@ -125,7 +125,7 @@ class Aggregator:
                 attempt += 1
                 self._changed.set()
 
-    async def _sync(self, *, is_start: bool = False) -> None:
+    async def _sync_api_services(self, *, is_start: bool = False) -> None:
         """Reconciles the stored APIServices. APIServices for built-in groups are only created at startup.
 
         Raises ApiError.
@@ -147,13 +147,15 @@ class Aggregator:
             for name, service in wanted.items()
             if name not in stored and (is_start or service.metadata.labels[AUTOMANAGED] == "true")
         )
-        await asyncio.gather(*(self._write_idempotently(partial(self._add, service)) for service in new))
+        await asyncio.gather(
+            *(self._write_ignoring_exists_or_not_found(partial(self._add, service)) for service in new)
+        )
         for name, service in stored.items():
             if name not in wanted and service.metadata.labels.get(AUTOMANAGED) == "true":
-                await self._write_idempotently(partial(self._client.delete, APIService, name))
+                await self._write_ignoring_exists_or_not_found(partial(self._client.delete, APIService, name))
 
     @staticmethod
-    async def _write_idempotently(call: Callable[[], Awaitable[object]]) -> None:
+    async def _write_ignoring_exists_or_not_found(call: Callable[[], Awaitable[object]]) -> None:
         """Performs a write, tolerating that another API server has already done it. Raises ApiError."""
         try:
             await call()
@@ -170,8 +172,8 @@ class Aggregator:
             self._table.unregister_group_version(*group_version)
             self._update_discovery(group_version, None)
         groups = {group for group, _ in remote}
-        self._remove_substitutes(groups)
-        self._install_substitutes(groups)
+        self._stop_builtin_substitute_apis(groups)
+        self._install_fallback_api_resources(groups)
         for group_version, service in remote.items():
             known = self._servers.get(group_version)
             if known is not None and known.service.spec == service.spec:
@@ -192,7 +194,7 @@ class Aggregator:
                 self._monitor_availability(server), name=f"check {service.metadata.name}"
             )
 
-    def _install_substitutes(self, remote_groups: Collection[str]) -> None:
+    def _install_fallback_api_resources(self, remote_groups: Collection[str]) -> None:
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] not in remote_groups and group_version not in self._substituted:
                 self._substituted.add(group_version)
@@ -200,7 +202,7 @@ class Aggregator:
                     self._registry.install(each)
                     self._table.add(each.resource, group_priority=SUBSTITUTE_PRIORITY)
 
-    def _remove_substitutes(self, remote_groups: Collection[str]) -> None:
+    def _stop_builtin_substitute_apis(self, remote_groups: Collection[str]) -> None:
         """Stops serving the built-in substitutes of API groups that now have an extension server. All
         versions of such a group are removed, because clients could otherwise prefer a substitute's newer
         version.
@@ -212,7 +214,7 @@ class Aggregator:
                     self._table.remove(*each.resource.gvr)
                     self._registry.install(
                         ResourceHandlers(
-                            resource=each.resource, rest=ExtensionRest(self.get_extension_server)
+                            resource=each.resource, rest=ExtensionServerRestHandler(self.get_extension_server)
                         )
                     )
 
@@ -222,7 +224,7 @@ class Aggregator:
         while True:
             server.set_client_certificate(self._identity())
             outcome, found = await availability.check_availability(
-                server.service, *self._lookups, server.discover
+                server.service, *self._lookups, server.fetch_discovery_document
             )
             if found is not None:
                 self._update_discovery(server.group_version, found)
@@ -249,18 +251,18 @@ class Aggregator:
             if found is None
             else {row.plural: row for row in remote_resources.resources_from_discovery(*group_version, found)}
         )
-        for row in table.in_group_version(*group_version):
+        for row in table.resources_in_group_version(*group_version):
             if isinstance(row, remote_resources.RemoteResource) and rows.get(row.plural) != row:
                 table.remove(*row.gvr)
         for row in rows.values():
             self._registry.install(
-                ResourceHandlers(resource=row, rest=ExtensionRest(self.get_extension_server))
+                ResourceHandlers(resource=row, rest=ExtensionServerRestHandler(self.get_extension_server))
             )
             if row.gvr not in table:
                 table.add(row)
 
 
-class _NotifyingSink:
+class _ChangeCallbackWatchSink:
     """A watch sink that calls back on every change and ignores the events' contents."""
 
     def __init__(self, changed: Callable[[], None], ended: Callable[[], None]) -> None:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 import msgspec
 
-from kube.api.helpers.api_services import is_available
+from kube.api.helpers.api_services import is_api_service_available
 from kube.api.openapi.foreign import ExtensionServerDocument
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.json.body_limits import MAX_BYTES
@@ -35,7 +35,7 @@ class _OpenApiIndex(msgspec.Struct):
     paths: dict[str, _OpenApiIndexEntry]
 
 
-class _ServerDocuments:
+class _ExtensionOpenAPIDocuments:
     """The OpenAPI documents that an extension server provides for one group version."""
 
     def __init__(self, server: "ExtensionServer") -> None:
@@ -46,10 +46,10 @@ class _ServerDocuments:
         self._v2: ExtensionServerDocument | None = None
         self._has_v3 = True
 
-    async def refresh(self) -> None:
+    async def refresh_v3_document_url(self) -> None:
         """Refreshes the URL of the server's OpenAPI v3 document."""
         try:
-            answer = await self.server.request("GET", "/openapi/v3", _READER)
+            answer = await self.server.send_request("GET", "/openapi/v3", _READER)
             self._has_v3 = answer.status != 404
             if self._has_v3:
                 entry = msgspec.json.decode(answer.body, type=ensure_decoder(_OpenApiIndex)).paths.get(
@@ -60,16 +60,16 @@ class _ServerDocuments:
         except (OutgoingRequestError, msgspec.DecodeError):
             return
         document = await self.fetch_v2()
-        self.url = "" if document is None else f"/openapi/v3/{self.path}?hash={document.hash}"
+        self.url = "" if document is None else f"/openapi/v3/{self.path}?hash={document.etag_sha512}"
 
     async def fetch_v2(self) -> ExtensionServerDocument | None:
         """Returns the current OpenAPI v2 document, or the cached one if it cannot be fetched."""
         known = self._v2
-        if not is_available(self.server.service):
+        if not is_api_service_available(self.server.service):
             return known
         headers = () if known is None else (("If-None-Match", known.etag),)
         try:
-            answer = await self.server.request(
+            answer = await self.server.send_request(
                 "GET", "/openapi/v2", _READER, headers=headers, limit=MAX_BYTES
             )
         except OutgoingRequestError:
@@ -84,7 +84,7 @@ class _ServerDocuments:
         if not self._has_v3 and self._v2 is not None:
             return HttpResponse(200, await asyncio.to_thread(self._v2.as_v3))
         try:
-            answer = await self.server.request("GET", target, _READER, limit=MAX_BYTES)
+            answer = await self.server.send_request("GET", target, _READER, limit=MAX_BYTES)
         except OutgoingRequestError as error:
             return text_response(503, f"error trying to reach service: {error}\n")
         headers = [(name, answer.headers[name]) for name in _FORWARDED_HEADERS if name in answer.headers]
@@ -96,14 +96,14 @@ class ExtensionDocuments:
 
     def __init__(self, servers: "Mapping[GroupVersion, ExtensionServer]") -> None:
         self._servers = servers
-        self._known: dict[GroupVersion, _ServerDocuments] = {}
+        self._known: dict[GroupVersion, _ExtensionOpenAPIDocuments] = {}
 
-    def _sync_documents(self) -> "Mapping[GroupVersion, _ServerDocuments]":
+    def _sync_documents(self) -> "Mapping[GroupVersion, _ExtensionOpenAPIDocuments]":
         before = self._known
         self._known = {
             group_version: before[group_version]
             if group_version in before and before[group_version].server is server
-            else _ServerDocuments(server)
+            else _ExtensionOpenAPIDocuments(server)
             for group_version, server in self._servers.items()
         }
         return self._known
@@ -112,7 +112,7 @@ class ExtensionDocuments:
         """Refreshes the OpenAPI document URL of an extension server."""
         found = self._sync_documents().get(server.group_version)
         if found is not None:
-            await found.refresh()
+            await found.refresh_v3_document_url()
 
     def v3_urls(self) -> Mapping[str, str]:
         return {each.path: each.url for each in self._sync_documents().values() if each.url}

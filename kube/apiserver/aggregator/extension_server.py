@@ -6,12 +6,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.api_services import is_available
+from kube.api.helpers.api_services import is_api_service_available
 from kube.api.types.apiregistration_v1 import APIService
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.aggregator.availability import discovery_path
 from kube.apiserver.authentication.interface import MASTERS
-from kube.apiserver.http.forward import forward
+from kube.apiserver.http.forward import proxy_request_to_backend
 from kube.apiserver.http.messages import Answer, HttpRequest, text_response
 from kube.apiserver.pki import KeyPair
 from kube.apiserver.webhook.client import MAX_RESPONSE_BYTES, WebhookClient
@@ -48,11 +48,11 @@ class ExtensionServer:
         trust = replace(self._target.trust, certificate=identity.certificate, key=identity.key)
         self._target = replace(self._target, trust=trust)
 
-    async def discover(self, service: APIService) -> WholeAnswer:
+    async def fetch_discovery_document(self, service: APIService) -> WholeAnswer:
         """Fetches the discovery document. Raises OutgoingRequestError."""
-        return await self.request("GET", discovery_path(service), _AGGREGATOR)
+        return await self.send_request("GET", discovery_path(service), _AGGREGATOR)
 
-    async def request(
+    async def send_request(
         self,
         method: str,
         path: str,
@@ -72,10 +72,10 @@ class ExtensionServer:
 
     async def forward(self, request: HttpRequest, user: UserInfo) -> Answer:
         """Raises ApiError if the body is too long."""
-        if not is_available(self.service):
+        if not is_api_service_available(self.service):
             return text_response(503, "service unavailable\n")
         try:
-            return await forward(
+            return await proxy_request_to_backend(
                 request, lambda: self._client.connect(self._target), request.target, user_headers(user)
             )
         except (OutgoingRequestError, ConnectionError) as error:

@@ -4,14 +4,14 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote, urlencode
 
-from kube.api.discovery import Discovery
-from kube.api.helpers.api_services import is_available
+from kube.api.discovery import DiscoveryDocuments
+from kube.api.helpers.api_services import is_api_service_available
 from kube.api.resources import ResourceTable
 from kube.apimachinery.errors import generic_server_response
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
-from kube.apiserver.storage.interface import Entry, ListOptions, ListResult
+from kube.apiserver.storage.interface import ListOptions, ListResult, StoredObjectVersion
 from kube.apiserver.webhook.errors import OutgoingRequestError, error_from_response
 from kube.client.http import codec as http_codec
 from kube.client.interface import Request, Verb
@@ -24,7 +24,7 @@ Find = Callable[[str, str], "ExtensionServer | None"]
 _OK: Final = (200, 202)
 
 
-class ExtensionRest:
+class ExtensionServerRestHandler:
     """The REST handler for a resource served by an extension server."""
 
     def __init__(self, find: Find) -> None:
@@ -44,7 +44,7 @@ class ExtensionRest:
         server = self._find(*ctx.resource.group_version)
         if server is None:
             raise generic_server_response(404, "")
-        if not is_available(server.service):
+        if not is_api_service_available(server.service):
             raise generic_server_response(503, "", server_message="service unavailable")
         request = Request(
             verb=verb, resource=ctx.resource, namespace=ctx.namespace, name=ctx.name, options=ctx.options
@@ -52,7 +52,7 @@ class ExtensionRest:
         sent = http_codec.encode_request(request)
         path = f"{quote(sent.path)}?{urlencode(sent.query)}"
         try:
-            answer = await server.request(sent.method, path, ctx.user, body=sent.body)
+            answer = await server.send_request(sent.method, path, ctx.user, body=sent.body)
         except OutgoingRequestError as error:
             raise generic_server_response(
                 503, "", server_message=f"error trying to reach service: {error}"
@@ -66,7 +66,7 @@ class DiscoveryRest:
     """Serves the ``/apis/GROUP/VERSION`` discovery documents to in-process components."""
 
     def __init__(self, table: ResourceTable) -> None:
-        self._discovery = Discovery(table)
+        self._discovery = DiscoveryDocuments(table)
 
     async def get(self, ctx: Context) -> ObjectResult:
         found = self._discovery.resource_list(ctx.namespace, ctx.name)
@@ -76,4 +76,6 @@ class DiscoveryRest:
 
 
 def _to_list_result(found: Any) -> ListResult:
-    return ListResult(entries=[Entry(b"", 0, item) for item in found.items], resource_version="")
+    return ListResult(
+        entries=[StoredObjectVersion(b"", 0, item) for item in found.items], resource_version=""
+    )

@@ -104,13 +104,13 @@ class CrdController:
             self._serving().install_or_update(definition)
         except Exception as error:  # noqa: BLE001  # one broken CRD must not stop the rest from being served
             self._log.error("custom resource cannot be served", definition=name, exc_info=error)
-        self._sync_group(definition.spec.group)
+        self._sync_crd_group(definition.spec.group)
 
     def _on_crd_deleted(self, name: str) -> None:
         definition = self._definitions.pop(name)
         self._unchecked.discard(name)
         self._serving().remove(name)
-        self._sync_group(definition.spec.group)
+        self._sync_crd_group(definition.spec.group)
 
     # -- status
 
@@ -127,7 +127,7 @@ class CrdController:
                 self._unchecked.discard(name)
         return status
 
-    def _sync_group(self, group: str) -> None:
+    def _sync_crd_group(self, group: str) -> None:
         """Rechecks every CRD in the group, because changing one CRD can free a name that another is waiting for."""
         for definition in self._crds_in_group(group):
             name = definition.metadata.name

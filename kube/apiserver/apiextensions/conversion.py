@@ -18,28 +18,28 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apiserver.apiextensions.selection import Filter, filter_event, list_with_filter
 from kube.apiserver.storage.interface import (
-    EmptinessTracker,
-    Entry,
     EventSink,
     ListOptions,
     ListResult,
+    OptimisticKeyUpdate,
+    ResourceEmptinessTracker,
     Selection,
     Storage,
     StorageWatch,
     StoredEvent,
-    Update,
+    StoredObjectVersion,
     WatchOptions,
 )
-from kube.base.byte_limit import ByteLimit
+from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cost import IS_LENGTHY
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 from kube.base.tasks import TaskOwner, wait_for_task
 
 MAX_WAITING: Final = 10_000
 """The maximum number of events per watch that may be queued for conversion."""
 
 
-class Converter(Protocol):
+class CustomObjectConverter(Protocol):
     async def __call__(
         self, objects: Sequence[CustomObject], wanted: CustomObjectHandler
     ) -> list[CustomObject]:
@@ -51,7 +51,7 @@ async def convert_without_webhook(
     objects: Sequence[CustomObject], wanted: CustomObjectHandler
 ) -> list[CustomObject]:
     """Implements the `None` conversion strategy: sets apiVersion and prunes fields missing from the target schema."""
-    return [wanted.convert(obj) for obj in objects]
+    return [wanted.convert_to_own_version(obj) for obj in objects]
 
 
 class VersionStorage:
@@ -66,7 +66,7 @@ class VersionStorage:
         inner: Storage,
         own: CustomObjectHandler,
         stored: CustomObjectHandler,
-        convert: Converter,
+        convert: CustomObjectConverter,
         tasks: TaskOwner,
     ) -> None:
         self._inner = inner
@@ -78,45 +78,45 @@ class VersionStorage:
         self.delete_corrupt = inner.delete_corrupt
 
     @property
-    def memo(self) -> dict[Any, Any]:
-        return self._inner.memo
+    def memoized_results(self) -> dict[Any, Any]:
+        return self._inner.memoized_results
 
     @property
-    def presence(self) -> EmptinessTracker:
+    def presence(self) -> ResourceEmptinessTracker:
         return self._inner.presence
 
     @property
-    def is_populated(self) -> bool:
-        return self._inner.is_populated
+    def is_cache_populated(self) -> bool:
+        return self._inner.is_cache_populated
 
-    def peek(self, key: bytes) -> Entry | None:
+    def get_cached_entry(self, key: bytes) -> StoredObjectVersion | None:
         """Returns the entry in the storage version, because conversion may need to wait for a webhook."""
-        return self._inner.peek(key)
+        return self._inner.get_cached_entry(key)
 
-    def peek_all(self, namespace: str = "") -> Sequence[Entry]:
+    def peek_all(self, namespace: str = "") -> Sequence[StoredObjectVersion]:
         return self._inner.peek_all(namespace)
 
-    async def _convert_entries(self, entries: Sequence[Entry]) -> list[Entry]:
+    async def _convert_entries(self, entries: Sequence[StoredObjectVersion]) -> list[StoredObjectVersion]:
         """Converts entries to this version. Results are cached for all readers, and cache misses are
         converted in one batch.
         """
         own = self._own.api_version
         cells = [
-            [entry] if entry.object.api_version == own else entry.view(own, _new_cache_slot)
+            [entry] if entry.object.api_version == own else entry.get_or_compute(own, _new_empty_entry_list)
             for entry in entries
         ]
         missing = [(entry, cell) for entry, cell in zip(entries, cells, strict=True) if not cell]
         if missing:
             converted = await self._convert([entry.object for entry, _ in missing], self._own)
             for (entry, cell), obj in zip(missing, converted, strict=True):
-                cell.append(Entry(entry.key, entry.revision, obj, cause=entry.cause))
+                cell.append(StoredObjectVersion(entry.key, entry.revision, obj, cause=entry.cause))
         return [cell[0] for cell in cells]
 
     async def converted(self, obj: Any) -> Any:
         """Converts an object of any version to this version. Raises ApiError."""
         return (await self._convert((obj,), self._own))[0]
 
-    async def _convert_entry(self, entry: Entry) -> Entry:
+    async def _convert_stored_object(self, entry: StoredObjectVersion) -> StoredObjectVersion:
         if entry.object.api_version == self._own.api_version:
             return entry
         return (await self._convert_entries((entry,)))[0]
@@ -129,17 +129,23 @@ class VersionStorage:
         """
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]
-        return await offload(self._stored.default, obj) if IS_LENGTHY.get() else self._stored.default(obj)
+        return (
+            await run_in_thread_if_slow(self._stored.default, obj)
+            if IS_LENGTHY.get()
+            else self._stored.default(obj)
+        )
 
-    async def create(self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False) -> Entry:
+    async def create(
+        self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False
+    ) -> StoredObjectVersion:
         entry = await self._inner.create(key, await self._to_storage_version(obj), ttl=ttl, dry_run=dry_run)
-        return await self._convert_entry(entry)
+        return await self._convert_stored_object(entry)
 
-    async def get(self, key: bytes, resource_version: str = "") -> Entry:
-        return await self._convert_entry(await self._inner.get(key, resource_version))
+    async def get(self, key: bytes, resource_version: str = "") -> StoredObjectVersion:
+        return await self._convert_stored_object(await self._inner.get(key, resource_version))
 
     async def get_list(self, options: ListOptions) -> ListResult:
-        if self._own.is_only_version:
+        if self._own.is_only_version_of_crd:
             return await self._inner.get_list(options)
         matches = self._post_conversion_filter(options.selection)
         if matches is None:
@@ -155,20 +161,20 @@ class VersionStorage:
         """Returns a filter to apply after webhook conversion, or None if the storage can apply the selector itself."""
         return selection.matches if self._own.is_converted_by_webhook else None
 
-    def begin_update(self, key: bytes, **options: Any) -> Update:
-        return _ConvertingUpdate(
-            self._inner.begin_update(key, **options), self._convert_entry, self._to_storage_version
+    def begin_update(self, key: bytes, **options: Any) -> OptimisticKeyUpdate:
+        return _VersionConvertingUpdate(
+            self._inner.begin_update(key, **options), self._convert_stored_object, self._to_storage_version
         )
 
     async def delete(
         self, key: bytes, *, preconditions: Preconditions | None = None, dry_run: bool = False
-    ) -> Entry:
-        return await self._convert_entry(
+    ) -> StoredObjectVersion:
+        return await self._convert_stored_object(
             await self._inner.delete(key, preconditions=preconditions, dry_run=dry_run)
         )
 
     async def watch(self, options: WatchOptions, sink: EventSink) -> StorageWatch:
-        if self._own.is_only_version:
+        if self._own.is_only_version_of_crd:
             return await self._inner.watch(options, sink)
         matches = self._post_conversion_filter(options.selection)
         if matches is None:
@@ -200,25 +206,27 @@ class VersionStorage:
         for event in events:
             if event.type == "BOOKMARK":  # a bookmark has no real object for a webhook to convert
                 bookmark = event.entry
-                own[id(bookmark)] = Entry(b"", bookmark.revision, self._own.convert(bookmark.object))
-        return [_replace_event_entries(event, own, self._own.api_version) for event in events]
+                own[id(bookmark)] = StoredObjectVersion(
+                    b"", bookmark.revision, self._own.convert_to_own_version(bookmark.object)
+                )
+        return [_with_converted_storage_entries(event, own, self._own.api_version) for event in events]
 
 
-class _ConvertingUpdate(Struct, frozen=True):
-    """Implements ``Update`` for a version other than the storage version."""
+class _VersionConvertingUpdate(Struct, frozen=True):
+    """Implements ``OptimisticKeyUpdate`` for a version other than the storage version."""
 
-    _inner: Update
-    _to_own: Callable[[Entry], Awaitable[Entry]]
+    _inner: OptimisticKeyUpdate
+    _to_own: Callable[[StoredObjectVersion], Awaitable[StoredObjectVersion]]
     _to_stored: Callable[[Any], Awaitable[Any]]
 
-    async def read(self) -> Entry | None:
+    async def read(self) -> StoredObjectVersion | None:
         stored = await self._inner.read()
         return None if stored is None else await self._to_own(stored)
 
-    async def write(self, obj: Any) -> Entry:
+    async def write(self, obj: Any) -> StoredObjectVersion:
         return await self._to_own(await self._inner.write(await self._to_stored(obj)))
 
-    async def delete(self) -> Entry | None:
+    async def delete(self) -> StoredObjectVersion | None:
         removed = await self._inner.delete()
         return None if removed is None else await self._to_own(removed)
 
@@ -231,11 +239,13 @@ def _key_only_selection(selection: Selection) -> Selection:
     return Selection(namespace=selection.namespace, name=selection.name)
 
 
-def _new_cache_slot(_: Entry) -> list[Entry]:
+def _new_empty_entry_list(_: StoredObjectVersion) -> list[StoredObjectVersion]:
     return []
 
 
-def _replace_event_entries(event: StoredEvent, entries: dict[int, Entry], version: str) -> StoredEvent:
+def _with_converted_storage_entries(
+    event: StoredEvent, entries: dict[int, StoredObjectVersion], version: str
+) -> StoredEvent:
     """Returns the event with converted entries. An unchanged event is reused so that its cached encodings are
     shared.
     """
@@ -245,7 +255,7 @@ def _replace_event_entries(event: StoredEvent, entries: dict[int, Entry], versio
     )
     if entry is event.entry and prev is event.prev_entry:
         return event
-    return event.view(version, lambda event: StoredEvent(event.type, entry, prev))
+    return event.get_or_compute(version, lambda event: StoredEvent(event.type, entry, prev))
 
 
 class _ConvertingSink:
@@ -261,7 +271,7 @@ class _ConvertingSink:
         self._convert = convert
         self._tasks = tasks
         self._waiting: list[StoredEvent] = []
-        self._limit = ByteLimit(StoredEvent.estimate_memory_bytes)
+        self._limit = QueueByteLimitTracker(StoredEvent.estimate_memory_bytes)
         self._end: list[ApiError | None] = []
         self._task: asyncio.Task[None] | None = None
         self.watch: StorageWatch | None = None
@@ -272,7 +282,7 @@ class _ConvertingSink:
         self._ensure_worker()
         if self.watch is None:  # the queue limit does not apply to the initial events
             return True
-        return len(self._waiting) <= MAX_WAITING and not self._limit.is_exceeded(waiting, events)
+        return len(self._waiting) <= MAX_WAITING and not self._limit.add_and_check_exceeded(waiting, events)
 
     def closed(self, error: ApiError | None) -> None:
         self._end.append(error)
@@ -285,23 +295,23 @@ class _ConvertingSink:
 
     def _ensure_worker(self) -> None:
         if self._task is None and not self._tasks.closed:
-            self._task = self._tasks.start(self._run(), name="convert events")
+            self._task = self._tasks.start(self._convert_and_deliver_pending(), name="convert events")
 
-    async def _run(self) -> None:
+    async def _convert_and_deliver_pending(self) -> None:
         try:
             while self._waiting:
                 events, self._waiting = self._waiting, []
                 converted = await self._convert(events)
                 if converted and not self._sink.deliver(converted):
-                    self._stop(None)
+                    self._stop_with_error(None)
         except ApiError as error:
-            self._stop(error)
+            self._stop_with_error(error)
         finally:
             self._task = None
         if self._end:
             self._sink.closed(self._end[0])
 
-    def _stop(self, error: ApiError | None) -> None:
+    def _stop_with_error(self, error: ApiError | None) -> None:
         self._waiting.clear()
         self._end.insert(0, error)
         if self.watch is not None:

@@ -16,7 +16,7 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_annotations, validate_labels
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.field import aggregate
+from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_BYTES, enforce_body_limits
 from kube.apimachinery.serializer import DecodeError, encode, ensure_decoder
@@ -25,8 +25,8 @@ from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.review import VERSIONS
 from kube.apiserver.webhook.target import target_from_config
 from kube.base.chance import SeededRandom
-from kube.base.cost import spend
-from kube.base.offload import offload
+from kube.base.cost import charge_loop_work_budget
+from kube.base.offload import run_in_thread_if_slow
 
 SECONDS: Final = 30.0
 _QUERY: Final = "?timeout=30s"
@@ -39,7 +39,7 @@ _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application
 
 
 class WebhookConverter:
-    """Implements ``conversion.Converter``."""
+    """Implements ``conversion.CustomObjectConverter``."""
 
     def __init__(
         self, definition: CustomResourceDefinition, client: WebhookClient, chance: SeededRandom
@@ -60,7 +60,7 @@ class WebhookConverter:
         self, objects: Sequence[CustomObject], wanted: CustomObjectHandler
     ) -> list[CustomObject]:
         found: list[CustomObject] = []
-        for page in await offload(partial(_encode_in_batches, objects)):
+        for page in await run_in_thread_if_slow(partial(_encode_in_batches, objects)):
             found += await self._convert_batch(objects[len(found) : len(found) + len(page)], page, wanted)
         return found
 
@@ -86,7 +86,9 @@ class WebhookConverter:
                 raise _InvalidResponseError(
                     'an error on the server ("unknown") has prevented the request from succeeding'
                 )
-            converted = await offload(partial(_parse_conversion_response, answer.body, uid, self._version))
+            converted = await run_in_thread_if_slow(
+                partial(_parse_conversion_response, answer.body, uid, self._version)
+            )
         except (OutgoingRequestError, _InvalidResponseError) as error:
             raise _conversion_error(f"{subject} failed: {error}") from None
         if len(converted) != len(objects):
@@ -94,7 +96,11 @@ class WebhookConverter:
         found = []
         for index, (given, got) in enumerate(zip(objects, converted, strict=True)):
             try:
-                found.append(await offload(partial(_validate_converted_object, given, got, wanted, index)))
+                found.append(
+                    await run_in_thread_if_slow(
+                        partial(_validate_converted_object, given, got, wanted, index)
+                    )
+                )
             except _InvalidResponseError as error:
                 raise _conversion_error(f"{subject} returned invalid {error}") from None
         return found
@@ -110,7 +116,7 @@ def _conversion_error(message: str) -> ApiError:
 
 def _encode_in_batches(objects: Sequence[CustomObject]) -> list[list[msgspec.Raw]]:
     """Encodes the objects and splits them into batches, one per webhook request."""
-    spend(_ENCODE_COST * len(objects))
+    charge_loop_work_budget(_ENCODE_COST * len(objects))
     pages: list[list[msgspec.Raw]] = []
     room = 0
     for obj in objects:
@@ -146,7 +152,7 @@ class _ConversionReview(msgspec.Struct, rename="camel"):
 
 def _parse_conversion_response(body: bytes, uid: str, version: str) -> list[msgspec.Raw]:
     """Raises _InvalidResponseError."""
-    spend(len(body))
+    charge_loop_work_budget(len(body))
     try:
         review = msgspec.json.decode(body, type=ensure_decoder(_ConversionReview))
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
@@ -180,7 +186,7 @@ def _validate_converted_object(
     Raises _InvalidResponseError.
     """
     place, data = f"object at index {index}", bytes(got)
-    spend(2 * len(data))
+    charge_loop_work_budget(2 * len(data))
     try:
         enforce_body_limits(data, stored=encode(given))
         obj: CustomObject = wanted.decode(data)
@@ -206,6 +212,6 @@ def _validate_converted_object(
         changes["annotations"] = after.annotations
         validate_annotations(after.annotations, field.child("metadata", "annotation"))
     if field.errors:
-        raise _InvalidResponseError(f"metadata: {aggregate(field.errors)}")
+        raise _InvalidResponseError(f"metadata: {aggregate_error_messages(field.errors)}")
     pruned: CustomObject = wanted.prune(replace(obj, metadata=replace(before, **changes)))
     return pruned

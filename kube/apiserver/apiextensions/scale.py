@@ -5,9 +5,9 @@ Source of the semantics: apiextensions-apiserver's pkg/registry/customresource/e
 
 from typing import Any, Final
 
-from kube.api.apiextensions.custom_object import body_of, with_body
+from kube.api.apiextensions.custom_object import non_metadata_fields, with_body
 from kube.api.apiextensions.rows import CustomResource
-from kube.api.apiextensions.scale_fields import scale_value
+from kube.api.apiextensions.scale_fields import read_scale_field
 from kube.api.types.apiextensions_v1 import CustomResourceSubresourceScale
 from kube.api.types.autoscaling_v1 import Scale, ScaleSpec, ScaleStatus
 from kube.apimachinery.errors import bad_request, internal_error
@@ -15,7 +15,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.managedfields.fieldsets import Path
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
-from kube.apiserver.registry.subresources import ScaleRest, scale_metadata
+from kube.apiserver.registry.subresources import ScaleRest, build_scale_metadata
 
 _UNSET: Final = -(2**31)
 """The replica count that patches and admission see if the object has no replicas field, as upstream."""
@@ -25,8 +25,8 @@ def _get_scale_paths(ctx: Context) -> CustomResourceSubresourceScale:
     """Returns the scale field paths of the requested CRD version."""
     row = ctx.resource
     assert isinstance(row, CustomResource)
-    assert row.scale is not None
-    return row.scale
+    assert row.scale_subresource is not None
+    return row.scale_subresource
 
 
 class CustomScaleRest(ScaleRest):
@@ -38,18 +38,20 @@ class CustomScaleRest(ScaleRest):
         return found
 
     def get_scale(self, ctx: Context, obj: Any) -> Scale:
-        paths, body = _get_scale_paths(ctx), body_of(obj)
+        paths, body = _get_scale_paths(ctx), non_metadata_fields(obj)
         return Scale(
-            metadata=scale_metadata(obj.metadata),
-            spec=ScaleSpec(replicas=scale_value(body, paths.spec_replicas_path, _UNSET)),
+            metadata=build_scale_metadata(obj.metadata),
+            spec=ScaleSpec(replicas=read_scale_field(body, paths.spec_replicas_path, _UNSET)),
             status=ScaleStatus(
-                replicas=scale_value(body, paths.status_replicas_path, 0),
-                selector=scale_value(body, paths.label_selector_path, ""),
+                replicas=read_scale_field(body, paths.status_replicas_path, 0),
+                selector=read_scale_field(body, paths.label_selector_path, ""),
             ),
         )
 
     def with_replicas(self, ctx: Context, obj: Any, replicas: int) -> Any:
-        return with_body(obj, _set_nested_value(body_of(obj), _split_replicas_path(ctx), replicas))
+        return with_body(
+            obj, _set_nested_value(non_metadata_fields(obj), _spec_replicas_path_segments(ctx), replicas)
+        )
 
     def validate(self, ctx: Context, scale: Scale) -> None:
         """Checks only that the Scale sets replicas. The updated custom resource is validated separately,
@@ -60,10 +62,10 @@ class CustomScaleRest(ScaleRest):
             raise bad_request(f"the spec replicas field {path} cannot be empty")
 
     def replicas_path(self, ctx: Context) -> Path:
-        return tuple(f"f:{step}" for step in _split_replicas_path(ctx))
+        return tuple(f"f:{step}" for step in _spec_replicas_path_segments(ctx))
 
 
-def _split_replicas_path(ctx: Context) -> list[str]:
+def _spec_replicas_path_segments(ctx: Context) -> list[str]:
     """Returns the components of the CRD's specReplicasPath."""
     return _get_scale_paths(ctx).spec_replicas_path.removeprefix(".").split(".")
 

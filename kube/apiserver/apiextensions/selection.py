@@ -10,10 +10,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from kube.apiserver.storage.interface import (
-    Entry,
     ListOptions,
     ListResult,
     StoredEvent,
+    StoredObjectVersion,
     with_resource_version,
 )
 
@@ -25,7 +25,7 @@ async def list_with_filter(
 ) -> ListResult:
     """Lists the objects that satisfy ``matches``. ``read`` returns converted but unfiltered objects."""
     limit = 0 if options.resource_version == "0" and not options.continue_ else options.limit
-    found: list[Entry] = []
+    found: list[StoredObjectVersion] = []
     while True:
         result = await read(options)
         at = [index for index, entry in enumerate(result.entries) if matches(entry.object)]
@@ -58,4 +58,6 @@ def filter_event(event: StoredEvent, matches: Filter) -> StoredEvent | None:
     if event.type == "DELETED":
         return event
     obj = with_resource_version(prev.object, entry.revision)
-    return StoredEvent("DELETED", Entry(entry.key, entry.revision, obj, cause=entry.cause), prev)
+    return StoredEvent(
+        "DELETED", StoredObjectVersion(entry.key, entry.revision, obj, cause=entry.cause), prev
+    )

@@ -10,15 +10,24 @@ from typing import Any, NoReturn, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.api.apiextensions.conditions import ESTABLISHED, conversion_ca_bundle, is_condition_true
-from kube.api.apiextensions.rows import CustomResource, is_served, served_resources, storage_resource
+from kube.api.apiextensions.conditions import ESTABLISHED, get_conversion_webhook_ca_bundle, is_condition_true
+from kube.api.apiextensions.rows import (
+    CustomResource,
+    is_crd_served,
+    iter_served_custom_resources,
+    storage_resource,
+)
 from kube.api.resources import Resource
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.validation_base.ca_bundle import ca_bundle_error
 from kube.apimachinery.errors import internal_error
-from kube.apiserver.apiextensions.conversion import Converter, VersionStorage, convert_without_webhook
+from kube.apiserver.apiextensions.conversion import (
+    CustomObjectConverter,
+    VersionStorage,
+    convert_without_webhook,
+)
 from kube.apiserver.apiextensions.scale import CustomScaleRest
-from kube.apiserver.apiextensions.strategy import CustomStatusStrategy, CustomStrategy
+from kube.apiserver.apiextensions.strategy import CustomResourceStrategy, CustomStatusStrategy
 from kube.apiserver.registry.rest import Registry, ResourceHandlers
 from kube.apiserver.registry.selection import FieldGetter
 from kube.apiserver.registry.store import Store
@@ -37,7 +46,7 @@ class StorageFactory(Protocol):
 class _ServedCrd(Struct, frozen=True):
     definition: CustomResourceDefinition
     rows: tuple[CustomResource, ...]
-    strategies: tuple[CustomStrategy, ...]
+    strategies: tuple[CustomResourceStrategy, ...]
     """One strategy per served version. Empty if objects cannot be written."""
     store: Store
     """The store of all objects, in the storage version."""
@@ -52,7 +61,7 @@ class _ServedCrd(Struct, frozen=True):
         )
 
 
-class _AlwaysFailingRest:
+class _AlwaysFailingRestHandler:
     """A REST handler that fails every request. Used when the conversion webhook's CA bundle is invalid."""
 
     def _reject_request(self, *_: object, **__: object) -> NoReturn:
@@ -70,7 +79,7 @@ class CrdInstaller:
         self,
         registry: Registry,
         storages: StorageFactory,
-        converters: Callable[[CustomResourceDefinition], Converter],
+        converters: Callable[[CustomResourceDefinition], CustomObjectConverter],
         tasks: TaskOwner,
     ) -> None:
         self._registry = registry
@@ -90,7 +99,7 @@ class CrdInstaller:
         served = self._served.get(name)
         if served is None or not served.is_current(definition):
             self.remove(name)
-            if not is_served(definition):
+            if not is_crd_served(definition):
                 return
             served = self._served[name] = self._install_resources(definition)
         if definition.metadata.deletion_timestamp is not None:
@@ -109,7 +118,7 @@ class CrdInstaller:
             return
         for row in served.rows:
             self._registry.table.remove(*row.gvr)
-            self._registry.uninstall(row)
+            self._registry.uninstall_resource(row)
         self._storages.remove(served.store.resource)
 
     def _install_resources(self, definition: CustomResourceDefinition) -> _ServedCrd:
@@ -119,26 +128,26 @@ class CrdInstaller:
         convert = self._converters(definition) if by_webhook else convert_without_webhook
         table = self._registry.table
         # A CRD must not replace a built-in resource, so skip resources that are already served.
-        rows = tuple(row for row in served_resources(definition) if table.get(*row.gvr) is None)
+        rows = tuple(row for row in iter_served_custom_resources(definition) if table.get(*row.gvr) is None)
         strategies = []
         if not is_condition_true(definition, ESTABLISHED) and ca_bundle_error(
-            conversion_ca_bundle(definition)
+            get_conversion_webhook_ca_bundle(definition)
         ):
             rows = tuple(replace(row, is_announced=False) for row in rows)
             for row in rows:
-                self._registry.install(ResourceHandlers(resource=row, rest=_AlwaysFailingRest()))
+                self._registry.install(ResourceHandlers(resource=row, rest=_AlwaysFailingRestHandler()))
                 table.add(row)
-            return _ServedCrd(definition, rows, (), Store(CustomStrategy(stored), inner))
+            return _ServedCrd(definition, rows, (), Store(CustomResourceStrategy(stored), inner))
         for row in rows:
             storage = VersionStorage(inner, row.own_objects, stored.own_objects, convert, self._tasks)
-            strategy = CustomStrategy(row)
+            strategy = CustomResourceStrategy(row)
             strategies.append(strategy)
             self._registry.install(_build_rest_handlers(strategy, storage))
             table.add(row)
-        return _ServedCrd(definition, rows, tuple(strategies), Store(CustomStrategy(stored), inner))
+        return _ServedCrd(definition, rows, tuple(strategies), Store(CustomResourceStrategy(stored), inner))
 
 
-def _build_rest_handlers(strategy: CustomStrategy, storage: Storage) -> ResourceHandlers:
+def _build_rest_handlers(strategy: CustomResourceStrategy, storage: Storage) -> ResourceHandlers:
     """Builds the REST handlers for one CRD version."""
     store = Store(strategy, storage)
     subresources: dict[str, Any] = {}

@@ -9,14 +9,19 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.apiextensions.correlation import Correlation
-from kube.api.apiextensions.custom_object import CustomObject, body_of, tree_for_validation, with_body
+from kube.api.apiextensions.correlation import OldNewValuePair
+from kube.api.apiextensions.custom_object import (
+    CustomObject,
+    non_metadata_fields,
+    to_json_without_managed_fields,
+    with_body,
+)
 from kube.api.apiextensions.embedded import embedded_errors
 from kube.api.apiextensions.list_types import validate_list_uniqueness
 from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.apiextensions.rows import CustomResource
 from kube.api.apiextensions.scale_fields import scale_errors
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
@@ -25,7 +30,7 @@ from kube.apimachinery.field import FieldError, FieldErrorType, Path
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.names import check_label_key, name_is_dns_subdomain
-from kube.apimachinery.serializer import is_same
+from kube.apimachinery.serializer import is_json_equal
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy, with_generation
 from kube.base.on_demand import cached_property
@@ -51,9 +56,9 @@ _UNCHECKED: Final = FieldError(
 _STANDARD_FINALIZERS: Final = ("kubernetes", "orphan", "foregroundDeletion")
 
 
-def _copy_status(obj: CustomObject, other: CustomObject | None) -> CustomObject:
+def _with_status_from(obj: CustomObject, other: CustomObject | None) -> CustomObject:
     """Returns ``obj`` with the status of ``other``, or without a status if ``other`` has no status."""
-    body, source = body_of(obj), {} if other is None else body_of(other)
+    body, source = non_metadata_fields(obj), {} if other is None else non_metadata_fields(other)
     if "status" in source:
         body["status"] = source["status"]
     elif "status" not in body:
@@ -63,29 +68,29 @@ def _copy_status(obj: CustomObject, other: CustomObject | None) -> CustomObject:
     return with_body(obj, body)
 
 
-def _newly_duplicated_item_errors(new: JsonTree, old: JsonTree, schema: Schema) -> list[FieldError]:
+def _newly_duplicated_item_errors(new: JsonTree, old: JsonTree, schema: StructuralSchema) -> list[FieldError]:
     """Returns errors for duplicate list elements, unless the old object already had duplicates."""
     found = list(validate_list_uniqueness(new, schema))
     return [] if found and any(validate_list_uniqueness(old, schema)) else found
 
 
-class CustomStrategy(Strategy):
+class CustomResourceStrategy(Strategy):
     is_terminating = False
     """Whether the CRD is being deleted, in which case new objects are rejected."""
 
-    async def allocate(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
+    async def allocate_ips_and_ports(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
         if old is None and self.is_terminating:
             why = "create not allowed while custom resource definition is terminating"
             raise forbidden(self.resource.group_resource, new.metadata.name, why)
         return new
 
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
-        return with_generation(_copy_status(obj, None) if self._status_is_reset else obj, 1)
+        return with_generation(_with_status_from(obj, None) if self._status_is_reset else obj, 1)
 
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
         if self._status_is_reset:
-            new = _copy_status(new, old)
-        if not is_same(body_of(new), body_of(old)):
+            new = _with_status_from(new, old)
+        if not is_json_equal(non_metadata_fields(new), non_metadata_fields(old)):
             return with_generation(new, old.metadata.generation + 1)
         return new
 
@@ -105,7 +110,7 @@ class CustomStrategy(Strategy):
         return None if source is None else RuleValidator.from_schema(source)
 
     def validate(self, ctx: Context, obj: Any) -> list[FieldError]:
-        schema, tree = self.objects.schema, tree_for_validation(obj)
+        schema, tree = self.objects.schema, to_json_without_managed_fields(obj)
         field, errors = Field(), SchemaErrors()
         validate_object_meta(
             obj.metadata, self.resource.namespaced, name_is_dns_subdomain, field, any_finalizer=True
@@ -114,33 +119,43 @@ class CustomStrategy(Strategy):
         found = [
             *field.errors,
             *errors.values(),
-            *self.scale_errors(tree),
-            *self.embedded_errors(tree),
+            *self.validate_scale_fields(tree),
+            *self.validate_embedded_resources(tree),
             *validate_list_uniqueness(tree, schema),
         ]
         return found + self.rule_errors(ctx, tree, None, found)
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
-        schema, tree, before = self.objects.schema, tree_for_validation(new), tree_for_validation(old)
+        schema, tree, before = (
+            self.objects.schema,
+            to_json_without_managed_fields(new),
+            to_json_without_managed_fields(old),
+        )
         field, errors = Field(), SchemaErrors()
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
-        validate(tree, schema, "", errors, Correlation(tree, before, schema))
+        validate(tree, schema, "", errors, OldNewValuePair(tree, before, schema))
         repeated = _newly_duplicated_item_errors(tree, before, schema)
         found = [
             *field.errors,
             *errors.values(),
-            *self.scale_errors(tree),
-            *self.embedded_errors(tree),
+            *self.validate_scale_fields(tree),
+            *self.validate_embedded_resources(tree),
             *repeated,
         ]
         return found + self.rule_errors(ctx, tree, before, found)
 
-    def scale_errors(self, tree: Mapping[str, JsonTree], *, with_spec: bool = True) -> Iterable[FieldError]:
+    def validate_scale_fields(
+        self, tree: Mapping[str, JsonTree], *, with_spec: bool = True
+    ) -> Iterable[FieldError]:
         row = self.resource
         assert isinstance(row, CustomResource)
-        return () if row.scale is None else scale_errors(tree, row.scale, with_spec=with_spec)
+        return (
+            ()
+            if row.scale_subresource is None
+            else scale_errors(tree, row.scale_subresource, with_spec=with_spec)
+        )
 
-    def embedded_errors(self, tree: JsonTree) -> Iterable[FieldError]:
+    def validate_embedded_resources(self, tree: JsonTree) -> Iterable[FieldError]:
         return embedded_errors(tree, self.objects.schema) if self.objects.has_embedded_resources else ()
 
     def rule_errors(
@@ -167,22 +182,26 @@ class CustomStatusStrategy(StatusStrategy):
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
         """Keeps everything from the old object except status and managedFields."""
         metadata = replace(old.metadata, managed_fields=new.metadata.managed_fields)
-        return replace(_copy_status(old, new), metadata=metadata)
+        return replace(_with_status_from(old, new), metadata=metadata)
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
         parent = self.parent
-        assert isinstance(parent, CustomStrategy)
-        schema, tree, before = parent.objects.schema, tree_for_validation(new), tree_for_validation(old)
+        assert isinstance(parent, CustomResourceStrategy)
+        schema, tree, before = (
+            parent.objects.schema,
+            to_json_without_managed_fields(new),
+            to_json_without_managed_fields(old),
+        )
         field, errors = Field(), SchemaErrors("status")
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
         part = schema.child("status")
         if part is not None and "status" in tree:
-            correlation = Correlation(tree["status"], before.get("status"), part)
+            correlation = OldNewValuePair(tree["status"], before.get("status"), part)
             validate(tree["status"], part, "", errors, correlation)
         found = [
             *field.errors,
             *errors.values(),
-            *parent.scale_errors(tree, with_spec=False),
+            *parent.validate_scale_fields(tree, with_spec=False),
             *_newly_duplicated_item_errors(tree, before, schema),
         ]
         return found + parent.rule_errors(ctx, tree, before, found)

@@ -7,7 +7,7 @@ import msgspec
 from msgspec import Raw
 
 from kube.apimachinery.yaml import yaml_to_json
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 _MEMBERS: Final = msgspec.json.Decoder(dict[str, Raw])
 _ELEMENTS: Final = msgspec.json.Decoder(list[Raw] | None)
@@ -30,7 +30,7 @@ def strip_managed_fields(document: bytes) -> bytes:
     """Strips managedFields from an object, a list or a table. Items are decoded one at a time, so that this
     function does not hold the GIL for long when it runs in a thread.
     """
-    spend(len(document))
+    charge_loop_work_budget(len(document))
     if "name" in decode_metadata(document):  # a single object, even if it has an `items` field
         return strip_object_managed_fields(document)
     members = _MEMBERS.decode(document)

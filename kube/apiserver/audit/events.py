@@ -14,7 +14,7 @@ from msgspec import Raw, Struct
 from kube.api.resources import ObjectHandler
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.validation.checks import parse_ip
-from kube.apimachinery.json.text import parse
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.v1 import DeleteOptions, Status
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import micro_from_seconds
@@ -40,7 +40,7 @@ from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 from kube.client.interface import Patch
 
 _DECISION: Final = "authorization.k8s.io/decision"
@@ -82,12 +82,14 @@ class AuditRecord(Struct):
     def set_delete_options(self, options: DeleteOptions) -> None:
         # Upstream's audit log shows DeleteOptions in the internal version.
         type_meta = {"kind": "DeleteOptions", "apiVersion": "meta.k8s.io/__internal"}
-        self.sent = lambda: encode({**parse(encode(options)), **type_meta})
+        self.sent = lambda: encode({**parse_json(encode(options)), **type_meta})
 
     async def prepare_response_body(self, response: bytes) -> Raw:
         """Returns the response JSON to include in the audit event."""
         line = response.rstrip()
-        return Raw(await offload(strip_managed_fields, line) if self.rule.omit_managed_fields else line)
+        return Raw(
+            await run_in_thread_if_slow(strip_managed_fields, line) if self.rule.omit_managed_fields else line
+        )
 
     def record_impersonation(self, user: UserInfo, constraint: str) -> None:
         """Records the impersonated user. ``constraint`` is the verb that authorized the impersonation, or ""
@@ -99,7 +101,7 @@ class AuditRecord(Struct):
         self.attributes = msgspec.structs.replace(self.attributes, user=user)
 
 
-class Backend(Protocol):
+class AuditBackend(Protocol):
     """A destination for audit events. ``name`` is used as its metric label."""
 
     name: str
@@ -114,7 +116,7 @@ class Auditor:
     def __init__(
         self,
         policy: Policy,
-        backends: Sequence[Backend],
+        backends: Sequence[AuditBackend],
         authorizer: Authorizer,
         clock: Clock,
         metrics: Metrics,
@@ -125,7 +127,9 @@ class Auditor:
         self._clock = clock
         self._log = get_logger(__name__)
         prefix = "apiserver_audit"
-        self._events = metrics.counter(f"{prefix}_event_total", "Events sent to the audit log.").child()
+        self._events = metrics.counter(
+            f"{prefix}_event_total", "Events sent to the audit log."
+        ).get_or_create_series()
         self._levels = metrics.counter(
             f"{prefix}_level_total", "Requests by the level that the policy gives them.", ("level",)
         )
@@ -160,7 +164,7 @@ class Auditor:
         self, request: HttpRequest, attributes: Attributes, audit_id: str
     ) -> AuditRecord | None:
         rule = self._policy.find_rule(attributes)
-        self._levels.child(NONE if rule is None else rule.level).inc()
+        self._levels.get_or_create_series(NONE if rule is None else rule.level).inc()
         if rule is None:
             return None
         event: dict[str, Any] = {
@@ -250,7 +254,7 @@ class Auditor:
             try:
                 backend.write(line)
             except OSError as error:
-                self._errors.child(backend.name).inc()
+                self._errors.get_or_create_series(backend.name).inc()
                 self._log.error("audit event lost", auditID=event["auditID"], error=str(error))
 
 
@@ -298,7 +302,7 @@ def _add_request_body(record: AuditRecord) -> None:
 
 def _add_response_body(record: AuditRecord, document: Struct | Raw | None) -> None:
     if isinstance(document, Status):
-        found = parse(encode(document))
+        found = parse_json(encode(document))
         details = ("status", "message", "reason", "details")
         record.event["responseStatus"] |= {name: found[name] for name in details if name in found}
     if record.logs_response_body and document is not None:

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from kube.apiserver.audit.events import Auditor, Backend
+from kube.apiserver.audit.events import AuditBackend, Auditor
 from kube.apiserver.audit.log import LogFile
 from kube.apiserver.audit.options import AuditOptions
 from kube.apiserver.audit.webhook import WebhookBackend
@@ -25,7 +25,7 @@ def create_auditor(
     """Builds the Auditor. ``client`` returns the HTTP client for the audit webhook. Raises OSError if the log
     file cannot be opened.
     """
-    backends: list[Backend] = []
+    backends: list[AuditBackend] = []
     if options.log is not None:
         backends.append(LogFile(options.log, clock))
     if options.webhook is not None:

@@ -81,7 +81,7 @@ class Policy(Struct, frozen=True, rename="camel"):
 def load_policy(data: bytes, source: str = "") -> Policy:
     """Parses an audit policy from YAML or JSON. Raises ConfigurationError."""
     file = ConfigFile(data, source, lenient=True)
-    policy = file.decode_kind(Policy, KIND, (API_VERSION,))
+    policy = file.decode_versioned_config(Policy, KIND, (API_VERSION,))
     if not policy.rules:
         raise file.error_at(("rules",), "loaded illegal policy with 0 rules")
     file.raise_for_errors(collect_errors(_validate_policy, policy))
@@ -136,22 +136,24 @@ def _validate_policy(policy: Policy, field: Field) -> None:
         urls = where.child("nonResourceURLs")
         for at, url in urls.iter_items(rule.non_resource_urls):
             if url != "*" and not url.startswith("/"):
-                at.invalid(url, "non-resource URL rules must begin with a '/' character")
+                at.report_invalid(url, "non-resource URL rules must begin with a '/' character")
             if "*" in url[:-1]:
-                at.invalid(url, "non-resource URL wildcards '*' must be the final character of the rule")
+                at.report_invalid(
+                    url, "non-resource URL wildcards '*' must be the final character of the rule"
+                )
         for each in rule.resources:
             if each.group not in ("", "*"):
                 where.child("resources", "group").check(each.group, check_dns1123_subdomain)
             if each.resource_names and not each.resources:
                 why = "using resourceNames requires at least one resource"
-                where.child("resources", "resourceNames").invalid(each.resource_names, why)
+                where.child("resources", "resourceNames").report_invalid(each.resource_names, why)
         _validate_stages(rule.omit_stages, where.child("omitStages"))
         if rule.non_resource_urls and (rule.resources or rule.namespaces):
             why = "rules cannot apply to both regular resources and non-resource URLs"
-            urls.invalid(rule.non_resource_urls, why)
+            urls.report_invalid(rule.non_resource_urls, why)
 
 
 def _validate_stages(stages: Sequence[str], field: Field) -> None:
     for where, stage in field.iter_items(stages):
         if stage not in STAGES:
-            where.invalid(stage, f"allowed stages are {','.join(STAGES)}")
+            where.report_invalid(stage, f"allowed stages are {','.join(STAGES)}")

@@ -56,7 +56,7 @@ class WebhookBackend:
         if self._is_batch_full():
             self._flush.set()
         if self._task is None and not self._tasks.closed:
-            self._task = self._tasks.start(self._run(), name="send")
+            self._task = self._tasks.start(self._run_batch_send_loop(), name="send")
 
     async def aclose(self) -> None:
         """Flushes the remaining events, giving up after a short timeout."""
@@ -71,7 +71,7 @@ class WebhookBackend:
     def _is_batch_full(self) -> bool:
         return len(self._waiting) >= MAX_BATCH or self._bytes >= _FLUSH_BYTES
 
-    async def _run(self) -> None:
+    async def _run_batch_send_loop(self) -> None:
         while self._waiting:
             with suppress(TimeoutError):
                 async with asyncio.timeout(self._options.max_wait):

@@ -11,7 +11,7 @@ from typing import Final
 from kube.api.helpers.bootstrap_tokens import NAME_PREFIX, NAMESPACE, TYPE, expires_at
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
-from kube.apiserver.authentication.interface import TokenUser
+from kube.apiserver.authentication.interface import TokenAuthenticationResult
 from kube.apiserver.authentication.service_account_tokens import Find
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
@@ -29,7 +29,7 @@ class BootstrapTokenAuthenticator:
         self._clock = clock
         self._log = get_logger(__name__)
 
-    async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenUser | None:
+    async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenAuthenticationResult | None:
         parts = _TOKEN.fullmatch(token)
         if parts is None:
             return None
@@ -44,7 +44,7 @@ class BootstrapTokenAuthenticator:
             self._log.info("bootstrap token rejected", secret=secret.metadata.name, why=why)
             return None
         known = tuple(sorted({DEFAULT_GROUP, *groups}))
-        return TokenUser(UserInfo(username=f"system:bootstrap:{token_id}", groups=known))
+        return TokenAuthenticationResult(UserInfo(username=f"system:bootstrap:{token_id}", groups=known))
 
     def _validate_token_secret(
         self, secret: Secret, data: dict[str, str], token_id: str, token_secret: str, groups: list[str]

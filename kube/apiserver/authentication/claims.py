@@ -8,7 +8,11 @@ from typing import Any, Final
 
 from kube.api.admission.types import USER_INFO
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.authentication.configuration import ClaimOrExpression, JWTAuthenticator, ValidationRule
+from kube.apiserver.authentication.configuration import (
+    ClaimOrExpression,
+    ClaimOrUserValidationRule,
+    JWTAuthenticator,
+)
 from kube.apiserver.authentication.interface import CREDENTIAL_ID, InvalidCredentialsError
 from kube.base.cache import memoize
 from kube.cel.environment import Environment, Program
@@ -40,15 +44,15 @@ class ClaimMapper:
 
     def map_to_user(self, claims: Claims) -> UserInfo:
         mappings = self._mappings
-        name = _resolve_mapping(claims, mappings.username, "username")
+        name = _resolve_claim_mapping(claims, mappings.username, "username")
         if not isinstance(name, str):
             raise _oidc_error(f'parse username claims "{mappings.username.claim}": not a string')
         if not name:
             raise _oidc_error("empty username via CEL expression is not allowed")
         if mappings.username.claim == "email" and claims.get("email_verified", True) is not True:
             raise _oidc_error("email not verified")
-        groups = _to_string_tuple(_resolve_mapping(claims, mappings.groups, "groups"), "group")
-        uid = _resolve_mapping(claims, mappings.uid, "uid") or ""
+        groups = _to_string_tuple(_resolve_claim_mapping(claims, mappings.groups, "groups"), "group")
+        uid = _resolve_claim_mapping(claims, mappings.uid, "uid") or ""
         if not isinstance(uid, str):
             raise _oidc_error(
                 "error evaluating uid claim expression: uid claim expression must return a string"
@@ -87,7 +91,7 @@ class ClaimMapper:
                 _check_expression_rule(rule, USER, seen, "user info validation rule")
 
 
-def _resolve_mapping(claims: Claims, mapped: ClaimOrExpression, what: str) -> Any:
+def _resolve_claim_mapping(claims: Claims, mapped: ClaimOrExpression, what: str) -> Any:
     if mapped.expression:
         return _evaluate_expression(mapped.expression, CLAIMS, claims, what)
     if not mapped.claim:
@@ -113,7 +117,7 @@ def _to_string_tuple(value: Any, what: str) -> tuple[str, ...]:
     return tuple(each for each in values if each)
 
 
-def _check_required_claim(claims: Claims, rule: ValidationRule) -> None:
+def _check_required_claim(claims: Claims, rule: ClaimOrUserValidationRule) -> None:
     if rule.claim not in claims:
         raise _oidc_error(f"required claim {rule.claim} not present in ID token")
     if (found := claims[rule.claim]) != rule.required_value:
@@ -121,7 +125,7 @@ def _check_required_claim(claims: Claims, rule: ValidationRule) -> None:
         raise _oidc_error(f"required claim {rule.claim} {why}")
 
 
-def _check_expression_rule(rule: ValidationRule, variable: str, value: Any, what: str) -> None:
+def _check_expression_rule(rule: ClaimOrUserValidationRule, variable: str, value: Any, what: str) -> None:
     if _evaluate_expression(rule.expression, variable, value, what) is not True:
         why = f"validation expression '{rule.expression}' failed: {rule.message}"
         raise _oidc_error(f"error evaluating {what}: {why}")

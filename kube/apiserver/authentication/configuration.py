@@ -44,7 +44,7 @@ class ClaimMappings(_ConfigSection, frozen=True):
     extra: tuple[ExtraMapping, ...] = ()
 
 
-class ValidationRule(_ConfigSection, frozen=True):
+class ClaimOrUserValidationRule(_ConfigSection, frozen=True):
     """A validation rule: either a claim must have a required value, or a CEL expression must be true."""
 
     claim: str = ""
@@ -55,9 +55,9 @@ class ValidationRule(_ConfigSection, frozen=True):
 
 class JWTAuthenticator(_ConfigSection, frozen=True):
     issuer: Issuer = Issuer()
-    claim_validation_rules: tuple[ValidationRule, ...] = ()
+    claim_validation_rules: tuple[ClaimOrUserValidationRule, ...] = ()
     claim_mappings: ClaimMappings = ClaimMappings()
-    user_validation_rules: tuple[ValidationRule, ...] = ()
+    user_validation_rules: tuple[ClaimOrUserValidationRule, ...] = ()
 
 
 class AnonymousCondition(_ConfigSection, frozen=True):

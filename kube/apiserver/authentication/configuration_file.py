@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 from kube.api.validation.domain_path import validate_domain_prefixed_path
 from kube.api.validation_base.field import Field, collect_errors
 from kube.apimachinery.config_files import ConfigFile, ConfigurationError
-from kube.apimachinery.field import aggregate
+from kube.apimachinery.field import aggregate_error_messages
 from kube.apiserver.authentication import configuration as authentication
 from kube.apiserver.authentication.claims import CLAIMS, USER, compile_expression
 from kube.base.wire import pem
@@ -29,7 +29,7 @@ def load_configuration(
     file must not reuse. Raises ConfigurationError if the file is invalid.
     """
     file = ConfigFile(data, source)
-    found = file.decode_kind(
+    found = file.decode_versioned_config(
         authentication.AuthenticationConfiguration, authentication.KIND, authentication.VERSIONS
     )
     file.raise_for_errors(collect_errors(partial(_validate_fields, issuer), found))
@@ -41,7 +41,7 @@ def validate_configuration(
 ) -> None:
     """Validates a configuration built from flags. Raises ConfigurationError listing all errors."""
     if errors := collect_errors(partial(_validate_fields, issuer), configuration):
-        raise ConfigurationError(f"invalid authentication configuration: {aggregate(errors)}")
+        raise ConfigurationError(f"invalid authentication configuration: {aggregate_error_messages(errors)}")
 
 
 def _validate_fields(
@@ -53,11 +53,11 @@ def _validate_fields(
         where.child("issuer", "url").check_unique(each.issuer.url, seen)
         if each.issuer.url == issuer:
             why = f"URL must not overlap with disallowed issuers: [{issuer}]"
-            where.child("issuer", "url").invalid(issuer, why)
+            where.child("issuer", "url").report_invalid(issuer, why)
     anonymous = configuration.anonymous
     if anonymous is not None and anonymous.conditions and not anonymous.enabled:
         why = "enabled should be set to true when conditions are defined"
-        field.child("anonymous", "conditions").invalid(anonymous.conditions, why)
+        field.child("anonymous", "conditions").report_invalid(anonymous.conditions, why)
 
 
 def _validate_authenticator(config: authentication.JWTAuthenticator, field: Field) -> None:
@@ -79,7 +79,7 @@ def _validate_issuer(issuer: authentication.Issuer, field: Field) -> None:
         url.required()
     if issuer.discovery_url:
         if issuer.discovery_url.rstrip("/") == issuer.url.rstrip("/"):
-            discovery.invalid(issuer.discovery_url, "discoveryURL must be different from URL")
+            discovery.report_invalid(issuer.discovery_url, "discoveryURL must be different from URL")
         _validate_url(issuer.discovery_url, discovery)
     if not issuer.audiences:
         audiences.required(f"at least one {audiences} is required")
@@ -92,19 +92,19 @@ def _validate_issuer(issuer: authentication.Issuer, field: Field) -> None:
     if issuer.audience_match_policy not in allowed:
         many = "MatchAny for multiple audiences"
         why = f"audienceMatchPolicy must be {many if len(allowed) == 1 else 'empty or MatchAny for single audience'}"
-        field.child("audienceMatchPolicy").invalid(issuer.audience_match_policy, why)
+        field.child("audienceMatchPolicy").report_invalid(issuer.audience_match_policy, why)
     if issuer.certificate_authority:
         try:
             pem.normalize_certificates(issuer.certificate_authority.encode())
         except pem.PEMError as error:
-            field.child("certificateAuthority").invalid("<omitted>", str(error))
+            field.child("certificateAuthority").report_invalid("<omitted>", str(error))
 
 
 def _validate_url(url: str, field: Field) -> None:
     try:
         parts = urlsplit(url)
     except ValueError as error:
-        field.invalid(url, str(error))
+        field.report_invalid(url, str(error))
         return
     faults = {
         "URL scheme must be https": parts.scheme != "https",
@@ -114,18 +114,18 @@ def _validate_url(url: str, field: Field) -> None:
     }
     for why, is_so in faults.items():
         if is_so:
-            field.invalid(url, why)
+            field.report_invalid(url, why)
 
 
-def _validate_rule(rule: authentication.ValidationRule, field: Field) -> Program | None:
+def _validate_rule(rule: authentication.ClaimOrUserValidationRule, field: Field) -> Program | None:
     if rule.claim and rule.expression:
-        field.invalid(rule.claim, _BOTH_SET_MESSAGE)
+        field.report_invalid(rule.claim, _BOTH_SET_MESSAGE)
     elif rule.claim:
         if rule.message:
-            field.child("message").invalid(rule.message, "may not be specified when claim is set")
+            field.child("message").report_invalid(rule.message, "may not be specified when claim is set")
     elif rule.expression:
         if rule.required_value:
-            field.child("requiredValue").invalid(rule.required_value, _NOT_WITH_EXPRESSION)
+            field.child("requiredValue").report_invalid(rule.required_value, _NOT_WITH_EXPRESSION)
         return _compile_and_validate(rule.expression, field.child("expression"), CLAIMS, is_rule=True)
     else:
         field.required(_NEITHER_SET_MESSAGE)
@@ -146,10 +146,10 @@ def _validate_mappings(
         key = where.child("key")
         validate_domain_prefixed_path(extra.key, key)
         if extra.key != extra.key.lower():
-            key.invalid(extra.key, "must be lowercase")
+            key.report_invalid(extra.key, "must be lowercase")
         if f".{extra.key.partition('/')[0]}".endswith(_RESERVED):
             why = "k8s.io, kubernetes.io and their subdomains are reserved for Kubernetes use"
-            key.invalid(extra.key, why)
+            key.report_invalid(extra.key, why)
         key.check_unique(extra.key, seen)
         programs.append(_compile_and_validate(extra.value_expression, where.child("valueExpression"), CLAIMS))
     if _uses_claim(name, "email") and not any(
@@ -160,17 +160,17 @@ def _validate_mappings(
             "claimMappings.extra[*].valueExpression or claimValidationRules[*].expression when claims.email is used "
             "in claimMappings.username.expression"
         )
-        field.child("username", "expression").invalid(mappings.username.expression, why)
+        field.child("username", "expression").report_invalid(mappings.username.expression, why)
 
 
 def _validate_claim_or_expression(
     mapped: authentication.ClaimOrExpression, field: Field, *, prefixed: bool = True
 ) -> Program | None:
     if mapped.claim and mapped.expression:
-        field.invalid("", _BOTH_SET_MESSAGE)
+        field.report_invalid("", _BOTH_SET_MESSAGE)
     elif mapped.expression:
         if mapped.prefix is not None:
-            field.child("prefix").invalid(mapped.prefix, _NOT_WITH_EXPRESSION)
+            field.child("prefix").report_invalid(mapped.prefix, _NOT_WITH_EXPRESSION)
         return _compile_and_validate(mapped.expression, field.child("expression"), CLAIMS)
     elif mapped.claim and mapped.prefix is None and prefixed:
         why = "prefix is required when claim is set. It can be set to an empty string to disable prefixing"
@@ -187,10 +187,10 @@ def _compile_and_validate(
     try:
         program = compile_expression(source, variable)
     except CompileError as error:
-        field.invalid(source, f"compilation failed: {error}")
+        field.report_invalid(source, f"compilation failed: {error}")
         return None
     if is_rule and program.result_type != BOOL:
-        field.invalid(source, "must evaluate to bool")
+        field.report_invalid(source, "must evaluate to bool")
     return program
 
 
@@ -206,7 +206,7 @@ def _ast_node_reads_claim(part: Any, claim: str) -> bool:
         return isinstance(part.arguments[1], tree.Literal) and part.arguments[1].value == claim
     if isinstance(part, list | tuple):
         return any(_ast_node_reads_claim(each, claim) for each in part)
-    names = getattr(part, "__slots__", ()) if isinstance(part, tree.Node | tree.Entry) else ()
+    names = getattr(part, "__slots__", ()) if isinstance(part, tree.Node | tree.LiteralKeyValue) else ()
     return any(_ast_node_reads_claim(getattr(part, name), claim) for name in names)
 
 

@@ -79,7 +79,7 @@ class Authenticator(Protocol):
         ...
 
 
-class TokenUser(Struct, frozen=True):
+class TokenAuthenticationResult(Struct, frozen=True):
     """The user that a token identifies.
 
     ``audiences`` are the requested audiences for which the token is valid. It is None if the token names no
@@ -93,7 +93,9 @@ class TokenUser(Struct, frozen=True):
 
 
 class TokenAuthenticator(Protocol):
-    async def authenticate_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
+    async def authenticate_token(
+        self, token: str, audiences: tuple[str, ...]
+    ) -> TokenAuthenticationResult | None:
         """Returns None if the token is not meant for this authenticator. Raises InvalidCredentialsError if
         the token is invalid or matches none of the audiences.
         """
@@ -111,12 +113,12 @@ def with_authenticated_group(user: UserInfo) -> UserInfo:
     return replace(user, groups=(*user.groups, ALL_AUTHENTICATED))
 
 
-def component_user(name: str) -> UserInfo:
+def build_component_user_info(name: str) -> UserInfo:
     """Returns the user for a component such as the scheduler. Its permissions come from RBAC."""
     return UserInfo(username=name, groups=(ALL_AUTHENTICATED,))
 
 
-def node_user(name: str) -> UserInfo:
+def build_node_user_info(name: str) -> UserInfo:
     return UserInfo(username=f"{NODE_PREFIX}{name}", groups=(NODES, ALL_AUTHENTICATED))
 
 

@@ -40,31 +40,31 @@ class SignatureError(Exception):
     """The signature is not valid for the key."""
 
 
-class Header(Struct, frozen=True):
+class JwtHeader(Struct, frozen=True):
     alg: str
     kid: str | None = None
 
 
-class Token(Struct, frozen=True):
+class ParsedJwt(Struct, frozen=True):
     """A parsed JWT whose signature has not been verified yet. ``payload`` holds its claims as JSON."""
 
-    header: Header
+    header: JwtHeader
     payload: bytes
     signed: bytes
     signature: bytes
 
 
-_header: Final = msgspec.json.Decoder(Header)
+_header: Final = msgspec.json.Decoder(JwtHeader)
 
 
-def parse(text: str) -> Token | None:
+def parse_jwt(text: str) -> ParsedJwt | None:
     """Parses a JWT without verifying it. Returns None if the string is not a JWT."""
     parts = text.split(".", 3)
     if len(parts) != 3:
         return None
     try:
         header, payload, signature = map(_base64url_decode, parts)
-        return Token(_header.decode(header), payload, text.rpartition(".")[0].encode(), signature)
+        return ParsedJwt(_header.decode(header), payload, text.rpartition(".")[0].encode(), signature)
     except (ValueError, msgspec.DecodeError):
         return None
 
@@ -82,7 +82,7 @@ class VerifyingKey:
         )
         self.algorithm = "RS256" if isinstance(key, rsa.RSAPublicKey) else _CURVES[key.curve.name][1]
 
-    def verify(self, token: Token) -> None:
+    def verify(self, token: ParsedJwt) -> None:
         """Raises SignatureError."""
         algorithm = token.header.alg
         digest = _HASHES.get(algorithm[2:])
@@ -92,7 +92,7 @@ class VerifyingKey:
             if isinstance(self.key, ec.EllipticCurvePublicKey):
                 if algorithm != self.algorithm:
                     raise InvalidSignature
-                self.key.verify(_to_der(token.signature), token.signed, ec.ECDSA(digest))
+                self.key.verify(_ecdsa_signature_to_der(token.signature), token.signed, ec.ECDSA(digest))
             else:
                 self.key.verify(token.signature, token.signed, _rsa_padding(algorithm, digest), digest)
         except InvalidSignature:
@@ -162,7 +162,7 @@ class SigningKey:
         return b"".join(number.to_bytes(size, "big") for number in numbers)
 
 
-def verify(token: Token, keys: Iterable[VerifyingKey]) -> None:
+def verify_signature(token: ParsedJwt, keys: Iterable[VerifyingKey]) -> None:
     """Verifies the signature against every key that matches the token's key ID. Raises SignatureError."""
     key_id = token.header.kid
     problem = SignatureError("invalid signature, no keys found")
@@ -183,7 +183,7 @@ def _rsa_padding(algorithm: str, digest: hashes.HashAlgorithm) -> padding.Asymme
     raise InvalidSignature
 
 
-def _to_der(signature: bytes) -> bytes:
+def _ecdsa_signature_to_der(signature: bytes) -> bytes:
     half = len(signature) // 2
     return encode_dss_signature(
         int.from_bytes(signature[:half], "big"), int.from_bytes(signature[half:], "big")

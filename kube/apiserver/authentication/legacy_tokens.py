@@ -14,7 +14,7 @@ from kube.api.helpers.legacy_tokens import INVALID_SINCE, LAST_USED, format_date
 from kube.api.types.core_v1 import Secret, ServiceAccount
 from kube.apiserver.authentication.interface import (
     InvalidCredentialsError,
-    TokenUser,
+    TokenAuthenticationResult,
     service_account_user,
     service_account_username,
 )
@@ -68,8 +68,8 @@ class LegacyTokenAuthenticator:
         self._note_use = note_use
         self._metrics = metrics
 
-    async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenUser | None:
-        claims = self._claims.verify(token)
+    async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenAuthenticationResult | None:
+        claims = self._claims.verify_token(token)
         if claims is None:
             return None
         self._metrics.legacy.inc()
@@ -88,7 +88,7 @@ class LegacyTokenAuthenticator:
         is_automatic = any(reference.name == claims.secret for reference in account.secrets)
         (self._metrics.automatic if is_automatic else self._metrics.manual).inc()
         user = service_account_user(claims.namespace, claims.account, claims.uid)
-        return TokenUser(user, warning=_AUTO_GENERATED_WARNING if is_automatic else "")
+        return TokenAuthenticationResult(user, warning=_AUTO_GENERATED_WARNING if is_automatic else "")
 
     async def _get_service_account(self, claims: LegacyClaims) -> ServiceAccount:
         account: ServiceAccount | None = await self._find("serviceaccounts", claims.namespace, claims.account)

@@ -15,7 +15,7 @@ from kube.apimachinery.gofmt import quote, quote_all
 from kube.apiserver.authentication import jwt
 from kube.apiserver.authentication.claims import ClaimMapper, Claims
 from kube.apiserver.authentication.configuration import JWTAuthenticator
-from kube.apiserver.authentication.interface import InvalidCredentialsError, TokenUser
+from kube.apiserver.authentication.interface import InvalidCredentialsError, TokenAuthenticationResult
 from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.target import Target
@@ -81,7 +81,7 @@ class ProviderKeys:
         self._problem = ""
         self._lock = asyncio.Lock()
 
-    async def verify(self, token: jwt.Token) -> None:
+    async def verify(self, token: jwt.ParsedJwt) -> None:
         """Raises InvalidCredentialsError."""
         if self._has_valid_signature(token):
             return
@@ -102,9 +102,9 @@ class ProviderKeys:
             raise _oidc_error(f"authenticator not initialized: {self._problem}")
         raise _oidc_error("verify token: failed to verify signature: failed to verify id token signature")
 
-    def _has_valid_signature(self, token: jwt.Token) -> bool:
+    def _has_valid_signature(self, token: jwt.ParsedJwt) -> bool:
         try:
-            jwt.verify(token, self._keys)
+            jwt.verify_signature(token, self._keys)
         except jwt.SignatureError:
             return False
         return True
@@ -142,7 +142,7 @@ class OidcAuthenticator:
         self._clock = clock
         self._verified: LruCache[str, Claims] = LruCache(_CACHE_SIZE)
 
-    async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenUser | None:
+    async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenAuthenticationResult | None:
         claims = self._verified.get(token)
         if claims is not None:
             self._check_audience_and_times(claims)
@@ -154,9 +154,9 @@ class OidcAuthenticator:
             if self._groups and self._groups not in claims and "_claim_names" in claims:
                 claims = {**claims, **await self._fetch_distributed_groups(claims)}
             self._verified[token] = claims
-        return TokenUser(self._mapper.map_to_user(claims))
+        return TokenAuthenticationResult(self._mapper.map_to_user(claims))
 
-    async def _verify_token(self, token: jwt.Token, claims: Claims, keys: ProviderKeys) -> None:
+    async def _verify_token(self, token: jwt.ParsedJwt, claims: Claims, keys: ProviderKeys) -> None:
         if token.header.alg not in self._algorithms:
             expected, got = quote_all(self._algorithms), quote(token.header.alg)
             why = f"id token signed with unsupported algorithm, expected {expected} got {got}"
@@ -223,9 +223,9 @@ class OidcAuthenticator:
         return answer.body
 
 
-def _parse_unverified(text: str) -> tuple[jwt.Token | None, Claims]:
+def _parse_unverified(text: str) -> tuple[jwt.ParsedJwt | None, Claims]:
     """Returns a JWT and its unverified claims. The token is None if the string is not a JWT."""
-    token = jwt.parse(text)
+    token = jwt.parse_jwt(text)
     try:
         return token, {} if token is None else msgspec.json.decode(token.payload, type=dict[str, Any])
     except msgspec.DecodeError:

@@ -9,7 +9,7 @@ from kube.apiserver.authentication.configuration import AuthenticationConfigurat
 from kube.apiserver.authentication.jwt import ALGORITHMS, SigningKey, VerifyingKey
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 
 if TYPE_CHECKING:
     from kube.apiserver.webhook.review import ReviewWebhook
@@ -52,4 +52,4 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
     """
 
     def __post_init__(self) -> None:
-        require_sync("changes", self.changes)
+        require_non_async_function("changes", self.changes)

@@ -7,14 +7,14 @@ from cryptography.hazmat.primitives.serialization import load_pem_private_key, l
 from cryptography.x509 import load_pem_x509_certificate
 
 from kube.apiserver.authentication.jwt import VerifyingKey
-from kube.base.wire.pem import BLOCK, normalize_blocks
+from kube.base.wire.pem import BLOCK, normalize_pem_blocks
 
 
 def load_public_keys(pem: bytes) -> tuple[VerifyingKey, ...]:
     """Returns all RSA and ECDSA public keys in a PEM file. Raises ValueError if there are no keys or a key is
     malformed.
     """
-    keys = (_load_public_key(block[1], block[0]) for block in BLOCK.finditer(normalize_blocks(pem)))
+    keys = (_load_public_key(block[1], block[0]) for block in BLOCK.finditer(normalize_pem_blocks(pem)))
     found = tuple(
         VerifyingKey(key) for key in keys if isinstance(key, rsa.RSAPublicKey | ec.EllipticCurvePublicKey)
     )

@@ -17,7 +17,7 @@ from kube.apiserver.authentication.interface import (
     CREDENTIAL_ID,
     NODE_NAME,
     InvalidCredentialsError,
-    TokenUser,
+    TokenAuthenticationResult,
     service_account_user,
 )
 from kube.apiserver.authentication.service_account_claims import Claims, Reference, TokenBinding, TokenIssuer
@@ -55,14 +55,14 @@ class ClaimsVerifier(Generic[C]):
         self._decoder = msgspec.json.Decoder(claims)
         self._known: LruCache[str, C] = LruCache(_CACHE_SIZE, 8 << 20)
 
-    def verify(self, token: str) -> C | None:
+    def verify_token(self, token: str) -> C | None:
         """Returns the token's claims, or None if it is from another issuer. Raises InvalidCredentialsError if
         the signature is invalid.
         """
         known = self._known.get(token)
         if known is not None:
             return known
-        parsed = jwt.parse(token)
+        parsed = jwt.parse_jwt(token)
         if parsed is None:
             return None
         try:
@@ -72,7 +72,7 @@ class ClaimsVerifier(Generic[C]):
         if claims.issuer != self._issuer:
             return None
         try:
-            jwt.verify(parsed, self._keys)
+            jwt.verify_signature(parsed, self._keys)
         except jwt.SignatureError as error:
             raise InvalidCredentialsError(str(error)) from None
         self._known[token] = claims
@@ -91,8 +91,10 @@ class ServiceAccountAuthenticator:
         self._metrics = metrics
         self._clock = clock
 
-    async def authenticate_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
-        claims = self._claims.verify(token)
+    async def authenticate_token(
+        self, token: str, audiences: tuple[str, ...]
+    ) -> TokenAuthenticationResult | None:
+        claims = self._claims.verify_token(token)
         if claims is None:
             return None
         valid_for = (claims.audiences,) if isinstance(claims.audiences, str) else claims.audiences
@@ -106,7 +108,7 @@ class ServiceAccountAuthenticator:
         await self._check_bound_objects(claims.binding, now)
         if claims.binding.warnafter:
             (self._metrics.stale if now > claims.binding.warnafter else self._metrics.valid).inc()
-        return TokenUser(_user_from_claims(claims), common)
+        return TokenAuthenticationResult(_user_from_claims(claims), common)
 
     async def _check_bound_objects(self, binding: TokenBinding, now: float) -> None:
         namespace, account = binding.namespace, binding.serviceaccount

@@ -9,7 +9,7 @@ import io
 from typing import Final, NamedTuple
 
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.config_files import ConfigFileError, decode_text, format_with_location
+from kube.apimachinery.config_files import ConfigFileError, decode_config_text, format_with_location
 
 _COLUMNS: Final = ("token", "user", "uid")
 
@@ -23,7 +23,7 @@ class TokenFile(NamedTuple):
 def parse_token_file(data: bytes, source: str) -> TokenFile:
     """Raises ConfigFileError."""
     users, warnings = dict[str, UserInfo](), list[str]()
-    for line, row in _read_csv_rows(decode_text(data, source, warnings), source):
+    for line, row in _read_csv_rows(decode_config_text(data, source, warnings), source):
         if len(row) < len(_COLUMNS):
             why = f"a line must have at least 3 columns (token, user name, user uid), found {len(row)}"
             raise ConfigFileError(source, line, _COLUMNS[len(row)], why)
@@ -33,7 +33,7 @@ def parse_token_file(data: bytes, source: str) -> TokenFile:
         elif token.casefold() == "token" and not users and uid.casefold().endswith("id"):
             doubts = [("", "this is a header row, so the line is ignored")]
         else:
-            doubts = _row_warnings(row, is_repeated=token in users)
+            doubts = _token_file_line_warnings(row, is_repeated=token in users)
             groups = [group.strip() for group in rest[0].split(",")] if rest else []
             users[token] = UserInfo(username=name, uid=uid, groups=tuple(filter(None, groups)))
         warnings += [format_with_location(source, line, *doubt) for doubt in doubts]
@@ -42,7 +42,7 @@ def parse_token_file(data: bytes, source: str) -> TokenFile:
     return TokenFile(users, tuple(warnings))
 
 
-def _row_warnings(row: list[str], *, is_repeated: bool) -> list[tuple[str, str]]:
+def _token_file_line_warnings(row: list[str], *, is_repeated: bool) -> list[tuple[str, str]]:
     """Returns (column, warning) pairs for likely mistakes in a valid line."""
     checks = (
         (is_repeated, "token", "this line overrides an earlier line with the same token"),

@@ -4,12 +4,12 @@ from collections.abc import Mapping
 from hashlib import blake2s
 
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apimachinery.field import aggregate
+from kube.apimachinery.field import aggregate_error_messages
 from kube.apiserver.authentication.interface import (
     Credentials,
     InvalidCredentialsError,
+    TokenAuthenticationResult,
     TokenAuthenticator,
-    TokenUser,
     with_authenticated_group,
 )
 
@@ -33,7 +33,7 @@ class BearerAuthenticator:
             credentials.warnings.append(found.warning)
         return found.user
 
-    async def authenticate_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser:
+    async def authenticate_token(self, token: str, audiences: tuple[str, ...]) -> TokenAuthenticationResult:
         """Raises InvalidCredentialsError for an unknown token. The error does not contain the token."""
         complaints: list[str] = []
         for authenticator in self.tokens:
@@ -47,8 +47,8 @@ class BearerAuthenticator:
             if found.audiences is not None or not audiences:
                 return found
             if common := tuple(each for each in self.audiences if each in audiences):
-                return TokenUser(found.user, common)
-        raise InvalidCredentialsError(aggregate(("invalid bearer token", *complaints)))
+                return TokenAuthenticationResult(found.user, common)
+        raise InvalidCredentialsError(aggregate_error_messages(("invalid bearer token", *complaints)))
 
 
 class StaticTokenAuthenticator:
@@ -62,10 +62,11 @@ class StaticTokenAuthenticator:
         if "" in users:
             raise ValueError("a bearer token cannot be empty")
         self._users = {
-            _hash_token(token): TokenUser(with_authenticated_group(user)) for token, user in users.items()
+            _hash_token(token): TokenAuthenticationResult(with_authenticated_group(user))
+            for token, user in users.items()
         }
 
-    async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenUser | None:
+    async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenAuthenticationResult | None:
         return self._users.get(_hash_token(token))
 
 

@@ -10,7 +10,7 @@ import msgspec
 
 from kube.api.types.authentication_v1 import TokenReviewStatus
 from kube.apimachinery.serializer import ensure_decoder
-from kube.apiserver.authentication.interface import InvalidCredentialsError, TokenUser
+from kube.apiserver.authentication.interface import InvalidCredentialsError, TokenAuthenticationResult
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.review import ReviewWebhookClient
 from kube.base.cache import LruCache
@@ -31,9 +31,11 @@ class WebhookTokenAuthenticator:
         self._clock = clock
         # Cache keys are hashes, because anyone can send very long tokens, and valid tokens should not stay in
         # memory.
-        self._known: LruCache[bytes, tuple[float, TokenUser | None]] = LruCache(_CACHE_SIZE)
+        self._known: LruCache[bytes, tuple[float, TokenAuthenticationResult | None]] = LruCache(_CACHE_SIZE)
 
-    async def authenticate_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
+    async def authenticate_token(
+        self, token: str, audiences: tuple[str, ...]
+    ) -> TokenAuthenticationResult | None:
         token = replace_invalid_utf8(token)
         key, now = sha256(msgspec.json.encode((token, audiences))).digest(), self._clock.monotonic()
         until, user = self._known.get(key, (0.0, None))
@@ -42,7 +44,7 @@ class WebhookTokenAuthenticator:
             self._known[key] = now + self._seconds, user
         return user
 
-    async def _review_token(self, token: str, audiences: tuple[str, ...]) -> TokenUser | None:
+    async def _review_token(self, token: str, audiences: tuple[str, ...]) -> TokenAuthenticationResult | None:
         """Raises InvalidCredentialsError if the webhook reports an error or cannot be reached."""
         try:
             found = await self._reviewer.send_review({"token": token, "audiences": audiences})
@@ -54,6 +56,6 @@ class WebhookTokenAuthenticator:
                 raise InvalidCredentialsError(status.error)
             return None
         if not status.audiences:
-            return TokenUser(status.user)
+            return TokenAuthenticationResult(status.user)
         common = tuple(each for each in audiences if each in status.audiences)
-        return TokenUser(status.user, common) if common else None
+        return TokenAuthenticationResult(status.user, common) if common else None

@@ -35,7 +35,7 @@ class CertificateAuthenticator:
             "apiserver_client_certificate_expiration_seconds",
             "Remaining lifetime of the client certificates used in requests, in seconds.",
             buckets=_VALIDITY,
-        ).child()
+        ).get_or_create_series()
         self._known: LruCache[bytes, tuple[UserInfo | None, float, float]] = LruCache(_CACHE_SIZE)
 
     async def authenticate(self, credentials: Credentials) -> UserInfo | None:

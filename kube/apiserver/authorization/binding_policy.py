@@ -9,7 +9,7 @@ from typing import Final
 
 from kube.api.types.rbac_v1 import PolicyRule
 from kube.apiserver.authentication import interface as identities
-from kube.apiserver.authorization.policy import EVENTS, READ, rule
+from kube.apiserver.authorization.policy import EVENTS, READ, build_policy_rule
 
 _USER: Final = "User"
 _GROUP_KIND: Final = "Group"
@@ -43,25 +43,27 @@ service account).
 NAMESPACE_ROLES: Final[Mapping[tuple[str, str], tuple[PolicyRule, ...]]] = MappingProxyType(
     {
         ("kube-system", "extension-apiserver-authentication-reader"): (
-            rule(READ, "core", "configmaps", "extension-apiserver-authentication"),
+            build_policy_rule(READ, "core", "configmaps", "extension-apiserver-authentication"),
         ),
-        ("kube-system", "system:controller:bootstrap-signer"): (rule(READ, "core", "secrets"),),
-        ("kube-system", "system:controller:cloud-provider"): (rule(f"create {READ}", "core", "configmaps"),),
+        ("kube-system", "system:controller:bootstrap-signer"): (build_policy_rule(READ, "core", "secrets"),),
+        ("kube-system", "system:controller:cloud-provider"): (
+            build_policy_rule(f"create {READ}", "core", "configmaps"),
+        ),
         ("kube-system", "system:controller:token-cleaner"): (
-            rule(f"{READ} delete", "core", "secrets"),
+            build_policy_rule(f"{READ} delete", "core", "secrets"),
             EVENTS,
         ),
         ("kube-system", "system::leader-locking-kube-controller-manager"): (
-            rule(f"{READ} create update", "coordination.k8s.io", "leases"),
-            rule(f"{READ} create update", "coordination.k8s.io", "leasecandidates"),
+            build_policy_rule(f"{READ} create update", "coordination.k8s.io", "leases"),
+            build_policy_rule(f"{READ} create update", "coordination.k8s.io", "leasecandidates"),
         ),
         ("kube-system", "system::leader-locking-kube-scheduler"): (
-            rule(f"{READ} create update", "coordination.k8s.io", "leases"),
-            rule(f"{READ} create update", "coordination.k8s.io", "leasecandidates"),
+            build_policy_rule(f"{READ} create update", "coordination.k8s.io", "leases"),
+            build_policy_rule(f"{READ} create update", "coordination.k8s.io", "leasecandidates"),
         ),
         ("kube-public", "system:controller:bootstrap-signer"): (
-            rule(READ, "core", "configmaps"),
-            rule("update", "core", "configmaps", "cluster-info"),
+            build_policy_rule(READ, "core", "configmaps"),
+            build_policy_rule("update", "core", "configmaps", "cluster-info"),
             EVENTS,
         ),
     }

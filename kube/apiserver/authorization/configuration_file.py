@@ -69,7 +69,7 @@ class AuthorizationConfiguration(_ConfigSection, frozen=True):
 def load_configuration(data: bytes, source: str = "") -> AuthorizationConfiguration:
     """Parses the configuration from YAML or JSON. Raises ConfigurationError if it is invalid."""
     file = ConfigFile(data, source)
-    found = file.decode_kind(AuthorizationConfiguration, KIND, VERSIONS)
+    found = file.decode_versioned_config(AuthorizationConfiguration, KIND, VERSIONS)
     try:
         errors = collect_errors(_validate_configuration, found)
     except ValueError as error:  # a duration that can't be parsed
@@ -99,11 +99,11 @@ def _validate_configuration(configuration: AuthorizationConfiguration, field: Fi
         elif not each.name:
             where.child("name").required()
         elif faults := tuple(check_dns1123_subdomain(each.name)):
-            where.child("name").invalid(each.name, f"authorizer name is invalid: {', '.join(faults)}")
+            where.child("name").report_invalid(each.name, f"authorizer name is invalid: {', '.join(faults)}")
         names.add(each.name)
         if each.type != WEBHOOK:
             if each.webhook is not None:
-                where.child("webhook").invalid("non-null", "may only be specified when type=Webhook")
+                where.child("webhook").report_invalid("non-null", "may only be specified when type=Webhook")
         elif each.webhook is None:
             where.child("webhook").required("required when type=Webhook")
         else:
@@ -116,13 +116,13 @@ def _validate_webhook(webhook: Webhook, field: Field) -> None:
     if not timeout:
         field.child("timeout").required()
     elif not 0 < timeout <= _MAX_SECONDS:
-        field.child("timeout").invalid(canonical_duration(webhook.timeout), "must be > 0s and <= 30s")
+        field.child("timeout").report_invalid(canonical_duration(webhook.timeout), "must be > 0s and <= 30s")
     for name, kept in (
         ("authorizedTTL", webhook.authorized_ttl),
         ("unauthorizedTTL", webhook.unauthorized_ttl),
     ):
         if duration_seconds(kept) < 0:
-            field.child(name).invalid(canonical_duration(kept), "must be > 0s")
+            field.child(name).report_invalid(canonical_duration(kept), "must be > 0s")
     field.child("subjectAccessReviewVersion").require_one_of(
         webhook.subject_access_review_version, ("v1", "v1beta1")
     )
@@ -139,22 +139,22 @@ def _validate_webhook(webhook: Webhook, field: Field) -> None:
 def _validate_connection(info: ConnectionInfo, field: Field) -> None:
     path, where = info.kube_config_file, field.child("kubeConfigFile")
     if info.type == _IN_CLUSTER:
-        field.child("type").invalid(info.type, "is not allowed for kube-apiserver")
+        field.child("type").report_invalid(info.type, "is not allowed for kube-apiserver")
     elif info.type != _KUBECONFIG:
         field.child("type").require_one_of(info.type, (_IN_CLUSTER, _KUBECONFIG))
     elif not path:
         where.required()
     elif not Path(path).is_absolute():
-        where.invalid(path, "must be an absolute path")
+        where.report_invalid(path, "must be an absolute path")
     elif not Path(path).exists():
-        where.invalid(path, f"error loading file: stat {path}: no such file or directory")
+        where.report_invalid(path, f"error loading file: stat {path}: no such file or directory")
     elif not Path(path).is_file():
-        where.invalid(path, "must be a regular file")
+        where.report_invalid(path, "must be a regular file")
 
 
 def _validate_conditions(conditions: tuple[MatchCondition, ...], field: Field) -> None:
     if len(conditions) > _MAX_CONDITIONS:
-        field.too_many(len(conditions), _MAX_CONDITIONS)
+        field.add_too_many_error(len(conditions), _MAX_CONDITIONS)
         return
     seen: set[str] = set()
     for where, condition in field.iter_items(conditions):
@@ -172,7 +172,7 @@ def _validate_expression(source: str, field: Field) -> None:
     try:
         program = compile_condition(source)
     except CompileError as error:
-        field.invalid(source, f"compilation failed: {error}")
+        field.report_invalid(source, f"compilation failed: {error}")
         return
     if program.result_type != BOOL:
-        field.invalid(source, f"must evaluate to bool but got {program.result_type}")
+        field.report_invalid(source, f"must evaluate to bool but got {program.result_type}")

@@ -48,7 +48,7 @@ def default_rbac_objects(
     already contain their aggregated rules. Otherwise they are empty, as on a kube-apiserver without
     controllers.
     """
-    objects = _build_default_objects(has_gangs)
+    objects = _build_default_rbac_objects(has_gangs)
     if aggregated:
         return objects
     return tuple(
@@ -58,7 +58,7 @@ def default_rbac_objects(
 
 
 @cache
-def _build_default_objects(has_gangs: bool) -> tuple[AnyRole | AnyBinding, ...]:
+def _build_default_rbac_objects(has_gangs: bool) -> tuple[AnyRole | AnyBinding, ...]:
     rules, controllers = policy.RULES, CONTROLLERS
     if has_gangs:
         rules = {name: (*given, *gang_policy.RULES.get(name, ())) for name, given in policy.RULES.items()}

@@ -7,7 +7,7 @@ from typing import Final
 from kube.api.resources import Resource, ResourceTable
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import AnyWatchEvent
-from kube.apiserver.authorization.rbac import GROUP, AnyBinding, AnyRole, Policy
+from kube.apiserver.authorization.rbac import GROUP, AnyBinding, AnyRole, RbacPolicy
 from kube.apiserver.storage.resume import restart_watch
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
@@ -19,7 +19,7 @@ RESOURCES: Final = ("clusterroles", "clusterrolebindings", "roles", "rolebinding
 class PolicyWatcher:
     """Feeds RBAC objects into a Policy. A closed watch is restarted from the current state."""
 
-    def __init__(self, policy: Policy, api: Transport, table: ResourceTable, clock: Clock) -> None:
+    def __init__(self, policy: RbacPolicy, api: Transport, table: ResourceTable, clock: Clock) -> None:
         """`api` is the API server's loopback transport."""
         self._policy = policy
         self._api = api
@@ -33,7 +33,7 @@ class PolicyWatcher:
         """Returns once the policy has synced with the store. May be retried if it raises ApiError."""
         for row in self._rows:
             if row.plural not in self._watches:
-                await self._watch(row)
+                await self._start_rbac_resource_watch(row)
 
     async def aclose(self) -> None:
         await self._tasks.aclose()
@@ -41,17 +41,19 @@ class PolicyWatcher:
             handle.cancel()
         self._watches.clear()
 
-    async def _watch(self, row: Resource) -> None:
-        again = partial(restart_watch, row.plural, partial(self._watch, row), self._tasks, self._clock)
-        sink = _PolicySink(self._policy, again)
+    async def _start_rbac_resource_watch(self, row: Resource) -> None:
+        again = partial(
+            restart_watch, row.plural, partial(self._start_rbac_resource_watch, row), self._tasks, self._clock
+        )
+        sink = _RbacPolicyWatchSink(self._policy, again)
         self._watches[row.plural] = await self._api.watch(Request(verb="watch", resource=row), sink)
         sink.finish_initial_sync(row.kind)
 
 
-class _PolicySink:
+class _RbacPolicyWatchSink:
     """Applies one watch's events to the policy. Objects missing from the initial state are treated as deleted."""
 
-    def __init__(self, policy: Policy, ended: Callable[[], None]) -> None:
+    def __init__(self, policy: RbacPolicy, ended: Callable[[], None]) -> None:
         self._policy = policy
         self._ended = ended
         self._initial: set[tuple[str, str]] | None = set()
@@ -59,7 +61,7 @@ class _PolicySink:
     def finish_initial_sync(self, kind: str) -> None:
         found, self._initial = self._initial, None
         if found is not None:
-            self._policy.retain(kind, found)
+            self._policy.remove_objects_not_in(kind, found)
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         for event in events:

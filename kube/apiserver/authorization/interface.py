@@ -12,7 +12,7 @@ from msgspec import Struct
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import INTERNAL_ERROR, ApiError, ForbiddenError, forbidden
-from kube.apimachinery.field import aggregate
+from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.version import GroupResource
 
@@ -46,7 +46,7 @@ class Decision(Enum):
     NO_OPINION = 2
 
 
-class Verdict(Struct, frozen=True):
+class AuthorizationVerdict(Struct, frozen=True):
     """An authorization result. ``reason``, if any, is shown to a denied user. ``error`` explains why an
     authorizer could not decide.
     """
@@ -58,8 +58,8 @@ class Verdict(Struct, frozen=True):
 
 _ALLOW: Final = Decision.ALLOW
 """A module-level alias, because every request needs this value and enum member lookup is slow in Python 3.11."""
-NO_OPINION: Final = Verdict(Decision.NO_OPINION)
-ALLOWED: Final = Verdict(Decision.ALLOW)
+NO_OPINION: Final = AuthorizationVerdict(Decision.NO_OPINION)
+ALLOWED: Final = AuthorizationVerdict(Decision.ALLOW)
 
 
 class AuthorizationPendingError(Exception):
@@ -71,14 +71,14 @@ class AuthorizationPendingError(Exception):
 
 
 class Authorizer(Protocol):
-    def authorize(self, attributes: Attributes, /) -> Verdict:
-        """Decides from in-memory state without blocking. Raises AuthorizationPendingError if a webhook must be called
-        first; see ``run_with_authz_webhooks``.
+    def authorize(self, attributes: Attributes, /) -> AuthorizationVerdict:
+        """Decides from in-memory state without blocking. Raises AuthorizationPendingError if a webhook must
+        be called first; see ``retry_after_authz_webhooks``.
         """
         ...
 
 
-async def run_with_authz_webhooks(decide: Callable[[], T]) -> T:
+async def retry_after_authz_webhooks(decide: Callable[[], T]) -> T:
     """Calls ``decide`` and returns its result, awaiting the webhook and retrying whenever ``decide`` raises
     AuthorizationPendingError.
     """
@@ -92,7 +92,7 @@ async def run_with_authz_webhooks(decide: Callable[[], T]) -> T:
 class AllowAll:
     """Allows every request (``--authorization-mode=AlwaysAllow``)."""
 
-    def authorize(self, _: Attributes) -> Verdict:
+    def authorize(self, _: Attributes) -> AuthorizationVerdict:
         return ALLOWED
 
 
@@ -102,20 +102,20 @@ ALLOW_ALL: Final = AllowAll()
 class DenyAll:
     """Denies everything (``--authorization-mode=AlwaysDeny``)."""
 
-    def authorize(self, _: Attributes) -> Verdict:
-        return Verdict(Decision.NO_OPINION, "Everything is forbidden.")
+    def authorize(self, _: Attributes) -> AuthorizationVerdict:
+        return AuthorizationVerdict(Decision.NO_OPINION, "Everything is forbidden.")
 
 
 DENY_ALL: Final = DenyAll()
 
 
-class PrivilegedGroups:
+class PrivilegedGroupAuthorizer:
     """Allows every request from members of the given groups."""
 
     def __init__(self, *groups: str) -> None:
         self._groups = frozenset(groups)
 
-    def authorize(self, attributes: Attributes) -> Verdict:
+    def authorize(self, attributes: Attributes) -> AuthorizationVerdict:
         return NO_OPINION if self._groups.isdisjoint(attributes.user.groups) else ALLOWED
 
 
@@ -125,8 +125,8 @@ class UnionAuthorizer:
     def __init__(self, *authorizers: Authorizer) -> None:
         self.authorizers = authorizers
 
-    def authorize(self, attributes: Attributes) -> Verdict:
-        undecided: tuple[Verdict, ...] = ()
+    def authorize(self, attributes: Attributes) -> AuthorizationVerdict:
+        undecided: tuple[AuthorizationVerdict, ...] = ()
         for authorizer in self.authorizers:
             verdict = authorizer.authorize(attributes)
             if verdict is NO_OPINION:
@@ -137,33 +137,33 @@ class UnionAuthorizer:
         return _merge_verdicts(undecided) if undecided else NO_OPINION
 
 
-def _merge_verdicts(undecided: tuple[Verdict, ...]) -> Verdict:
+def _merge_verdicts(undecided: tuple[AuthorizationVerdict, ...]) -> AuthorizationVerdict:
     reasons = "\n".join([each.reason for each in undecided if each.reason])
-    errors = aggregate([each.error for each in undecided if each.error])
-    return Verdict(Decision.NO_OPINION, reasons, errors) if reasons or errors else NO_OPINION
+    errors = aggregate_error_messages([each.error for each in undecided if each.error])
+    return AuthorizationVerdict(Decision.NO_OPINION, reasons, errors) if reasons or errors else NO_OPINION
 
 
 async def authorize_or_raise(
-    authorizer: Authorizer, attributes: Attributes, timer: "DecisionTimer | None" = None
+    authorizer: Authorizer, attributes: Attributes, timer: "AuthorizationTimer | None" = None
 ) -> None:
     """Raises ApiError (403) with the authorizer's reason if the request is not allowed, or AuthorizerError if
     authorization failed.
     """
     if timer is not None:
         timer.begin()
-    verdict: Verdict | None = None
+    verdict: AuthorizationVerdict | None = None
     try:
         verdict = authorizer.authorize(attributes)
     except AuthorizationPendingError:
-        verdict = await run_with_authz_webhooks(partial(authorizer.authorize, attributes))
+        verdict = await retry_after_authz_webhooks(partial(authorizer.authorize, attributes))
     finally:
         if timer is not None:
-            timer.end(verdict)
+            timer.stop_and_record_verdict(verdict)
     if verdict.decision is not _ALLOW:
         raise _verdict_to_error(verdict, attributes)
 
 
-def _verdict_to_error(verdict: Verdict, attributes: Attributes) -> ApiError:
+def _verdict_to_error(verdict: AuthorizationVerdict, attributes: Attributes) -> ApiError:
     if verdict.error:
         return AuthorizerError(500, INTERNAL_ERROR, verdict.error)
     refusal = build_forbidden_error(attributes, verdict.reason)
@@ -183,7 +183,7 @@ class AuthorizationDeniedError(ForbiddenError):
     decision = Decision.NO_OPINION
 
 
-class DecisionTimer:
+class AuthorizationTimer:
     """Tracks how long one request has spent in authorization. It also holds the metric label of the latest
     decision, which is "" before the first decision.
     """
@@ -199,7 +199,7 @@ class DecisionTimer:
     def begin(self) -> None:
         self._began = self._stopwatch()
 
-    def end(self, verdict: Verdict | None) -> None:
+    def stop_and_record_verdict(self, verdict: AuthorizationVerdict | None) -> None:
         """Records the decision and its duration. ``verdict`` is None if an authorizer raised an exception."""
         self.seconds += self._stopwatch() - self._began
         if verdict is None:

@@ -6,8 +6,8 @@ Source of the semantics: k8s.io/apiserver/pkg/authorization/cel.
 from collections.abc import Mapping
 from typing import Any, Final
 
-from kube.api.admission.types import record_type
-from kube.apimachinery.field import aggregate
+from kube.api.admission.types import build_cel_object_type
+from kube.apimachinery.field import aggregate_error_messages
 from kube.base.cache import memoize
 from kube.cel.environment import Environment, Program
 from kube.cel.errors import EvaluationError
@@ -17,17 +17,21 @@ _STRINGS: Final = list_of(STRING)
 
 
 _REQUIREMENTS: Final = list_of(
-    record_type("SelectorRequirement", key=STRING, operator=STRING, values=_STRINGS)
+    build_cel_object_type("SelectorRequirement", key=STRING, operator=STRING, values=_STRINGS)
 )
-_REQUEST: Final = record_type(
+_REQUEST: Final = build_cel_object_type(
     "SubjectAccessReviewSpec",
-    resourceAttributes=record_type(
+    resourceAttributes=build_cel_object_type(
         "ResourceAttributes",
         **dict.fromkeys(("namespace", "verb", "group", "version", "resource", "subresource", "name"), STRING),
-        fieldSelector=record_type("FieldSelectorAttributes", rawSelector=STRING, requirements=_REQUIREMENTS),
-        labelSelector=record_type("LabelSelectorAttributes", rawSelector=STRING, requirements=_REQUIREMENTS),
+        fieldSelector=build_cel_object_type(
+            "FieldSelectorAttributes", rawSelector=STRING, requirements=_REQUIREMENTS
+        ),
+        labelSelector=build_cel_object_type(
+            "LabelSelectorAttributes", rawSelector=STRING, requirements=_REQUIREMENTS
+        ),
     ),
-    nonResourceAttributes=record_type("NonResourceAttributes", path=STRING, verb=STRING),
+    nonResourceAttributes=build_cel_object_type("NonResourceAttributes", path=STRING, verb=STRING),
     user=STRING,
     groups=_STRINGS,
     extra=map_of(STRING, _STRINGS),
@@ -59,4 +63,4 @@ class ConditionMatcher:
                 continue
             if not found:
                 return False, ""
-        return not errors, aggregate(errors)
+        return not errors, aggregate_error_messages(errors)

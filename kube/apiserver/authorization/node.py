@@ -20,33 +20,35 @@ from kube.apiserver.authorization.interface import (
     NO_OPINION,
     Attributes,
     AuthorizationPendingError,
+    AuthorizationVerdict,
     Decision,
-    Verdict,
 )
 from kube.apiserver.authorization.policy import NODE_RULES
 from kube.apiserver.authorization.rbac import rule_allows
-from kube.apiserver.storage.interface import Entry
+from kube.apiserver.storage.interface import StoredObjectVersion
 from kube.base.cache import memoize
 
 NODE_LEASE_NAMESPACE: Final = "kube-node-lease"
 
 
-class Cache(Protocol):
+class ObjectCacheReader(Protocol):
     """The subset of ``storage.cacher.Cacher`` that the Node authorizer uses."""
 
     @property
-    def is_populated(self) -> bool: ...
+    def is_cache_populated(self) -> bool: ...
 
     async def start(self) -> None: ...
 
-    def peek_all(self, namespace: str = "") -> Sequence[Entry]: ...
+    def peek_all(self, namespace: str = "") -> Sequence[StoredObjectVersion]: ...
 
-    def peek_indexed(self, field: str, value: str, namespace: str = "") -> Sequence[Entry]: ...
+    def list_cached_entries_by_index(
+        self, field: str, value: str, namespace: str = ""
+    ) -> Sequence[StoredObjectVersion]: ...
 
-    def peek_path(self, path: str) -> Entry | None: ...
+    def peek_by_namespaced_name(self, path: str) -> StoredObjectVersion | None: ...
 
 
-Caches = Callable[[str, str], Cache]
+Caches = Callable[[str, str], ObjectCacheReader]
 """Returns the watch cache for an API group and resource."""
 
 _READ: Final = frozenset(("get", "list", "watch"))
@@ -72,7 +74,7 @@ def node_name_from_user(user: UserInfo) -> str | None:
 class NodeAuthorizer:
     def __init__(self, caches: Caches) -> None:
         self._caches = caches
-        self._checks: Mapping[tuple[str, str], Callable[[str, Attributes], Verdict]] = {
+        self._checks: Mapping[tuple[str, str], Callable[[str, Attributes], AuthorizationVerdict]] = {
             ("", "secrets"): self._authorize_read,
             ("", "configmaps"): self._authorize_read,
             ("", "persistentvolumeclaims"): self._authorize_pvc,
@@ -88,7 +90,7 @@ class NodeAuthorizer:
             ("certificates.k8s.io", "podcertificaterequests"): self._authorize_pod_certificate,
         }
 
-    def authorize(self, attributes: Attributes) -> Verdict:
+    def authorize(self, attributes: Attributes) -> AuthorizationVerdict:
         node = node_name_from_user(attributes.user)
         if node is None:
             return NO_OPINION
@@ -105,7 +107,7 @@ class NodeAuthorizer:
 
     # -- objects that pods need
 
-    def _authorize_read(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_read(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         if attributes.verb not in _READ:
             return _no_opinion("can only read resources of this type")
         if attributes.subresource:
@@ -114,21 +116,21 @@ class NodeAuthorizer:
             return _no_opinion("can only read namespaced object of this type")
         return self._authorize_if_used_by_node(node, attributes)
 
-    def _authorize_get(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_get(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         if attributes.verb != "get":
             return _no_opinion("can only get individual resources of this type")
         if attributes.subresource:
             return _no_opinion("cannot get subresource")
         return self._authorize_if_used_by_node(node, attributes)
 
-    def _authorize_pvc(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_pvc(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         if attributes.subresource != "status":
             return self._authorize_get(node, attributes)
         if attributes.verb not in _CHANGE:
             return _no_opinion("can only get/update/patch this type")
         return self._authorize_if_used_by_node(node, attributes)
 
-    def _authorize_service_account(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_service_account(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         if attributes.verb == "get" and not attributes.subresource:
             return self._authorize_read(node, attributes)
         if attributes.verb != "create" or not attributes.name:
@@ -137,7 +139,7 @@ class NodeAuthorizer:
             return _no_opinion("can only create token subresource of serviceaccount")
         return self._authorize_if_used_by_node(node, attributes)
 
-    def _authorize_pod(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_pod(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         verb = attributes.verb
         match attributes.subresource:
             case "" if verb == "get":
@@ -156,7 +158,7 @@ class NodeAuthorizer:
                 return ALLOWED
         return NO_OPINION
 
-    def _authorize_resource_slice(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_resource_slice(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         verb = attributes.verb
         if attributes.subresource:
             return _no_opinion("cannot authorize ResourceSlice subresources")
@@ -168,7 +170,7 @@ class NodeAuthorizer:
             return ALLOWED
         return _no_opinion("can only list/watch/deletecollection resourceslices with nodeName field selector")
 
-    def _authorize_pod_certificate(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_pod_certificate(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         verb = attributes.verb
         if attributes.subresource:
             return _no_opinion("nodes may not access the status subresource of PodCertificateRequests")
@@ -184,7 +186,7 @@ class NodeAuthorizer:
 
     # -- relationships between nodes and objects
 
-    def _authorize_if_used_by_node(self, node: str, attributes: Attributes) -> Verdict:
+    def _authorize_if_used_by_node(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         name = _requested_name(attributes)
         if not name:
             return _no_opinion("No Object name found")
@@ -225,23 +227,27 @@ class NodeAuthorizer:
     def _pods_on_node(self, node: str, namespace: str) -> Iterable[Pod]:
         return (
             entry.object
-            for entry in self._get_synced_cache("", "pods").peek_indexed("spec.nodeName", node, namespace)
+            for entry in self._get_synced_cache("", "pods").list_cached_entries_by_index(
+                "spec.nodeName", node, namespace
+            )
         )
 
     def _get_cached_object(self, group: str, resource: str, path: str) -> Any:
-        entry = self._get_synced_cache(group, resource).peek_path(path)
+        entry = self._get_synced_cache(group, resource).peek_by_namespaced_name(path)
         return None if entry is None else entry.object
 
-    def _get_synced_cache(self, group: str, resource: str) -> Cache:
+    def _get_synced_cache(self, group: str, resource: str) -> ObjectCacheReader:
         """Returns a resource's watch cache. Raises AuthorizationPendingError if the cache has not been filled yet."""
         cache = self._caches(group, resource)
-        if not cache.is_populated:
+        if not cache.is_cache_populated:
             raise AuthorizationPendingError(cache.start)
         return cache
 
 
 @memoize(256)
-def _authorize_by_static_rules(verb: str, group: str, resource: str, subresource: str) -> Verdict:
+def _authorize_by_static_rules(
+    verb: str, group: str, resource: str, subresource: str
+) -> AuthorizationVerdict:
     """Authorizes requests that do not depend on a specific object, mostly for Events, using the static node rules."""
     wanted = Attributes(
         user=UserInfo(), verb=verb, api_group=group, resource=resource, subresource=subresource
@@ -252,7 +258,7 @@ def _authorize_by_static_rules(verb: str, group: str, resource: str, subresource
 # -- objects named after the node. The NodeRestriction admission plugin checks their content.
 
 
-def _authorize_lease(node: str, attributes: Attributes) -> Verdict:
+def _authorize_lease(node: str, attributes: Attributes) -> AuthorizationVerdict:
     if attributes.verb not in _WRITE:
         return _no_opinion("can only get, create, update, patch, or delete a node lease")
     if attributes.namespace != NODE_LEASE_NAMESPACE:
@@ -262,7 +268,7 @@ def _authorize_lease(node: str, attributes: Attributes) -> Verdict:
     return ALLOWED
 
 
-def _authorize_csi_node(node: str, attributes: Attributes) -> Verdict:
+def _authorize_csi_node(node: str, attributes: Attributes) -> AuthorizationVerdict:
     if attributes.verb not in _WRITE:
         return _no_opinion("can only get, create, update, patch, or delete a CSINode")
     if attributes.subresource:
@@ -272,7 +278,7 @@ def _authorize_csi_node(node: str, attributes: Attributes) -> Verdict:
     return ALLOWED
 
 
-def _authorize_node(node: str, attributes: Attributes) -> Verdict:
+def _authorize_node(node: str, attributes: Attributes) -> AuthorizationVerdict:
     verb = attributes.verb
     if attributes.subresource == "status":
         return ALLOWED if verb in _CHANGE else NO_OPINION
@@ -303,10 +309,10 @@ def _required_field_value(attributes: Attributes, field: str) -> str | None:
     if not attributes.field_selector:
         return None
     try:
-        return fields.parse(attributes.field_selector).requires_exact_match(field)
+        return fields.parse_field_selector(attributes.field_selector).requires_exact_match(field)
     except fields.FieldSelectorError:
         return None
 
 
-def _no_opinion(reason: str) -> Verdict:
-    return Verdict(Decision.NO_OPINION, reason)
+def _no_opinion(reason: str) -> AuthorizationVerdict:
+    return AuthorizationVerdict(Decision.NO_OPINION, reason)

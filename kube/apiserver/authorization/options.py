@@ -8,7 +8,7 @@ from msgspec import Struct
 if TYPE_CHECKING:
     from kube.apiserver.webhook.review import ReviewWebhook
 
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 
 MODES: Final = ("AlwaysAllow", "AlwaysDeny", "Node", "RBAC", "Webhook")
 
@@ -41,7 +41,7 @@ class AuthorizationOptions(Struct, frozen=True, kw_only=True):
     """Returns the reloaded options if their file has changed. Raises ConfigurationError or OSError."""
 
     def __post_init__(self) -> None:
-        require_sync("changes", self.changes)
+        require_non_async_function("changes", self.changes)
         for mode in self.modes:
             if mode not in MODES:
                 raise ValueError(f'"{mode}" is not a valid mode')

@@ -14,7 +14,7 @@ from kube.api.types import rbac_v1
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.authentication.interface import service_account_username
-from kube.apiserver.authorization.interface import NO_OPINION, Attributes, Decision, Verdict
+from kube.apiserver.authorization.interface import NO_OPINION, Attributes, AuthorizationVerdict, Decision
 from kube.base.cache import LruCache
 
 GROUP: Final = "rbac.authorization.k8s.io"
@@ -72,7 +72,7 @@ class ResourceRules(Struct, frozen=True):
     error: str = ""
 
 
-class _Grant(Struct, frozen=True):
+class _RoleGrant(Struct, frozen=True):
     """A role granted to a subject by one binding. `role` is (namespace, name), with an empty namespace for a
     ClusterRole.
     """
@@ -81,7 +81,7 @@ class _Grant(Struct, frozen=True):
     reason: str
 
 
-class Policy:
+class RbacPolicy:
     """The RBAC objects of a cluster, indexed by their subjects.
 
     Watches on the four RBAC resources call `set` and `remove`. Changes apply to the next decision.
@@ -90,9 +90,9 @@ class Policy:
     def __init__(self, objects: Iterable[AnyRole | AnyBinding] = ()) -> None:
         self._roles: dict[tuple[str, str], AnyRole] = {}
         self._bindings: dict[tuple[str, str], AnyBinding] = {}
-        self._grants: dict[tuple[str, str, str], dict[tuple[str, str], tuple[_Grant, ...]]] = {}
+        self._grants: dict[tuple[str, str, str], dict[tuple[str, str], tuple[_RoleGrant, ...]]] = {}
         """Maps (namespace, subject kind, subject name) to the subject's grants, keyed by binding."""
-        self._verdict_cache: LruCache[tuple[object, ...], Verdict] = LruCache(_MAX_KNOWN)
+        self._verdict_cache: LruCache[tuple[object, ...], AuthorizationVerdict] = LruCache(_MAX_KNOWN)
         """Caches "allowed" verdicts that do not depend on the object's name. Cleared when the policy changes."""
         for obj in objects:
             self.set(obj)
@@ -126,7 +126,7 @@ class Policy:
         elif (known := self._bindings.pop(key, None)) is not None:
             self._remove_grants(known)
 
-    def retain(self, kind: str, names: Collection[tuple[str, str]]) -> None:
+    def remove_objects_not_in(self, kind: str, names: Collection[tuple[str, str]]) -> None:
         """Removes every object of this kind whose (namespace, name) is not in `names`."""
         known: tuple[AnyRole | AnyBinding, ...] = (*self._roles.values(), *self._bindings.values())
         for obj in known:
@@ -142,7 +142,7 @@ class Policy:
                 if not grants:
                     del self._grants[key[0], *who]
 
-    def authorize(self, attributes: Attributes) -> Verdict:
+    def authorize(self, attributes: Attributes) -> AuthorizationVerdict:
         user = attributes.user
         key = (
             user.username,
@@ -156,7 +156,7 @@ class Policy:
         known = self._verdict_cache.get(key) if attributes.resource_request else None
         return self._authorize_uncached(attributes, key) if known is None else known
 
-    def _authorize_uncached(self, attributes: Attributes, key: tuple[object, ...]) -> Verdict:
+    def _authorize_uncached(self, attributes: Attributes, key: tuple[object, ...]) -> AuthorizationVerdict:
         errors: list[str] = []
         by_name = not attributes.resource_request
         for grant in self._iter_grants(attributes.user, attributes.namespace):
@@ -169,13 +169,13 @@ class Policy:
                     continue
                 by_name = by_name or bool(rule.resource_names)
                 if _matches_resource_name(rule, attributes):
-                    verdict = Verdict(Decision.ALLOW, f"RBAC: allowed by {grant.reason}")
+                    verdict = AuthorizationVerdict(Decision.ALLOW, f"RBAC: allowed by {grant.reason}")
                     if not by_name:
                         self._verdict_cache[key] = verdict
                     return verdict
         if not errors:
             return NO_OPINION
-        return Verdict(Decision.NO_OPINION, f"RBAC: {_join_errors(errors)}")
+        return AuthorizationVerdict(Decision.NO_OPINION, f"RBAC: {_join_errors(errors)}")
 
     def rules_for(self, user: UserInfo, namespace: str) -> ResourceRules:
         """Returns all rules that apply to the user in the namespace, including cluster-wide rules."""
@@ -194,7 +194,7 @@ class Policy:
                     paths.append((rule.verbs, rule.non_resource_urls))
         return ResourceRules(tuple(resources), tuple(paths), _join_errors(errors))
 
-    def _iter_grants(self, user: UserInfo, namespace: str) -> Iterator[_Grant]:
+    def _iter_grants(self, user: UserInfo, namespace: str) -> Iterator[_RoleGrant]:
         """Yields the grants of the user and its groups: cluster-wide grants first, then those in the namespace."""
         for scope in ("", namespace) if namespace else ("",):
             for kind, names in (("User", (user.username,)), ("Group", user.groups)):
@@ -203,7 +203,7 @@ class Policy:
                         yield from grants
 
 
-_NONE: Final[dict[tuple[str, str], tuple[_Grant, ...]]] = {}
+_NONE: Final[dict[tuple[str, str], tuple[_RoleGrant, ...]]] = {}
 
 
 def _subject_index_key(subject: rbac_v1.Subject, namespace: str) -> tuple[str, str] | None:
@@ -216,12 +216,12 @@ def _subject_index_key(subject: rbac_v1.Subject, namespace: str) -> tuple[str, s
     return None
 
 
-def _build_grant(binding: AnyBinding, subject: rbac_v1.Subject) -> _Grant:
+def _build_grant(binding: AnyBinding, subject: rbac_v1.Subject) -> _RoleGrant:
     ref, meta = binding.role_ref, binding.metadata
     name = f"{meta.name}/{meta.namespace}" if meta.namespace else meta.name
     who = f"{subject.kind} {quote(_subject_name(subject, meta.namespace))}"
     reason = f"{binding.kind} {quote(name)} of {ref.kind} {quote(ref.name)} to {who}"
-    return _Grant(role_key(ref, meta.namespace), reason)
+    return _RoleGrant(role_key(ref, meta.namespace), reason)
 
 
 def _subject_name(subject: rbac_v1.Subject, namespace: str) -> str:

@@ -67,7 +67,7 @@ def _selector_attributes(attributes: Attributes) -> dict[str, Any]:
 
 def _field_requirements(text: str) -> list[dict[str, Any]]:
     try:
-        found = fields.parse(text).requirements if text else ()
+        found = fields.parse_field_selector(text).requirements if text else ()
     except fields.FieldSelectorError:
         return []
     return [
@@ -78,7 +78,7 @@ def _field_requirements(text: str) -> list[dict[str, Any]]:
 
 def _label_requirements(text: str) -> list[dict[str, Any]]:
     try:
-        found = labels.parse(text).requirements if text else ()
+        found = labels.parse_label_selector(text).requirements if text else ()
     except labels.SelectorError:
         return []
     made = []

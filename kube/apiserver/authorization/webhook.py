@@ -14,8 +14,8 @@ from kube.apiserver.authorization.interface import (
     NO_OPINION,
     Attributes,
     AuthorizationPendingError,
+    AuthorizationVerdict,
     Decision,
-    Verdict,
 )
 from kube.apiserver.authorization.options import WebhookAuthorization
 from kube.apiserver.authorization.review_spec import build_cel_spec, build_webhook_spec
@@ -47,15 +47,15 @@ class WebhookAuthorizer:
             self._matcher = match_conditions.ConditionMatcher(options.match_conditions)
         self._on_error = Decision.DENY if options.denies_on_error else Decision.NO_OPINION
         # Cache keys are hashes, because anyone can send very long paths and selectors.
-        self._known: LruCache[bytes, tuple[float, Verdict]] = LruCache(_CACHE_SIZE)
+        self._known: LruCache[bytes, tuple[float, AuthorizationVerdict]] = LruCache(_CACHE_SIZE)
         self._log = get_logger(__name__)
 
-    def authorize(self, attributes: Attributes) -> Verdict:
+    def authorize(self, attributes: Attributes) -> AuthorizationVerdict:
         """Raises AuthorizationPendingError if no webhook response is cached for this request."""
         if self._matcher is not None:
             matches, error = self._matcher.matches(build_cel_spec(attributes))
             if error:
-                return Verdict(self._on_error, error=error)
+                return AuthorizationVerdict(self._on_error, error=error)
             if not matches:
                 return NO_OPINION
         key = sha256(msgspec.json.encode(build_webhook_spec(attributes))).digest()
@@ -74,11 +74,11 @@ class WebhookAuthorizer:
                 seconds = options.authorized_seconds
         except (OutgoingRequestError, msgspec.ValidationError) as error:
             self._log.error("authorization webhook failed", error=str(error))
-            verdict, seconds = Verdict(self._on_error, error=str(error)), 0.0
+            verdict, seconds = AuthorizationVerdict(self._on_error, error=str(error)), 0.0
         self._known[key] = self._clock.monotonic() + max(seconds, _MIN_CACHE_SECONDS), verdict
 
 
-def _verdict_from_status(status: SubjectAccessReviewStatus) -> Verdict:
+def _verdict_from_status(status: SubjectAccessReviewStatus) -> AuthorizationVerdict:
     if status.denied:
-        return Verdict(Decision.DENY, status.reason)
-    return Verdict(Decision.ALLOW if status.allowed else Decision.NO_OPINION, status.reason)
+        return AuthorizationVerdict(Decision.DENY, status.reason)
+    return AuthorizationVerdict(Decision.ALLOW if status.allowed else Decision.NO_OPINION, status.reason)

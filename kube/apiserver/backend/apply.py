@@ -9,12 +9,12 @@ from kube.apimachinery import field
 from kube.apimachinery.errors import ApiError, bad_request, conflict, invalid
 from kube.apimachinery.field import Path
 from kube.apimachinery.json.body_limits import MAX_VALUES, enforce_body_limits
-from kube.apimachinery.json.text import JsonTree, json_type_name, may_have_duplicate_keys, parse
+from kube.apimachinery.json.text import JsonTree, json_type_name, may_have_duplicate_keys, parse_json
 from kube.apimachinery.serializer import STRICT, WARN
 from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
 from kube.apiserver.registry.context import Context
-from kube.base.cost import spend
-from kube.client.interface import Options, Patch
+from kube.base.cost import charge_loop_work_budget
+from kube.client.interface import Patch, RequestOptions
 
 APPLY_PATCH: Final = "application/apply-patch+yaml"
 
@@ -22,7 +22,7 @@ _NO_OBJECT: Final = "error decoding patch: error unmarshaling JSON: while decodi
 _MAP: Final = "map[string]interface {}"
 
 
-def validate_patch_options(patch: Patch, options: Options) -> None:
+def validate_patch_options(patch: Patch, options: RequestOptions) -> None:
     """Raises ApiError (422) if the options are not valid for the patch type."""
     if patch.type == APPLY_PATCH:
         errors = [] if options.field_manager else [_MANAGER_MISSING]
@@ -36,7 +36,7 @@ _MANAGER_MISSING: Final = field.required(Path("fieldManager"), "is required for 
 _FORCE_GIVEN: Final = field.forbidden(Path("force"), "may not be specified for non-apply patch")
 
 
-def apply_body_to_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
+def convert_apply_body_to_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
     """Converts an apply body to JSON and returns it with any duplicate key errors. Raises YamlError or
     ApiError (413).
 
@@ -53,20 +53,22 @@ def apply_body_to_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
     return data, tuple(repeated)
 
 
-class ApplyConfiguration:
+class ParsedApplyRequest:
     """The parsed body of one server-side apply request."""
 
     def __init__(self, patch: Patch, field_validation: str) -> None:
         """Parses the patch. Must be called through ``offload``. Raises ApiError (400)."""
-        spend(2 * len(patch.data))
+        charge_loop_work_budget(2 * len(patch.data))
         self._mode = field_validation or WARN
         try:
             data, self._repeated = (
-                apply_body_to_json(patch.data) if patch.repeated is None else (patch.data, patch.repeated)
+                convert_apply_body_to_json(patch.data)
+                if patch.repeated is None
+                else (patch.data, patch.repeated)
             )
         except YamlError as error:
             raise patch_decode_error(error) from None
-        tree = parse(data)
+        tree = parse_json(data)
         if tree is not None and not isinstance(tree, dict):
             raise bad_request(
                 f"{_NO_OBJECT}: json: cannot unmarshal {json_type_name(tree)} into Go value of type {_MAP}"

@@ -13,20 +13,20 @@ from kube.apimachinery.meta.v1 import Preconditions
 from kube.apiserver.backend import patch
 from kube.apiserver.backend.apply import (
     APPLY_PATCH,
-    ApplyConfiguration,
+    ParsedApplyRequest,
     uid_mismatch_error,
     validate_patch_options,
 )
-from kube.apiserver.backend.target import ResourceTarget
+from kube.apiserver.backend.target import ServedResourceContext
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.metadata import check_name_matches_url, with_namespace
-from kube.apiserver.storage.interface import Entry
-from kube.base.offload import offload
+from kube.apiserver.storage.interface import StoredObjectVersion
+from kube.base.offload import run_in_thread_if_slow
 from kube.client.interface import Patch
 
 
-class Change(Struct, frozen=True, kw_only=True):
-    target: ResourceTarget
+class ObjectUpdatePlan(Struct, frozen=True, kw_only=True):
+    target: ServedResourceContext
     preconditions: Preconditions | None = None
     has_managers: bool = True
     """Whether the object is stored with its managed fields."""
@@ -34,67 +34,69 @@ class Change(Struct, frozen=True, kw_only=True):
     """Whether a missing object is created even if its strategy does not allow create-on-update."""
 
     @abstractmethod
-    def compute_new_object(self, stored: Entry | None, ctx: Context) -> Awaitable[Any]:
+    def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[Any]:
         """Returns the new object in the storage version, with defaults and managed fields. Raises ApiError."""
 
 
-class _PutChange(Change, frozen=True):
+class _PutObjectChange(ObjectUpdatePlan, frozen=True):
     body: Any
 
-    def compute_new_object(self, stored: Entry | None, ctx: Context) -> Awaitable[Any]:
+    def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[Any]:
         old = None if stored is None else stored.object
         return self.target.default_and_track_fields(ctx, old, self.body, has_managers=self.has_managers)
 
 
-class _PatchChange(Change, frozen=True):
+class _PatchObjectChange(ObjectUpdatePlan, frozen=True):
     patcher: "patch.Patcher"
 
-    async def compute_new_object(self, stored: Entry | None, ctx: Context) -> Any:
+    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Any:
         if stored is None:
             raise not_found(ctx.resource.group_resource, ctx.name)
-        new = await offload(self.patcher.apply, self.target.to_served_entry(stored), ctx)
+        new = await run_in_thread_if_slow(self.patcher.apply, self.target.to_served_entry(stored), ctx)
         new = await self.target.default_and_track_fields(
             ctx, stored.object, new, has_managers=self.has_managers
         )
-        return _reconcile_identity_with_url(new, ctx)
+        return _apply_url_namespace_and_check_name(new, ctx)
 
 
-class _ApplyChange(Change, frozen=True):
-    config: ApplyConfiguration
+class _ServerSideApplyChange(ObjectUpdatePlan, frozen=True):
+    config: ParsedApplyRequest
     may_create: ClassVar[bool] = True
 
-    async def compute_new_object(self, stored: Entry | None, ctx: Context) -> Any:
+    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Any:
         old = None if stored is None else stored.object
-        new = await self.target.apply_configuration(
+        new = await self.target.merge_apply_configuration(
             ctx, old, self.config.tree, has_managers=self.has_managers
         )
         self.config.report_duplicate_keys(ctx)
         if old is None and new.metadata.uid:
             raise uid_mismatch_error(ctx, new.metadata.uid)
-        return _reconcile_identity_with_url(new, ctx)
+        return _apply_url_namespace_and_check_name(new, ctx)
 
 
-def change_for_put(target: ResourceTarget, ctx: Context, body: Any) -> Change:
+def build_change_for_put(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
     """Builds the Change for a PUT request. Raises ApiError (400)."""
     check_name_matches_url(body, ctx.name)
     uid = body.metadata.uid
-    return _PutChange(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
+    return _PutObjectChange(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
 
 
-async def change_for_patch(target: ResourceTarget, ctx: Context, body: Any) -> Change:
+async def build_patch_change(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
     """Builds the Change for a PATCH request. Raises ApiError (400, 415, 422)."""
     if not isinstance(body, Patch):
         raise bad_request("a patch is expected")
     validate_patch_options(body, ctx.options)
     if body.type == APPLY_PATCH:
-        return _ApplyChange(
-            await offload(ApplyConfiguration, body, ctx.options.field_validation), target=target
+        return _ServerSideApplyChange(
+            await run_in_thread_if_slow(ParsedApplyRequest, body, ctx.options.field_validation), target=target
         )
     mode, is_custom = ctx.options.field_validation, ctx.resource.is_custom
-    return _PatchChange(await offload(patch.Patcher, body, target.objects, mode, is_custom), target=target)
+    return _PatchObjectChange(
+        await run_in_thread_if_slow(patch.Patcher, body, target.objects, mode, is_custom), target=target
+    )
 
 
-def _reconcile_identity_with_url(obj: Any, ctx: Context) -> Any:
+def _apply_url_namespace_and_check_name(obj: Any, ctx: Context) -> Any:
     """Sets the object's namespace from the URL. Raises ApiError (400) if its namespace or name conflicts with
     the URL.
     """

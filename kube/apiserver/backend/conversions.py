@@ -13,7 +13,7 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import Registry
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 
 T = TypeVar("T")
 
@@ -51,7 +51,7 @@ class WebhookConversions:
         try:
             while True:
                 try:
-                    return await offload(work)
+                    return await run_in_thread_if_slow(work)
                 except _ConversionNeededError as missing:
                     self._known[missing.key] = await self._convert_via_webhook(ctx, *missing.key)
                     added.append(missing.key)
@@ -67,6 +67,8 @@ class WebhookConversions:
         obj = source.objects.decode(data)
         bare = obj.metadata
         named = replace(bare, name=ctx.name, namespace=ctx.namespace)
-        converted = await self._registry.find(row).rest.storage.converted(replace(obj, metadata=named))
+        converted = await self._registry.find_handlers(row).rest.storage.converted(
+            replace(obj, metadata=named)
+        )
         meta = replace(converted.metadata, name=bare.name, namespace=bare.namespace)
         return row.objects.to_json_tree(replace(converted, metadata=meta))

@@ -23,7 +23,7 @@ def changes_only_named_fields(patch: JsonTree) -> bool:
     return isinstance(metadata, dict) and "$" not in "".join((*patch, *metadata))
 
 
-def extract_excerpt(document: bytes, patch: JsonTree) -> bytes:
+def extract_fields_named_in_patch(document: bytes, patch: JsonTree) -> bytes:
     """Returns the object's JSON reduced to kind, apiVersion and the fields named in the patch."""
     part: dict[str, Any] = _pick_json_fields(document, ("kind", "apiVersion", *patch))
     if "metadata" in part:
@@ -36,7 +36,7 @@ def _pick_json_fields(document: bytes, names: tuple[str, ...]) -> dict[str, msgs
     return {name: members[name] for name in names if name in members}
 
 
-def merge_excerpt(part: Any, old: Any, patch: JsonTree, objects: ObjectHandler) -> Any:
+def merge_patched_excerpt(part: Any, old: Any, patch: JsonTree, objects: ObjectHandler) -> Any:
     """Returns the patched excerpt combined with all other fields of ``old``."""
     metadata = copy_fields_from(old.metadata, part.metadata, patch.get("metadata", ()))
     return msgspec.structs.replace(objects.copy_fields_from(old, part, patch), metadata=metadata)

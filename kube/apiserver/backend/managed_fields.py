@@ -9,7 +9,7 @@ from kube.api.resources import ObjectHandler, Resource, ResourceTable, Subresour
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.json.body_limits import COUNT_THRESHOLD_BYTES, enforce_limits_after_patch
-from kube.apimachinery.json.text import JsonTree, parse
+from kube.apimachinery.json.text import JsonTree, parse_json
 from kube.apimachinery.managedfields import validation
 from kube.apimachinery.managedfields.elements import ElementError
 from kube.apimachinery.managedfields.manager import (
@@ -19,13 +19,13 @@ from kube.apimachinery.managedfields.manager import (
     ManagedFieldsError,
     ManagedFieldsState,
 )
-from kube.apimachinery.managedfields.schema import Node
+from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.apimachinery.managedfields.transitions import ManagedFieldsUpdateCache
-from kube.apimachinery.managedfields.updater import RemovedVersionError, Updater
+from kube.apimachinery.managedfields.updater import ManagedFieldsUpdater, RemovedVersionError
 from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import DecodeError, encode
-from kube.apimachinery.time import Time, from_seconds
+from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.apiserver.backend import patch
 from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.registry.context import Context
@@ -37,13 +37,13 @@ from kube.apiserver.registry.given_lists import (
     pop_explicit_empty_lists,
 )
 from kube.apiserver.registry.metadata import with_managed_fields
-from kube.apiserver.registry.reset_fields import keep_all_fields, reset_fields_filter
+from kube.apiserver.registry.reset_fields import identity_field_filter, reset_fields_filter
 from kube.base.cache import memoize
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
 
 
-class _KindVersions:
+class _KindVersionConverter:
     """Implements ``updater.VersionConverter`` for the API versions of one kind.
 
     Upstream cannot compare fields across API groups. If an Event is written through ``events.k8s.io/v1`` and
@@ -61,7 +61,7 @@ class _KindVersions:
         self._own = body.objects
         self._objects: dict[str, ObjectHandler] = {body.api_version: body.objects}
 
-    def objects_for_version(self, api_version: str) -> ObjectHandler:
+    def object_handler_for_version(self, api_version: str) -> ObjectHandler:
         """Returns the codec and schema for an API version. Raises MissingVersionError or RemovedVersionError."""
         found = self._objects.get(api_version)
         if found is None:
@@ -73,20 +73,20 @@ class _KindVersions:
             self._objects[api_version] = found
         return found
 
-    def schema_for(self, api_version: str) -> Node:
-        return self.objects_for_version(api_version).merge_schema
+    def schema_for(self, api_version: str) -> SchemaNode:
+        return self.object_handler_for_version(api_version).merge_schema
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
         given = tree.get("apiVersion", "")
         if given == api_version:
             return tree
-        wanted = self.objects_for_version(api_version)
+        wanted = self.object_handler_for_version(api_version)
         if wanted.is_converted_by_webhook:
             return self._conversions.convert(tree, api_version)
-        return wanted.convert_tree(tree, self.objects_for_version(given))
+        return wanted.with_target_api_version(tree, self.object_handler_for_version(given))
 
 
-class ManagedFields:
+class ManagedFieldsTracker:
     """The field manager for one resource or subresource. Objects are in the served API version."""
 
     def __init__(
@@ -103,17 +103,19 @@ class ManagedFields:
         self._objects = body.objects
         self._subresource = subresource
         self._lists = ALWAYS_PRESENT.get((self._version, self._kind), ())
-        self._versions = _KindVersions(table, body, conversions)
+        self._versions = _KindVersionConverter(table, body, conversions)
         keep = reset_fields_filter(resource, subresource)
         is_same_elsewhere = table.is_builtin(resource) or subresource == "status"
-        updater = Updater(self._versions, self._version, keep, keep if is_same_elsewhere else keep_all_fields)
+        updater = ManagedFieldsUpdater(
+            self._versions, self._version, keep, keep if is_same_elsewhere else identity_field_filter
+        )
         self._manager = FieldManager(updater, self._version, subresource)
         has_status = "status" in self._objects.zero.__struct_fields__
         self._resets_status = has_status and not keep(frozenset((("f:status",),)))
         # The percentages below are the share of a benchmark's CPU time that each cache saves.
         self._transitions = ManagedFieldsUpdateCache()
         """Caches the results of pod status updates. Saves 12 % in the cluster/rollout benchmark."""
-        self._cached_entries_for_content = memoize(256)(self._entries_for_content)
+        self._cached_entries_for_content = memoize(256)(self._managed_fields_for_new_object)
         """Caches the managedFields entries of new objects with identical content, such as the pods of one
         template. This saves 0.13 ms per pod, or over 10 % in the apiserver/create benchmark.
         """
@@ -143,7 +145,7 @@ class ManagedFields:
         entries = self._entries_for_new_object(new)
         if not entries:
             return new
-        entry = replace(entries[0], manager=manager or entries[0].manager, time=from_seconds(now))
+        entry = replace(entries[0], manager=manager or entries[0].manager, time=time_from_unix_seconds(now))
         return with_metadata(new, "managed_fields", (entry,))
 
     def _entries_for_new_object(self, new: Any) -> Entries:
@@ -159,13 +161,13 @@ class ManagedFields:
                 bare = with_metadata(bare, name, dict.fromkeys(texts, ""))
         return self._cached_entries_for_content(encode(bare))
 
-    def _entries_for_content(self, data: bytes) -> Entries:
+    def _managed_fields_for_new_object(self, data: bytes) -> Entries:
         """Computes the managedFields entry for a new object with this encoded content."""
-        spend(len(data))
-        trees = self._empty_object_tree, parse(data)
+        charge_loop_work_budget(len(data))
+        trees = self._empty_object_tree, parse_json(data)
         try:
             return self._manager.update(
-                ManagedFieldsState(), lambda _: trees, "", from_seconds(0)
+                ManagedFieldsState(), lambda _: trees, "", time_from_unix_seconds(0)
             ).to_entries()
         except (ElementError, RecursionError):  # validation later rejects the bad list or deep nesting
             return ()
@@ -184,23 +186,23 @@ class ManagedFields:
         left, right = before, new
         if before.metadata is not new.metadata:
             left, right = _without_system_fields(before), _without_system_fields(new)
-        time = from_seconds(now)
+        time = time_from_unix_seconds(now)
         if given or not held or not (self._subresource or not wanted or wanted == held):
-            state = self._initial_state(held, wanted)
+            state = self._initial_managed_fields_state(held, wanted)
             if old is not None and not state.owners:
                 return with_managed_fields(new, ())
             return with_managed_fields(
-                new, self._compute_updated_entries(state, left, right, manager, time, given=given)
+                new, self._managed_fields_after_update(state, left, right, manager, time, given=given)
             )
-        return with_managed_fields(new, self._update_entries_cached(held, left, right, manager, time))
+        return with_managed_fields(new, self._update_managed_fields_cached(held, left, right, manager, time))
 
-    def _update_entries_cached(
+    def _update_managed_fields_cached(
         self, held: Entries, left: Any, right: Any, manager: str, time: Time
     ) -> Entries:
         """Returns the managedFields entries after the object ``left`` is replaced by ``right``, from a cache
         if possible. Use this only for requests that do not set managedFields themselves.
         """
-        changed = self._objects.replaced_values(left, right)
+        changed = self._objects.replaced_fields_finder(left, right)
         entries = None if changed is None else self._manager.try_fast_update(held, changed, manager, time)
         if entries is not None:
             return entries
@@ -209,12 +211,12 @@ class ManagedFields:
             self._objects.encode_changes(left, right),
             manager,
             time,
-            lambda at: self._compute_updated_entries(
-                self._initial_state(held, held), left, right, manager, at
+            lambda at: self._managed_fields_after_update(
+                self._initial_managed_fields_state(held, held), left, right, manager, at
             ),
         )
 
-    def _compute_updated_entries(
+    def _managed_fields_after_update(
         self,
         state: ManagedFieldsState,
         left: Any,
@@ -228,7 +230,7 @@ class ManagedFields:
 
         def trees_in_version(version: str) -> tuple[JsonTree, JsonTree]:
             if version == self._version:
-                before, after = map(parse, self._objects.encode_differing_fields(left, right))
+                before, after = map(parse_json, self._objects.encode_differing_fields(left, right))
                 for path in given:
                     _set_empty_list_to_null(before, path)
                 return before, after
@@ -242,7 +244,7 @@ class ManagedFields:
         except (ElementError, RecursionError):  # validation later rejects the bad list or deep nesting
             return ()
 
-    def _initial_state(self, held: Entries, given: Entries) -> ManagedFieldsState:
+    def _initial_managed_fields_state(self, held: Entries, given: Entries) -> ManagedFieldsState:
         """Returns the state to start from: the request's managedFields if they are valid, otherwise the
         stored entries.
         """
@@ -273,7 +275,7 @@ class ManagedFields:
             raise ApiError(500, "", f"failed to decode managed fields: {error}") from None
         try:
             merged, after = self._manager.apply(
-                state, live, config, manager, zero=zero, now=from_seconds(now), force=force
+                state, live, config, manager, zero=zero, now=time_from_unix_seconds(now), force=force
             )
         except RemovedVersionError as error:
             raise ApiError(500, "", str(error)) from None
@@ -301,7 +303,7 @@ class ManagedFields:
         given, kind = _get_string_field(config, "apiVersion"), _get_string_field(config, "kind")
         if (given, kind) != (self._version, self._kind):
             raise bad_request(f"invalid object type: {_format_gvk(given, kind)}")
-        if _get_metadata(config).get("managedFields") is not None:
+        if _get_apply_config_metadata(config).get("managedFields") is not None:
             raise bad_request("metadata.managedFields must be nil")
         if found := validation.find_schema_errors(self._objects.merge_schema, config):
             why = validation.format_errors(found)
@@ -310,12 +312,12 @@ class ManagedFields:
             )
 
     def _describe_object(self, config: JsonTree) -> str:
-        metadata = _get_metadata(config)
+        metadata = _get_apply_config_metadata(config)
         where = f"{_get_string_field(metadata, 'namespace')}/{_get_string_field(metadata, 'name')}"
         return f"{where}; {_format_gvk(self._version, self._kind)}"
 
 
-def _get_metadata(config: JsonTree) -> JsonTree:
+def _get_apply_config_metadata(config: JsonTree) -> JsonTree:
     """Returns the unvalidated configuration's metadata, or an empty dict if it is not a JSON object."""
     found = config.get("metadata")
     return found if isinstance(found, dict) else {}
@@ -359,7 +361,7 @@ def _set_empty_list_to_null(tree: JsonTree, path: ListPath) -> None:
     tree[name] = tree[name] or None
 
 
-def restore_invalid_managed_fields(admitted: Any, before: Any, ctx: Context) -> Any:
+def revert_invalid_managed_fields(admitted: Any, before: Any, ctx: Context) -> Any:
     """Returns the admitted object, restoring the managedFields of ``before`` if a mutating webhook corrupted them."""
     entries, held = admitted.metadata.managed_fields, before.metadata.managed_fields
     if entries is held or entries == held:

@@ -10,10 +10,10 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from kube.api.go_types import declared_type
+from kube.api.go_types import format_expected_go_type
 from kube.api.releases import gated_fields
 from kube.api.releases.features import LATEST
-from kube.api.resources import ObjectHandler, builtin_table
+from kube.api.resources import ObjectHandler, build_builtin_resource_table
 from kube.apimachinery import errors, field, serializer
 from kube.apimachinery.field import Path
 from kube.apimachinery.gofmt import format_value
@@ -23,17 +23,21 @@ from kube.apimachinery.json.text import JsonTree, json_type_name
 from kube.apimachinery.patch import json_patch, merge, strategic
 from kube.apimachinery.patch.errors import PatchError
 from kube.apiserver.backend.apply import APPLY_PATCH
-from kube.apiserver.backend.excerpt import changes_only_named_fields, extract_excerpt, merge_excerpt
+from kube.apiserver.backend.excerpt import (
+    changes_only_named_fields,
+    extract_fields_named_in_patch,
+    merge_patched_excerpt,
+)
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.errors import (
-    conversion_error_message,
+    conversion_error_message_for_kind,
     kind_mismatch_error,
     missing_kind_message,
     split_api_version,
 )
 from kube.apiserver.registry.given_lists import mark_explicit_empty_lists
-from kube.apiserver.storage.interface import Entry
-from kube.base.cost import spend
+from kube.apiserver.storage.interface import StoredObjectVersion
+from kube.base.cost import charge_loop_work_budget
 from kube.client.interface import Patch
 
 JSON_PATCH: Final = "application/json-patch+json"
@@ -75,14 +79,14 @@ class Patcher:
     def _apply_to_tree(self, document: JsonTree) -> JsonTree:
         """Raises PatchError."""
         if self._type == JSON_PATCH:
-            return json_patch.apply(document, self._patch)
+            return json_patch.apply_json_patch(document, self._patch)
         if self._type == MERGE_PATCH:
-            return merge.merge(document, self._patch)
+            return merge.apply_merge_patch(document, self._patch)
         schema = self._objects.patch_schema
         assert schema is not None
-        return strategic.merge(document, self._patch, schema)
+        return strategic.apply_strategic_merge_patch(document, self._patch, schema)
 
-    def apply(self, current: Entry, ctx: Context) -> Any:
+    def apply(self, current: StoredObjectVersion, ctx: Context) -> Any:
         """Returns the patched object. Removed fields are not defaulted here. Raises ApiError (400, 413, 422)."""
         document, patch = current.encoded, self._patch
         if (
@@ -91,14 +95,14 @@ class Patcher:
             and changes_only_named_fields(patch)
         ):
             with suppress(errors.ApiError):  # raised again below, with the whole object in the message
-                part = self._apply_and_decode(extract_excerpt(document, patch), ctx)
-                return merge_excerpt(part, current.object, patch, self._objects)
+                part = self._apply_and_decode(extract_fields_named_in_patch(document, patch), ctx)
+                return merge_patched_excerpt(part, current.object, patch, self._objects)
         return self._apply_and_decode(document, ctx)
 
     def _apply_and_decode(self, current: bytes, ctx: Context) -> Any:
-        spend(2 * (self._size + len(current)))
+        charge_loop_work_budget(2 * (self._size + len(current)))
         converts = self._type == STRATEGIC_MERGE_PATCH
-        document = jsontext.parse(current, verbatim=True)
+        document = jsontext.parse_json(current, verbatim=True)
         try:
             data = msgspec.json.encode(_sort_changed_keys(self._apply_to_tree(document), document))
         except PatchError as error:
@@ -133,10 +137,10 @@ class Patcher:
             raise self._type_meta_error(obj, data)
         kind, api_version = obj.kind or own.kind, obj.api_version or own.api_version
         if self._type in _UNTYPED and (kind, api_version) != (own.kind, own.api_version):
-            known = builtin_table().by_api_version(api_version, kind) is not None
+            known = build_builtin_resource_table().by_api_version(api_version, kind) is not None
             group, _ = split_api_version(own.api_version)
             raise self._invalid_patch_error(
-                data, conversion_error_message(api_version, kind, group, own.kind, known=known)
+                data, conversion_error_message_for_kind(api_version, kind, group, own.kind, known=known)
             )
         return replace(obj, kind=own.kind, api_version=own.api_version)
 
@@ -189,7 +193,7 @@ def converter_error_message(error: serializer.DecodeError) -> str:
     if wanted not in _SCALARS:
         return f"cannot restore struct from: {held}"
     if (held, wanted) == ("int64", "string"):
-        return f"cannot convert {held} to {declared_type(mismatch)}"
+        return f"cannot convert {held} to {format_expected_go_type(mismatch)}"
     if held == "float64" and wanted.startswith("int"):
         return f"cannot convert {held} to {wanted}"
     return f"unrecognized type: {wanted}"
@@ -197,11 +201,11 @@ def converter_error_message(error: serializer.DecodeError) -> str:
 
 def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
     """Returns the parsed patch and messages about its duplicate and unknown fields. Raises ApiError (400)."""
-    spend(2 * len(patch.data))
+    charge_loop_work_budget(2 * len(patch.data))
     strict = mode != serializer.IGNORE
     prefix = "error decoding patch: " if strict and patch.type in _UNTYPED else ""
     try:
-        decoded = serializer.decode_tree(patch.data, mode, verbatim=patch.type in _UNTYPED)
+        decoded = serializer.decode_json_tree(patch.data, mode, verbatim=patch.type in _UNTYPED)
     except serializer.DecodeError as error:
         # Oversized numbers and excessive nesting fail to decode even though the JSON is valid.
         is_json = str(error).startswith("json: cannot unmarshal") or "exceeded max depth" in str(error)
@@ -209,7 +213,7 @@ def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
     tree = decoded.object
     if patch.type == JSON_PATCH:
         try:
-            unknown = json_patch.unknown_fields(tree) if strict else ()
+            unknown = json_patch.describe_unknown_patch_fields(tree) if strict else ()
         except PatchError as error:
             raise errors.bad_request(f"{prefix}{error}") from None
         return tree, (*decoded.problems, *unknown)

@@ -12,14 +12,20 @@ from kube.api.resources import Resource, Subresource
 from kube.apimachinery.errors import ApiError, generic_server_response, method_not_allowed
 from kube.apimachinery.json.text import JsonTree
 from kube.apiserver.backend.conversions import WebhookConversions
-from kube.apiserver.backend.managed_fields import ManagedFields
+from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.metadata import with_managed_fields
 from kube.apiserver.registry.rest import METHODS, Registry, Result, StatusResult
 from kube.apiserver.registry.selection import SelectorCompiler
-from kube.apiserver.storage.interface import Entry, ListOptions, ListResult, Selection, StoredEvent
-from kube.base.checkpoints import batches
-from kube.base.offload import offload
+from kube.apiserver.storage.interface import (
+    ListOptions,
+    ListResult,
+    Selection,
+    StoredEvent,
+    StoredObjectVersion,
+)
+from kube.base.checkpoints import iter_batches_with_checkpoints
+from kube.base.offload import run_in_thread_if_slow
 from kube.base.on_demand import cached_property
 
 _WITHOUT_MANAGERS: Final = ("Binding", "Eviction")
@@ -29,7 +35,7 @@ _TOO_LARGE: Final = (
 )
 
 
-class ResourceTarget:
+class ServedResourceContext:
     """The REST handler, field manager and version conversion for one served resource or subresource.
 
     ``body`` describes the kind used in request and response bodies, and ``objects`` is that kind's codec.
@@ -38,7 +44,7 @@ class ResourceTarget:
     def __init__(self, registry: Registry, resource: Resource, subresource: str) -> None:
         """Raises ApiError (404)."""
         try:
-            found = registry.find(resource)
+            found = registry.find_handlers(resource)
         except LookupError:
             raise generic_server_response(404, "") from None
         self.resource = resource
@@ -72,11 +78,11 @@ class ResourceTarget:
         return WebhookConversions(self._registry, self.body.kind)
 
     @cached_property
-    def _field_manager(self) -> ManagedFields | None:
+    def _field_manager(self) -> ManagedFieldsTracker | None:
         if self.body.kind in _WITHOUT_MANAGERS:
             return None
         table = self._registry.table
-        return ManagedFields(table, self.resource, self.body, self._subresource, self._conversions)
+        return ManagedFieldsTracker(table, self.resource, self.body, self._subresource, self._conversions)
 
     def require_supported_verb(self, verb: str) -> None:
         """Raises ApiError (405) unless the verb is served."""
@@ -86,9 +92,9 @@ class ResourceTarget:
     def compile_selection(self, ctx: Context) -> Awaitable[Selection]:
         """Compiles the namespace, name and selectors of a list or watch request. Raises ApiError (400)."""
         labels, fields = ctx.options.label_selector, ctx.options.field_selector
-        return offload(self._selectors.compile, ctx.namespace, ctx.name, labels, fields)
+        return run_in_thread_if_slow(self._selectors.compile, ctx.namespace, ctx.name, labels, fields)
 
-    async def list_options(self, ctx: Context) -> ListOptions:
+    async def build_list_options(self, ctx: Context) -> ListOptions:
         asked = ctx.options
         return ListOptions(
             selection=await self.compile_selection(ctx),
@@ -106,23 +112,25 @@ class ResourceTarget:
         """
         fields = self._field_manager if has_managers else None
         if fields is not None and self.is_stored_version and not self.objects.is_converted_by_webhook:
-            return offload(self._track_fields_in_same_version, ctx, fields, old, new)
+            return run_in_thread_if_slow(self._track_managed_fields_same_version, ctx, fields, old, new)
         return self._convert_and_track_fields(ctx, fields, old, new)
 
     async def _convert_and_track_fields(
-        self, ctx: Context, fields: ManagedFields | None, old: Any, new: Any
+        self, ctx: Context, fields: ManagedFieldsTracker | None, old: Any, new: Any
     ) -> Any:
         if self.objects.has_defaults or not self.is_stored_version:
-            new = await offload(self._default_and_convert, new, self.objects.default)
+            new = await run_in_thread_if_slow(self._default_and_convert, new, self.objects.default)
         if fields is None:
             return with_managed_fields(new, ())
         return await self._track_fields_across_versions(ctx, fields, old, new)
 
     def _default_and_convert(self, obj: Any, default: Callable[[Any], Any]) -> Any:
         obj = default(obj)
-        return obj if self.is_stored_version else self._stored.objects.convert(obj)
+        return obj if self.is_stored_version else self._stored.objects.convert_to_own_version(obj)
 
-    def _track_fields_in_same_version(self, ctx: Context, fields: ManagedFields, old: Any, new: Any) -> Any:
+    def _track_managed_fields_same_version(
+        self, ctx: Context, fields: ManagedFieldsTracker, old: Any, new: Any
+    ) -> Any:
         if self.objects.has_defaults:
             given, new = new, self.objects.default(new)
             # Remove the defaults that were just set for fields whose feature gate is disabled.
@@ -131,7 +139,7 @@ class ResourceTarget:
         return fields.record_write(old, new, ctx.field_manager, ctx.now)
 
     async def _track_fields_across_versions(
-        self, ctx: Context, fields: ManagedFields, old: Any, new: Any
+        self, ctx: Context, fields: ManagedFieldsTracker, old: Any, new: Any
     ) -> Any:
         if self.objects.is_converted_by_webhook:
             try:
@@ -142,12 +150,12 @@ class ResourceTarget:
                 # The conversion webhook failed, but only managedFields needed it. As upstream does, store the
                 # object without managedFields.
                 return with_managed_fields(new, ())
-        convert = self.objects.convert
+        convert = self.objects.convert_to_own_version
         before, after = None if old is None else convert(old), convert(new)
-        served = await offload(fields.record_write, before, after, ctx.field_manager, ctx.now)
+        served = await run_in_thread_if_slow(fields.record_write, before, after, ctx.field_manager, ctx.now)
         return with_managed_fields(new, served.metadata.managed_fields)
 
-    async def apply_configuration(
+    async def merge_apply_configuration(
         self, ctx: Context, old: Any, config: JsonTree, *, has_managers: bool
     ) -> Any:
         """Returns the result of applying ``config`` to ``old``. Both objects are in the storage version.
@@ -156,13 +164,13 @@ class ResourceTarget:
         fields = self._field_manager
         if fields is None:
             raise method_not_allowed()
-        before = old if old is None or self.is_stored_version else self.objects.convert(old)
+        before = old if old is None or self.is_stored_version else self.objects.convert_to_own_version(old)
         force = ctx.options.force is True
         apply = partial(fields.apply, before, config, ctx.field_manager, ctx.now, force=force)
         new = await (
             self._conversions.run_with_conversions(ctx, apply)
             if self.objects.is_converted_by_webhook
-            else offload(apply)
+            else run_in_thread_if_slow(apply)
         )
         if not has_managers:  # retrying because the object was too large to store
             ctx.warn(_TOO_LARGE)
@@ -171,34 +179,40 @@ class ResourceTarget:
             )
         if new is before:
             return old
-        return await offload(self._default_and_convert, new, self.objects.default_merged)
+        return await run_in_thread_if_slow(
+            self._default_and_convert, new, self.objects.apply_defaults_after_merge
+        )
 
     async def to_served_result(self, result: Result) -> Result:
         """Converts a registry result to the served version."""
         if isinstance(result, StatusResult):
             return result
         if isinstance(result, ListResult):
-            entries: list[Entry] = []
-            async for batch in batches(result.entries, cost=20):
+            entries: list[StoredObjectVersion] = []
+            async for batch in iter_batches_with_checkpoints(result.entries, cost=20):
                 entries += map(self.to_served_entry, batch)
             return replace(result, entries=entries)
         if result.entry is None:
-            obj = self.resource.objects.convert(result.object)
+            obj = self.resource.objects.convert_to_own_version(result.object)
             return replace(result, object=obj)
         entry = self.to_served_entry(result.entry)
         return replace(result, object=entry.object, entry=entry)
 
-    def to_served_entry(self, entry: Entry) -> Entry:
+    def to_served_entry(self, entry: StoredObjectVersion) -> StoredObjectVersion:
         """Returns the entry in the served version. The conversion is cached and shared."""
-        return entry if self.is_stored_version else entry.view(self.resource.gvr, self._convert_entry)
+        return (
+            entry if self.is_stored_version else entry.get_or_compute(self.resource.gvr, self._convert_entry)
+        )
 
-    def _convert_entry(self, entry: Entry) -> Entry:
-        obj = self.resource.objects.convert(entry.object)
-        return Entry(entry.key, entry.revision, obj, cause=entry.cause)
+    def _convert_entry(self, entry: StoredObjectVersion) -> StoredObjectVersion:
+        obj = self.resource.objects.convert_to_own_version(entry.object)
+        return StoredObjectVersion(entry.key, entry.revision, obj, cause=entry.cause)
 
     def to_served_event(self, event: StoredEvent) -> StoredEvent:
         """Returns the event in the served version. The conversion is cached and shared."""
-        return event if self.is_stored_version else event.view(self.resource.gvr, self._convert_event)
+        return (
+            event if self.is_stored_version else event.get_or_compute(self.resource.gvr, self._convert_event)
+        )
 
     def _convert_event(self, event: StoredEvent) -> StoredEvent:
         prev = None if event.prev_entry is None else self.to_served_entry(event.prev_entry)

@@ -7,17 +7,17 @@ Both HTTP requests and in-process calls pass through here, in the caller's task.
 
 from typing import TYPE_CHECKING, Any, Final
 
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, bad_request, method_not_allowed
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import new_admission_context
 from kube.apiserver.authorization.interface import Authorizer
-from kube.apiserver.backend.changes import change_for_patch, change_for_put
+from kube.apiserver.backend.changes import build_change_for_put, build_patch_change
 from kube.apiserver.backend.permissions import authorize
 from kube.apiserver.backend.store_errors import STORE_FAILURES, store_error_to_api_error
-from kube.apiserver.backend.target import ResourceTarget
+from kube.apiserver.backend.target import ServedResourceContext
 from kube.apiserver.backend.watch import ConvertingWatch
 from kube.apiserver.backend.writes import WriteHandler
 from kube.apiserver.registry.context import Context, RequestTelemetry
@@ -29,7 +29,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.on_demand import LazyModule
 from kube.base.tasks import TaskOwner
-from kube.base.timers import Timers
+from kube.base.timers import TimerScheduler
 from kube.client.interface import Request, WatchHandle
 
 if TYPE_CHECKING:
@@ -50,11 +50,11 @@ class VerbDispatcher:
         self,
         registry: Registry,
         authorizer: Authorizer,
-        admission: Chain,
+        admission: AdmissionChain,
         *,
         clock: Clock,
         chance: SeededRandom,
-        features: Features = LATEST,
+        features: EnabledFeatureGates = LATEST,
         tuning: Tuning = DEFAULT_TUNING,
     ) -> None:
         self._features = features
@@ -66,8 +66,8 @@ class VerbDispatcher:
         self._rng = chance
         self._min_watch_seconds = tuning.min_request_timeout or MIN_WATCH_SECONDS
         self._tasks = TaskOwner("watch timers")
-        self._timers = Timers(get_non_jumping_clock(clock), self._tasks)
-        self._targets: dict[tuple[str, str, str, str], ResourceTarget] = {}
+        self._timers = TimerScheduler(get_non_jumping_clock(clock), self._tasks)
+        self._targets: dict[tuple[str, str, str, str], ServedResourceContext] = {}
         self._targets_revision = -1
 
     async def aclose(self) -> None:
@@ -100,10 +100,10 @@ class VerbDispatcher:
                 case "create":
                     result = await writes.create(target, ctx, _normalize_body(target, ctx, body))
                 case "update":
-                    change = change_for_put(target, ctx, _normalize_body(target, ctx, body))
+                    change = build_change_for_put(target, ctx, _normalize_body(target, ctx, body))
                     result = await writes.update(target, ctx, change)
                 case "patch":
-                    result = await writes.update(target, ctx, await change_for_patch(target, ctx, body))
+                    result = await writes.update(target, ctx, await build_patch_change(target, ctx, body))
                 case "delete":
                     result = await writes.delete(target, ctx)
                 case "deletecollection":
@@ -111,7 +111,7 @@ class VerbDispatcher:
                 case "get":
                     result = await target.rest.get(ctx)
                 case _:
-                    result = await target.rest.list(ctx, await target.list_options(ctx))
+                    result = await target.rest.list(ctx, await target.build_list_options(ctx))
             return result if target.is_stored_version else await target.to_served_result(result)
         except STORE_FAILURES as error:
             raise store_error_to_api_error(error, request) from error
@@ -123,7 +123,7 @@ class VerbDispatcher:
             ) from None
         finally:
             if warnings and self._features is not LATEST:
-                warnings[:] = wording.warnings_for_version(warnings, self._features)
+                warnings[:] = wording.adapt_warnings_to_version(warnings, self._features)
 
     async def add_default_object(self, obj: Any, user: UserInfo, field_manager: str) -> None:
         """Stores one of the server's built-in default objects, skipping admission and validation. Tests
@@ -171,7 +171,7 @@ class VerbDispatcher:
             handle.finish()
         else:
             seconds = asked.timeout_seconds or self._min_watch_seconds * (1 + self._rng.random())
-            watch.attach(handle, self._timers.call_later(float(seconds), handle.finish).cancel)
+            watch.attach_watch_handle(handle, self._timers.call_later(float(seconds), handle.finish).cancel)
         return watch
 
     async def connect(
@@ -183,7 +183,7 @@ class VerbDispatcher:
         if request.verb not in target.verbs or not hasattr(target.rest, "connect"):
             raise method_not_allowed()
         options, row = request.body, request.resource.subresource(request.subresource)
-        if row is not None and row.is_connection:
+        if row is not None and row.is_connect_subresource:
             options = await self._admission.admit(new_admission_context(ctx, "CONNECT", options, None, []))
             await self._admission.validate(new_admission_context(ctx, "CONNECT", options, None, []))
         try:
@@ -191,8 +191,8 @@ class VerbDispatcher:
         except STORE_FAILURES as error:
             raise store_error_to_api_error(error, request) from error
 
-    def _get_target(self, resource: Resource, subresource: str) -> ResourceTarget:
-        """Returns the cached ``ResourceTarget`` for a resource and subresource. Raises ApiError (404)."""
+    def _get_target(self, resource: Resource, subresource: str) -> ServedResourceContext:
+        """Returns the cached ``ServedResourceContext`` for a resource and subresource. Raises ApiError (404)."""
         if self._targets_revision != self._registry.revision:
             self._targets.clear()
             self._targets_revision = self._registry.revision
@@ -202,7 +202,7 @@ class VerbDispatcher:
             # Look up the current definition of the resource, because an in-process client may pass one from
             # before its CRD changed.
             row = self._registry.table.get(*resource.gvr) or resource
-            target = self._targets[key] = ResourceTarget(self._registry, row, subresource)
+            target = self._targets[key] = ServedResourceContext(self._registry, row, subresource)
         return target
 
     def _build_context(
@@ -232,7 +232,7 @@ class VerbDispatcher:
         )
 
 
-def _check_verb_and_scope(target: ResourceTarget, ctx: Context) -> None:
+def _check_verb_and_scope(target: ServedResourceContext, ctx: Context) -> None:
     """Raises ApiError (400, 405) if the verb can't be used with this resource, namespace and name."""
     target.require_supported_verb(ctx.verb)
     if ctx.verb in _NAMED:
@@ -242,7 +242,7 @@ def _check_verb_and_scope(target: ResourceTarget, ctx: Context) -> None:
         raise method_not_allowed()
 
 
-def _normalize_body(target: ResourceTarget, ctx: Context, body: Any) -> Any:
+def _normalize_body(target: ServedResourceContext, ctx: Context, body: Any) -> Any:
     """Checks the body's type and sets its namespace from the request. Raises ApiError (400)."""
     if not target.objects.is_instance(body):
         wanted, given = target.body.kind, type(body).__name__

@@ -23,7 +23,7 @@ class ConvertingWatch:
             sink.deliver if convert is None else self._deliver_converted
         )
 
-    def attach(self, handle: WatchHandle, ended: Callable[[], object]) -> None:
+    def attach_watch_handle(self, handle: WatchHandle, ended: Callable[[], object]) -> None:
         """Attaches the started watch. ``ended`` is called exactly once, when the watch closes."""
         self._handle = handle
         self._ended = ended

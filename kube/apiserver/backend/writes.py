@@ -1,7 +1,7 @@
 """The ordered steps of create, update, patch, apply and delete.
 
 Each step is a direct call into admission, the registry or storage. Potentially slow checks run through
-``offload``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers and
+``run_in_thread_if_slow``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers and
 pkg/registry/generic/registry.
 """
 
@@ -12,23 +12,23 @@ from msgspec.structs import replace
 from kube.apimachinery import field
 from kube.apimachinery.errors import ApiError, forbidden, invalid, is_already_exists, is_not_found
 from kube.apimachinery.meta.v1 import DeleteOptions
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import new_admission_context
-from kube.apiserver.authorization.interface import Authorizer, Decision, run_with_authz_webhooks
-from kube.apiserver.backend.changes import Change
-from kube.apiserver.backend.managed_fields import restore_invalid_managed_fields
+from kube.apiserver.authorization.interface import Authorizer, Decision, retry_after_authz_webhooks
+from kube.apiserver.backend.changes import ObjectUpdatePlan
+from kube.apiserver.backend.managed_fields import revert_invalid_managed_fields
 from kube.apiserver.backend.permissions import authorize, build_authz_attributes
-from kube.apiserver.backend.target import ResourceTarget
+from kube.apiserver.backend.target import ServedResourceContext
 from kube.apiserver.registry import corrupt_object_deleter
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.errors import storage_error_to_api_error
 from kube.apiserver.registry.metadata import with_managed_fields, without_duplicate_owners
-from kube.apiserver.registry.rest import Action, Deleted, ObjectResult, Result
+from kube.apiserver.registry.rest import CreateOnlyRestHandler, Deleted, ObjectResult, Result
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.storage.errors import StorageError
-from kube.apiserver.storage.interface import Update
-from kube.base.offload import offload
+from kube.apiserver.storage.interface import OptimisticKeyUpdate
+from kube.base.offload import run_in_thread_if_slow
 from kube.store.errors import RequestTooLargeError
 
 MAX_NAME_ATTEMPTS: Final = 8
@@ -38,16 +38,16 @@ MAX_NAME_ATTEMPTS: Final = 8
 class WriteHandler:
     """Executes writes that have already been authorized. All methods may raise ApiError or store errors."""
 
-    def __init__(self, authorizer: Authorizer, admission: Chain) -> None:
+    def __init__(self, authorizer: Authorizer, admission: AdmissionChain) -> None:
         self._authorizer = authorizer
         self._admission = admission
 
-    async def create(self, target: ResourceTarget, ctx: Context, body: Any) -> Result:
+    async def create(self, target: ServedResourceContext, ctx: Context, body: Any) -> Result:
         new = await target.default_and_track_fields(ctx, None, body)
         new = await self._run_mutating_admission(ctx, new, None)
         store = target.rest
         if not isinstance(store, Store):
-            return await self._run_action(target.rest, ctx, new)
+            return await self._run_non_persisted_create(target.rest, ctx, new)
         await store.strategy.check_permissions(ctx, new, None)
         names_left = MAX_NAME_ATTEMPTS if new.metadata.generate_name and not new.metadata.name else 1
         undo: Undo = []
@@ -68,10 +68,16 @@ class WriteHandler:
                 while undo:  # roll back; the store clears this list after a successful write
                     await undo.pop()()
 
-    async def update(self, target: ResourceTarget, ctx: Context, change: Change) -> ObjectResult:
+    async def update(
+        self, target: ServedResourceContext, ctx: Context, change: ObjectUpdatePlan
+    ) -> ObjectResult:
         """Executes an update, patch or apply. All steps are retried after a conflicting write."""
-        update: Update = target.rest.begin_update(ctx, change.preconditions, may_create=change.may_create)
-        attempt = self._try_update_scale if isinstance(target.rest, ScaleRest) else self._try_update
+        update: OptimisticKeyUpdate = target.rest.begin_update(
+            ctx, change.preconditions, may_create=change.may_create
+        )
+        attempt = (
+            self._try_update_scale if isinstance(target.rest, ScaleRest) else self._attempt_optimistic_update
+        )
         undo: Undo = []
         while True:
             try:
@@ -90,8 +96,8 @@ class WriteHandler:
                 while undo:
                     await undo.pop()()
 
-    async def _try_update(
-        self, store: Store, ctx: Context, change: Change, update: Update, undo: Undo
+    async def _attempt_optimistic_update(
+        self, store: Store, ctx: Context, change: ObjectUpdatePlan, update: OptimisticKeyUpdate, undo: Undo
     ) -> ObjectResult:
         stored = await update.read()
         old = None if stored is None else stored.object
@@ -107,14 +113,14 @@ class WriteHandler:
         return await store.finish_update(ctx, update, new, old, undo)
 
     async def _try_update_scale(
-        self, rest: ScaleRest, ctx: Context, change: Change, update: Update, undo: Undo
+        self, rest: ScaleRest, ctx: Context, change: ObjectUpdatePlan, update: OptimisticKeyUpdate, undo: Undo
     ) -> ObjectResult:
         """Makes one attempt to update the scale subresource. The client and admission work with a Scale, but
         the whole parent object is stored.
         """
         stored = await update.read()
         assert stored is not None  # a subresource update never creates the object
-        old, old_scale = stored.object, rest.get_scale_entry(ctx, stored)
+        old, old_scale = stored.object, rest.build_scale_storage_entry(ctx, stored)
         scale = await change.compute_new_object(old_scale, ctx)
         scale = await self._run_mutating_admission(ctx, scale, old_scale.object)
         new = await _prepare_for_update(rest.store, ctx, rest.apply_scale(ctx, old, scale), old, undo)
@@ -122,7 +128,9 @@ class WriteHandler:
         result = await rest.store.finish_update(ctx, update, new, old, undo)
         return ObjectResult(rest.get_scale(ctx, result.object), unchanged=result.unchanged)
 
-    async def _run_action(self, action: Action, ctx: Context, body: Any) -> Result:
+    async def _run_non_persisted_create(
+        self, action: CreateOnlyRestHandler, ctx: Context, body: Any
+    ) -> Result:
         """Finishes a create request whose body is not stored, such as a Binding or a review."""
         body = await action.validate_body(ctx, body)
         if action.requests_dry_run(body):
@@ -130,7 +138,7 @@ class WriteHandler:
         await self._run_validating_admission(ctx, body, None, [])
         return await action.create(ctx, body)
 
-    async def delete(self, target: ResourceTarget, ctx: Context) -> Result:
+    async def delete(self, target: ServedResourceContext, ctx: Context) -> Result:
         options = _effective_delete_options(ctx)
         if isinstance(target.rest, Store):
             result, is_gone = await self._delete_object(target.rest, ctx, options, admitted_as=ctx)
@@ -138,14 +146,14 @@ class WriteHandler:
             result, is_gone = await target.rest.delete(ctx, options)
         return result if is_gone or options.orphan_dependents is not False else replace(result, accepted=True)
 
-    async def delete_collection(self, target: ResourceTarget, ctx: Context) -> Result:
+    async def delete_collection(self, target: ServedResourceContext, ctx: Context) -> Result:
         """Deletes the matching objects sequentially and returns them as a list."""
         options, store = _effective_delete_options(ctx), target.rest
         if options.ignore_store_read_error_with_cluster_breaking_potential:
             why = "is not allowed with DELETECOLLECTION, try again after removing the option"
             fault = field.invalid(corrupt_object_deleter.OPTION, True, why)
             raise invalid("DeleteOptions.meta.k8s.io", "", [fault])
-        list_options = await target.list_options(ctx)
+        list_options = await target.build_list_options(ctx)
         if not isinstance(store, Store):
             forwarded: Result = await store.delete_collection(ctx, options, list_options)
             return forwarded
@@ -166,20 +174,20 @@ class WriteHandler:
         """Deletes one object by marking it for deletion, removing it, or both. Admission can reject each of
         these writes.
         """
-        deleter = await store.begin_delete(ctx, options)
-        while await deleter.plan_step():
+        deleter = await store.create_deleter(ctx, options)
+        while await deleter.plan_next_deletion_action():
             if options.ignore_store_read_error_with_cluster_breaking_potential:
                 await self._authorize_unsafe_deletion(ctx)
             asked = new_admission_context(admitted_as, "DELETE", None, deleter.object, [])
             await self._admission.admit(asked)
             await self._admission.validate(asked)
-            await deleter.execute_step()
+            await deleter.attempt_delete()
         assert deleter.outcome is not None
         return deleter.outcome
 
     async def _authorize_unsafe_deletion(self, ctx: Context) -> None:
         asked = build_authz_attributes(ctx, corrupt_object_deleter.UNSAFE_DELETE)
-        verdict = await run_with_authz_webhooks(lambda: self._authorizer.authorize(asked))
+        verdict = await retry_after_authz_webhooks(lambda: self._authorizer.authorize(asked))
         if verdict.decision is not Decision.ALLOW:
             why = f'not permitted to do "{asked.verb}", reason: {verdict.reason}'
             raise forbidden(ctx.resource.group_resource, ctx.name, why)
@@ -193,7 +201,7 @@ class WriteHandler:
         return (
             admitted
             if admitted.metadata is new.metadata
-            else restore_invalid_managed_fields(admitted, new, ctx)
+            else revert_invalid_managed_fields(admitted, new, ctx)
         )
 
     async def _run_validating_admission(self, ctx: Context, new: Any, old: Any, undo: Undo) -> None:
@@ -205,15 +213,15 @@ class WriteHandler:
 async def _prepare_for_create(store: Store, ctx: Context, new: Any, undo: Undo) -> Any:
     """Fills in a new object's name, UID and allocated addresses, and validates it with its strategy."""
     new = store.with_generated_metadata(ctx, new)
-    new = await store.strategy.allocate(ctx, new, None, undo)
-    return await offload(store.prepare_and_validate_create, ctx, new)
+    new = await store.strategy.allocate_ips_and_ports(ctx, new, None, undo)
+    return await run_in_thread_if_slow(store.prepare_and_validate_create, ctx, new)
 
 
 async def _prepare_for_update(store: Store, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
     """Prepares and validates an object that replaces ``old``. Raises ApiError (409) if its resourceVersion is stale."""
-    new = store.check_resource_version(ctx, new, old)
-    new = await store.strategy.allocate(ctx, new, old, undo)
-    return await offload(store.prepare_and_validate_update, ctx, new, old)
+    new = store.check_or_fill_resource_version(ctx, new, old)
+    new = await store.strategy.allocate_ips_and_ports(ctx, new, old, undo)
+    return await run_in_thread_if_slow(store.prepare_and_validate_update, ctx, new, old)
 
 
 def _effective_delete_options(ctx: Context) -> DeleteOptions:

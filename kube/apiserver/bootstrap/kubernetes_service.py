@@ -24,7 +24,7 @@ _PORT_NAME: Final = "https"
 _LABELS: Final = {"kubernetes.io/service-name": NAME}
 
 
-class Address(Struct, frozen=True, order=True):
+class ApiServerAddress(Struct, frozen=True, order=True):
     """The address of an API server."""
 
     port: int
@@ -56,7 +56,7 @@ def merge_service(existing: Service, wanted: Service) -> Service | None:
     return replace(existing, spec=replace(existing.spec, ports=ports))
 
 
-def build_endpoints(addresses: Iterable[Address]) -> Endpoints:
+def build_endpoints(addresses: Iterable[ApiServerAddress]) -> Endpoints:
     """Endpoints with one subset for each port."""
     return Endpoints(
         metadata=ObjectMeta(
@@ -72,10 +72,10 @@ def build_endpoints(addresses: Iterable[Address]) -> Endpoints:
     )
 
 
-def build_endpoint_slices(addresses: Iterable[Address]) -> tuple[EndpointSlice, ...]:
+def build_endpoint_slices(addresses: Iterable[ApiServerAddress]) -> tuple[EndpointSlice, ...]:
     """Builds one EndpointSlice per port and address family, named ``kubernetes``, ``kubernetes-2`` and so on."""
 
-    def port_and_family(address: Address) -> tuple[int, str]:
+    def port_and_family(address: ApiServerAddress) -> tuple[int, str]:
         return address.port, "IPv6" if ":" in address.ip else "IPv4"
 
     groups = groupby(

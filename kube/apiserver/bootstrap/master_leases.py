@@ -11,8 +11,8 @@ import msgspec
 
 from kube.api.types.core_v1 import Endpoints
 from kube.apimachinery.serializer import encode, ensure_decoder
-from kube.apiserver.bootstrap.kubernetes_service import Address, build_endpoints
-from kube.apiserver.coordination.session import Session
+from kube.apiserver.bootstrap.kubernetes_service import ApiServerAddress, build_endpoints
+from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.store.kv import Store, prefix_end
 
 PREFIX: Final = b"/registry/masterleases/"
@@ -23,12 +23,12 @@ class MasterLeases:
     methods may raise StoreError.
     """
 
-    def __init__(self, store: Store, session: Session, own: Address | None) -> None:
+    def __init__(self, store: Store, session: KeepAliveLeaseSession, own: ApiServerAddress | None) -> None:
         self._store = store
         self._session = session
         self._own = own
 
-    async def register_and_list(self) -> tuple[Address, ...]:
+    async def register_and_list(self) -> tuple[ApiServerAddress, ...]:
         """Ensures that this server's lease exists, and returns the addresses of all servers with a lease."""
         held = await self._list_addresses()
         if self._own is None or self._own in held:
@@ -36,7 +36,7 @@ class MasterLeases:
         await self._session.put_key(_lease_key(self._own), encode(build_endpoints((self._own,))))
         return await self._list_addresses()
 
-    async def _list_addresses(self) -> tuple[Address, ...]:
+    async def _list_addresses(self) -> tuple[ApiServerAddress, ...]:
         found = await self._store.range(PREFIX, prefix_end(PREFIX))
         return tuple(address for kv in found.kvs for address in _decode_addresses(kv.value))
 
@@ -50,7 +50,7 @@ class MasterLeases:
         finally:
             stream.cancel()
 
-    async def change_address(self, address: Address) -> None:
+    async def change_address(self, address: ApiServerAddress) -> None:
         """Change this server's address."""
         await self.release()
         self._own = address
@@ -60,18 +60,18 @@ class MasterLeases:
             await self._session.delete_key(_lease_key(self._own))
 
 
-def _lease_key(address: Address) -> bytes:
+def _lease_key(address: ApiServerAddress) -> bytes:
     return PREFIX + f"{address.ip}:{address.port}".encode()
 
 
-def _decode_addresses(value: bytes) -> list[Address]:
+def _decode_addresses(value: bytes) -> list[ApiServerAddress]:
     """Decodes the addresses in a lease value. Returns an empty list if the value is in another program's format."""
     try:
         found = msgspec.json.decode(value, type=ensure_decoder(Endpoints))
     except msgspec.DecodeError:
         return []
     return [
-        Address(port=port.port, ip=address.ip)
+        ApiServerAddress(port=port.port, ip=address.ip)
         for subset in found.subsets
         for address in subset.addresses
         for port in subset.ports

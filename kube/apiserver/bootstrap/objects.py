@@ -25,12 +25,12 @@ from kube.api.types.networking_v1 import ServiceCIDR, ServiceCIDRSpec, ServiceCI
 from kube.api.types.scheduling_v1 import PriorityClass
 from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import Condition, ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.default_roles import default_rbac_objects, reconcile
 from kube.apiserver.bootstrap import kubernetes_service as kubernetes
 from kube.apiserver.flowcontrol import default_objects as flow_control
-from kube.client.interface import ObjectList, Options, Request
+from kube.client.interface import ObjectList, Request, RequestOptions
 from kube.client.typed import TypedClient
 
 NAMESPACES: Final = ("default", "kube-system", "kube-public", "kube-node-lease")
@@ -71,7 +71,7 @@ Add = Callable[..., Awaitable[object]]
 """Stores a new object, accepting the same options as `create`. Raises ApiError."""
 
 
-class ChangeSignal(asyncio.Event):
+class EventSettingWatchSink(asyncio.Event):
     """A watch sink that sets itself whenever an event arrives or a watch closes."""
 
     has_ended = False
@@ -85,7 +85,7 @@ class ChangeSignal(asyncio.Event):
         self.set()
 
 
-class Bootstrap:
+class DefaultObjectBootstrapper:
     def __init__(self, client: TypedClient, add: Add | None = None) -> None:
         """`client` is the loopback client. `add` is a faster way to store default objects, skipping validation."""
         self._client = client
@@ -94,17 +94,17 @@ class Bootstrap:
     async def ensure_namespaces(self) -> None:
         """Raises ApiError."""
         await self._ensure_objects(
-            [Namespace(metadata=ObjectMeta(name=name)) for name in NAMESPACES], _keep_existing
+            [Namespace(metadata=ObjectMeta(name=name)) for name in NAMESPACES], _merge_by_keeping_existing
         )
 
     @asynccontextmanager
-    async def watch_system_objects(self) -> AsyncIterator[ChangeSignal]:
+    async def watch_system_objects(self) -> AsyncIterator[EventSettingWatchSink]:
         """Yields an event that is set whenever one of the objects that the server restores may have changed."""
-        alarm = ChangeSignal()
+        alarm = EventSettingWatchSink()
         with ExitStack() as watches:
             try:
                 for kind, namespace, name in _RESTORED:
-                    options = Options(
+                    options = RequestOptions(
                         field_selector=name and f"metadata.name={name}", send_initial_events=False
                     )
                     resource = self._client.resource(kind)
@@ -117,41 +117,43 @@ class Bootstrap:
     async def ensure_roles(self, *, aggregated: bool = True) -> None:
         """Write the default roles and bindings. The namespaces must exist. Raises ApiError."""
         wanted = default_rbac_objects(POD_GROUPS in self._client.resources, aggregated=aggregated)
-        await self._ensure_defaults(wanted, reconcile)
+        await self._ensure_default_objects(wanted, reconcile)
 
     async def ensure_priority_classes(self) -> None:
         """Raises ApiError."""
-        await self._ensure_objects(PRIORITY_CLASSES, _keep_existing)
+        await self._ensure_objects(PRIORITY_CLASSES, _merge_by_keeping_existing)
 
     async def ensure_flow_control(self) -> None:
         """Ensures that the default priority levels and flow schemas exist. Raises ApiError."""
-        wanted = tuple(flow_control.default_objects())
-        await self._ensure_defaults(wanted, flow_control.merge_default_spec, field_manager=_FLOW_CONTROL)
+        wanted = tuple(flow_control.iter_default_flowcontrol_objects())
+        await self._ensure_default_objects(
+            wanted, flow_control.merge_default_spec, field_manager=_FLOW_CONTROL
+        )
 
     async def ensure_kubernetes_service(self, service_ip: str, port: int, *, update: bool = True) -> None:
         """Ensures that the `kubernetes` Service exists. Its port is only changed if `update` is true. Raises
         ApiError.
         """
-        merge = kubernetes.merge_service if update else _keep_existing
+        merge = kubernetes.merge_service if update else _merge_by_keeping_existing
         await self._ensure_objects([kubernetes.build_service(service_ip, port)], merge)
 
     async def ensure_service_cidr(self, cidrs: str, now: float) -> None:
         """Ensures that the default ServiceCIDR, `kubernetes`, exists and is ready. Raises ApiError."""
         metadata = ObjectMeta(name=kubernetes.NAME, finalizers=(RANGE_FINALIZER,))
         wanted = ServiceCIDR(metadata=metadata, spec=ServiceCIDRSpec(cidrs=tuple(cidrs.split(","))))
-        await self._ensure_objects([wanted], _keep_existing)
+        await self._ensure_objects([wanted], _merge_by_keeping_existing)
         stored = await self._client.get(ServiceCIDR, kubernetes.NAME)
         if not any(condition.type == "Ready" for condition in stored.status.conditions):
             ready = Condition(
                 type="Ready",
                 status="True",
                 message="Kubernetes default Service CIDR is ready",
-                last_transition_time=from_seconds(now),
+                last_transition_time=time_from_unix_seconds(now),
             )
             await self._client.update_status(replace(stored, status=ServiceCIDRStatus(conditions=(ready,))))
 
     async def ensure_kubernetes_endpoints(
-        self, addresses: Sequence[kubernetes.Address], *, tidy: bool = True
+        self, addresses: Sequence[kubernetes.ApiServerAddress], *, tidy: bool = True
     ) -> None:
         """Sets the endpoints of the `kubernetes` Service to these API server addresses.
 
@@ -168,7 +170,7 @@ class Bootstrap:
             EndpointSlice, namespace=kubernetes.NAMESPACE, label_selector=labels
         )
         for superfluous in kubernetes.find_stale_slices(existing, slices):
-            await self._delete(superfluous)
+            await self._delete_object_if_exists(superfluous)
 
     async def ensure_authentication_config(self, client_ca: str, proxies: RequestHeader) -> None:
         """Writes the `extension-apiserver-authentication` ConfigMap. ``client_ca`` is in PEM format. Raises
@@ -188,10 +190,12 @@ class Bootstrap:
             [ConfigMap(metadata=metadata, data={SINCE: format_date(now)})], _merge_token_tracking_date
         )
 
-    async def _ensure_defaults(self, wanted: Sequence[Any], merge: Merge, field_manager: str = "") -> None:
-        existing = await self._list_existing(wanted)
+    async def _ensure_default_objects(
+        self, wanted: Sequence[Any], merge: Merge, field_manager: str = ""
+    ) -> None:
+        existing = await self._list_existing_objects(wanted)
         add: Add = partial(self._add, field_manager=field_manager) if field_manager else self._add
-        await _await_all(
+        await _await_all_writes(
             self._ensure_object(obj, existing.get(_object_key(obj)), merge, add) for obj in wanted
         )
 
@@ -199,11 +203,11 @@ class Bootstrap:
         """Creates or updates the wanted objects. A task is started only for an object that needs a write,
         because this method runs on every namespace change and usually has nothing to do.
         """
-        found = [(obj, await self._get_existing(obj)) for obj in wanted]
+        found = [(obj, await self._get_existing_object(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]
-        await _await_all(self._ensure_object(obj, old, merge) for obj, old in due)
+        await _await_all_writes(self._ensure_object(obj, old, merge) for obj, old in due)
 
-    async def _list_existing(self, wanted: Iterable[Any]) -> dict[tuple[str, str, str], Any]:
+    async def _list_existing_objects(self, wanted: Iterable[Any]) -> dict[tuple[str, str, str], Any]:
         """Lists the existing objects of the wanted kinds, keyed by kind, namespace and name."""
         found: dict[tuple[str, str, str], Any] = {}
         for kind in dict.fromkeys(map(type, wanted)):
@@ -223,14 +227,14 @@ class Bootstrap:
                 if merged is None:
                     return
                 if any(getattr(merged, part, None) != getattr(existing, part, None) for part in _IMMUTABLE):
-                    await self._delete(existing)
+                    await self._delete_object_if_exists(existing)
                     existing = None
                     continue
                 await self._client.update(merged)
                 return
             except ApiError as error:
                 refused, before = error, existing
-                existing = await self._get_existing(wanted)
+                existing = await self._get_existing_object(wanted)
                 # If another API server has just created the Service, the error is "IP already allocated"
                 # rather than a conflict.
                 is_new = before is None and existing is not None
@@ -239,7 +243,7 @@ class Bootstrap:
         assert refused is not None
         raise refused
 
-    async def _get_existing(self, wanted: Any) -> Any:
+    async def _get_existing_object(self, wanted: Any) -> Any:
         """Returns the stored object with the same name, or None."""
         meta = wanted.metadata
         try:
@@ -249,7 +253,7 @@ class Bootstrap:
                 return None
             raise
 
-    async def _delete(self, existing: Any) -> None:
+    async def _delete_object_if_exists(self, existing: Any) -> None:
         meta = existing.metadata
         try:
             await self._client.delete(type(existing), meta.name, namespace=meta.namespace)
@@ -258,7 +262,7 @@ class Bootstrap:
                 raise
 
 
-async def _await_all(writes: Iterable[Awaitable[None]]) -> None:
+async def _await_all_writes(writes: Iterable[Awaitable[None]]) -> None:
     """Waits for all writes to finish, then raises the first error, if any."""
     for result in await asyncio.gather(*writes, return_exceptions=True):
         if result is not None:
@@ -269,7 +273,7 @@ def _object_key(obj: Any) -> tuple[str, str, str]:
     return (obj.kind, obj.metadata.namespace, obj.metadata.name)
 
 
-def _keep_existing(_existing: Any, _wanted: Any) -> None:
+def _merge_by_keeping_existing(_existing: Any, _wanted: Any) -> None:
     """A merge function that leaves the existing object unchanged."""
 
 

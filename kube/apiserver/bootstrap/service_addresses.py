@@ -34,12 +34,12 @@ from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import KeyNotFoundError, PreconditionError, StorageError
 from kube.apiserver.storage.interface import ListOptions, Selection, StorageWatch, StoredEvent, WatchOptions
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import checkpoint
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
-from kube.base.timers import Timer, Timers
-from kube.client.events import WARNING, EventNameGenerator, reference_to
+from kube.base.timers import Timer, TimerScheduler
+from kube.client.events import WARNING, EventNameGenerator, build_object_reference
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError
 
@@ -56,7 +56,7 @@ GRACE_SECONDS: Final = 60.0
 _RETRY_SECONDS: Final = 1.0
 
 
-class _CallbackSink:
+class _CallbackWatchSink:
     """A watch sink that passes each event to a callback."""
 
     def __init__(self, take: Callable[[StoredEvent], None], ended: Callable[[], None]) -> None:
@@ -99,7 +99,7 @@ class IPAddressRepairController:
         self._rng = chance
         self._is_alone = is_alone
         self._names = EventNameGenerator(chance)
-        self._timers = Timers(clock, tasks)
+        self._timers = TimerScheduler(clock, tasks)
         self._watches: list[StorageWatch] = []
         self._complete = asyncio.Event()
         self._was_complete = False
@@ -111,12 +111,12 @@ class IPAddressRepairController:
         self._worker: asyncio.Task[None] | None = None
         self._leak_timer: Timer | None = None
 
-    async def try_start(self) -> None:
+    async def start_or_retry_in_background(self) -> None:
         """Like ``start``, but retries in the background instead of raising if stored objects cannot be read."""
         try:
             await self.start()
         except (ApiError, StorageError):
-            self._ensure_worker()
+            self._ensure_repair_worker()
 
     async def start(self) -> None:
         """Waits until every stored Service has its IPAddresses."""
@@ -132,18 +132,18 @@ class IPAddressRepairController:
                 raise
 
     async def _initial_sync(self) -> None:
-        for store, take in ((self._services, self._on_service), (self._addresses, self._on_address)):
+        for store, take in ((self._services, self._on_service), (self._addresses, self._on_ip_address_event)):
             self._watches.append(
-                await store.storage.watch(_CHANGES, _CallbackSink(take, self._on_watch_closed))
+                await store.storage.watch(_CHANGES, _CallbackWatchSink(take, self._on_watch_closed))
             )
         for entry in self._services.storage.peek_all():
-            await checkpoint(8)
+            await yield_if_time_slice_spent(8)
             self._enqueue_if_inconsistent(entry.object)
             if not all(map(self._ips.is_in_any_range, cluster_ips(entry.object))):
                 self._due[entry.object.metadata.namespace, entry.object.metadata.name] = None
         # At startup, a Service without IPAddresses was written by an earlier release. That is expected, so no
         # Warning event is recorded.
-        await self._repair_queued_services(warns=self._was_complete)
+        await self._repair_queued_service_ips(warns=self._was_complete)
         for entry in self._addresses.storage.peek_all():
             meta = entry.object.metadata
             if is_managed_by_allocator(entry.object) and not service_owns_address(
@@ -165,7 +165,7 @@ class IPAddressRepairController:
     def _on_watch_closed(self) -> None:
         """Restarts both watches, because changes may have been missed."""
         self._stop_watches()
-        self._ensure_worker()
+        self._ensure_repair_worker()
 
     # -- event handlers
 
@@ -181,7 +181,7 @@ class IPAddressRepairController:
             if ip not in present and self._get_cached_address(ip) is not None:
                 self._schedule_leak_check(ip_address_name(ip))
 
-    def _on_address(self, event: StoredEvent) -> None:
+    def _on_ip_address_event(self, event: StoredEvent) -> None:
         address: IPAddress = event.entry.object
         parent = self._get_parent_service(address)
         if event.type == "DELETED":
@@ -200,7 +200,7 @@ class IPAddressRepairController:
                 or not has_allocator_labels(address)
             ):
                 self._due[service.metadata.namespace, service.metadata.name] = None
-                self._ensure_worker()
+                self._ensure_repair_worker()
             elif self._orphaned_since:
                 self._orphaned_since.pop(address.metadata.name, None)
 
@@ -210,11 +210,11 @@ class IPAddressRepairController:
         """
         self._orphaned_since[name] = self._clock.now()
         if self._leak_timer is None:
-            self._leak_timer = self._timers.call_later(GRACE_SECONDS, self._ensure_worker)
+            self._leak_timer = self._timers.call_later(GRACE_SECONDS, self._ensure_repair_worker)
 
     # -- worker
 
-    def _ensure_worker(self) -> None:
+    def _ensure_repair_worker(self) -> None:
         is_busy = self._worker is not None and not self._worker.done()
         if not is_busy and not self._tasks.closed:
             # Start the worker with empty context variables. Otherwise it would inherit those of the
@@ -230,7 +230,7 @@ class IPAddressRepairController:
             try:
                 await self.start()
                 async with self._lock:
-                    await self._repair_queued_services(warns=True)
+                    await self._repair_queued_service_ips(warns=True)
                     await self._delete_leaked_addresses()
             except (ApiError, StorageError, StoreError) as error:
                 if isinstance(error, ApiError) and is_service_unavailable(error):
@@ -243,7 +243,7 @@ class IPAddressRepairController:
                 if self._complete.is_set() and not self._due:
                     return
 
-    async def _repair_queued_services(self, *, warns: bool) -> None:
+    async def _repair_queued_service_ips(self, *, warns: bool) -> None:
         """Creates the missing IPAddresses of queued Services. If ``warns`` is true, records a Warning event
         for each.
         """
@@ -265,7 +265,9 @@ class IPAddressRepairController:
             await storage.get_list(_UP_TO_DATE)
 
     async def _repair_service(self, namespace: str, name: str, *, warns: bool) -> None:
-        entry = self._services.storage.peek(self._services.unchecked_key(namespace, name))
+        entry = self._services.storage.get_cached_entry(
+            self._services.storage_key_without_validation(namespace, name)
+        )
         if entry is None:
             return
         service: Service = entry.object
@@ -306,24 +308,28 @@ class IPAddressRepairController:
             self._leak_timer = None
         if self._orphaned_since:
             self._leak_timer = self._timers.call_later(
-                min(self._orphaned_since.values()) - limit, self._ensure_worker
+                min(self._orphaned_since.values()) - limit, self._ensure_repair_worker
             )
 
     def _get_cached_address(self, ip: str) -> IPAddress | None:
-        entry = self._addresses.storage.peek(self._addresses.unchecked_key("", ip_address_name(ip)))
+        entry = self._addresses.storage.get_cached_entry(
+            self._addresses.storage_key_without_validation("", ip_address_name(ip))
+        )
         return None if entry is None else entry.object
 
     def _get_parent_service(self, address: IPAddress) -> Service | None:
         of = address.spec.parent_ref
         if of is None or of.group or of.resource != "services":
             return None
-        entry = self._services.storage.peek(self._services.unchecked_key(of.namespace, of.name))
+        entry = self._services.storage.get_cached_entry(
+            self._services.storage_key_without_validation(of.namespace, of.name)
+        )
         return None if entry is None else entry.object
 
     async def _delete_address(self, address: IPAddress) -> None:
         meta = address.metadata
         with suppress(KeyNotFoundError, PreconditionError):  # a concurrent request has changed it
-            key = self._addresses.unchecked_key("", meta.name)
+            key = self._addresses.storage_key_without_validation("", meta.name)
             await self._addresses.storage.delete(key, preconditions=Preconditions(uid=meta.uid))
 
     def _build_context(self) -> Context:
@@ -333,7 +339,7 @@ class IPAddressRepairController:
     async def _record_event(self, fault: ip_repair.RepairAction, regarding: Service | IPAddress) -> None:
         if not fault.reason:
             return
-        reference, now = reference_to(regarding), self._clock.now()
+        reference, now = build_object_reference(regarding), self._clock.now()
         name = self._names.next(reference.name, now)
         event = Event(
             metadata=ObjectMeta(name=name, namespace=reference.namespace or "default"),

@@ -7,9 +7,9 @@ from typing import Final
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.request_header import RequestHeader
-from kube.apiserver.bootstrap.kubernetes_service import Address
+from kube.apiserver.bootstrap.kubernetes_service import ApiServerAddress
 from kube.apiserver.bootstrap.master_leases import MasterLeases
-from kube.apiserver.bootstrap.objects import Bootstrap
+from kube.apiserver.bootstrap.objects import DefaultObjectBootstrapper
 from kube.apiserver.http.address import PLACEHOLDER_IP
 from kube.base.backoff import Backoff
 from kube.base.clock import Clock
@@ -20,19 +20,19 @@ PERIOD: Final = 10.0
 """The interval between checks of the system objects, in seconds (upstream's
 DefaultEndpointReconcilerInterval). Upstream checks namespaces only once a minute.
 """
-NO_SERVER: Final = Address(port=6443, ip=PLACEHOLDER_IP)
+NO_SERVER: Final = ApiServerAddress(port=6443, ip=PLACEHOLDER_IP)
 """A placeholder, because the Endpoints need an address even if no API server is listening."""
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)
 
 
-class SystemObjects:
+class SystemObjectReconciler:
     def __init__(
         self,
-        bootstrap: Bootstrap,
+        bootstrap: DefaultObjectBootstrapper,
         clock: Clock,
         *,
         service_ip: str,
-        address: Address,
+        address: ApiServerAddress,
         leases: MasterLeases | None,
         authorities: tuple[str, RequestHeader],
     ) -> None:
@@ -46,7 +46,7 @@ class SystemObjects:
         self._address = address
         self._leases = leases
         self._authorities = authorities
-        self._alive: tuple[Address, ...] = ()
+        self._alive: tuple[ApiServerAddress, ...] = ()
         self._lock = asyncio.Lock()
         self._errors: dict[object, str] = {}
         self._log = get_logger(__name__)
@@ -59,7 +59,7 @@ class SystemObjects:
         """Writes the `kubernetes` Service. Raises ApiError."""
         await self._bootstrap.ensure_kubernetes_service(self._service_ip, self._address.port)
 
-    async def change_address(self, address: Address) -> None:
+    async def set_advertised_address(self, address: ApiServerAddress) -> None:
         """Changes the address that this server advertises in later writes. Raises StoreError."""
         self._address = address
         if self._leases is not None:

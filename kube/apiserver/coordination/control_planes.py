@@ -15,9 +15,9 @@ import msgspec
 from msgspec import Struct
 
 from kube.apimachinery.serializer import ensure_decoder
-from kube.apiserver.coordination.session import Session
+from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.base.clock import Clock
-from kube.base.processes import has_exited
+from kube.base.processes import has_process_exited
 from kube.store.errors import CorruptError, LeaseNotFoundError
 from kube.store.kv import KeyValue, Store, prefix_end
 
@@ -31,7 +31,7 @@ AT_THE_STORE: Final = "store"
 _MAX_PREDECESSORS: Final = 4
 
 
-class ControlPlane(Struct, frozen=True, kw_only=True):
+class ControlPlaneRegistration(Struct, frozen=True, kw_only=True):
     """A registered control plane. ``process`` is its ``process_identity``. ``predecessors`` lists earlier
     identities at the same place, newest first.
 
@@ -49,7 +49,8 @@ class ControlPlane(Struct, frozen=True, kw_only=True):
 
 
 def to_ranges(numbers: Iterable[int]) -> tuple[tuple[int, int], ...]:
-    """Compresses numbers into the inclusive ranges used by ``ControlPlane.nodes``, preserving their order.
+    """Compresses numbers into the inclusive ranges used by ``ControlPlaneRegistration.nodes``, preserving
+    their order.
 
     >>> to_ranges([0, 1, 2, 7, 5, 6])
     ((0, 2), (7, 7), (5, 6))
@@ -64,14 +65,14 @@ def to_ranges(numbers: Iterable[int]) -> tuple[tuple[int, int], ...]:
 
 
 def add_control_plane(
-    table: Sequence[ControlPlane],
-    new: ControlPlane,
+    table: Sequence[ControlPlaneRegistration],
+    new: ControlPlaneRegistration,
     wanted: int,
     *,
-    before: ControlPlane | None,
+    before: ControlPlaneRegistration | None,
     alive: Collection[str],
     existing: Collection[int],
-) -> tuple[ControlPlane, ...]:
+) -> tuple[ControlPlaneRegistration, ...]:
     """Returns the list of control planes with ``new`` added and its predecessor ``before`` removed.
 
     ``alive`` holds the identities of running control planes, and ``existing`` the numbers that have a Node. A
@@ -93,14 +94,14 @@ def add_control_plane(
 class ControlPlaneRegistry:
     """The stored list of control planes. ``session`` is None if no other process can reach the store."""
 
-    def __init__(self, store: Store, session: Session | None, clock: Clock) -> None:
+    def __init__(self, store: Store, session: KeepAliveLeaseSession | None, clock: Clock) -> None:
         self._store = store
         self._session = session
         self._clock = clock
 
     async def register(
-        self, new: ControlPlane, wanted: int, existing: Callable[[], Awaitable[Collection[int]]]
-    ) -> ControlPlane:
+        self, new: ControlPlaneRegistration, wanted: int, existing: Callable[[], Awaitable[Collection[int]]]
+    ) -> ControlPlaneRegistration:
         """Registers a control plane with at least ``wanted`` node numbers. Raises StoreError and any error
         from ``existing``.
         """
@@ -127,8 +128,8 @@ class ControlPlaneRegistry:
         return frozenset(kv.key.removeprefix(ALIVE).decode() for kv in found.kvs)
 
     async def _find_predecessor(
-        self, new: ControlPlane, table: Sequence[ControlPlane]
-    ) -> ControlPlane | None:
+        self, new: ControlPlaneRegistration, table: Sequence[ControlPlaneRegistration]
+    ) -> ControlPlaneRegistration | None:
         for each in table:
             if each.place == new.place and (
                 new.place == AT_THE_STORE or await self._has_exited(each, new.process)
@@ -136,11 +137,11 @@ class ControlPlaneRegistry:
                 return each
         return None
 
-    async def _has_exited(self, other: ControlPlane, own_process: str) -> bool:
+    async def _has_exited(self, other: ControlPlaneRegistration, own_process: str) -> bool:
         """Returns whether another control plane has exited. If it ran on this host, its process is checked.
         Otherwise this waits until its liveness key either expires or is renewed.
         """
-        ended, is_here = has_exited(other.process), other.process == own_process != ""
+        ended, is_here = has_process_exited(other.process), other.process == own_process != ""
         if ended is not None and not is_here:
             return ended
         last = math.inf
@@ -151,7 +152,7 @@ class ControlPlaneRegistry:
             await self._clock.sleep(1.0)
         return True
 
-    async def _get_liveness_key_ttl(self, other: ControlPlane) -> float:
+    async def _get_liveness_key_ttl(self, other: ControlPlaneRegistration) -> float:
         found = await self._store.range(ALIVE + other.identity.encode())
         try:
             return (await self._store.time_to_live(found.kvs[0].lease)).ttl if found.kvs else 0.0
@@ -159,8 +160,8 @@ class ControlPlaneRegistry:
             return 0.0
 
 
-def _decode_control_planes(kv: KeyValue) -> tuple[ControlPlane, ...]:
+def _decode_control_planes(kv: KeyValue) -> tuple[ControlPlaneRegistration, ...]:
     try:
-        return msgspec.json.decode(kv.value, type=ensure_decoder(tuple[ControlPlane, ...]))
+        return msgspec.json.decode(kv.value, type=ensure_decoder(tuple[ControlPlaneRegistration, ...]))
     except msgspec.DecodeError as error:
         raise CorruptError(f"{kv.key.decode()} holds no valid list of control planes: {error}") from None

@@ -16,7 +16,7 @@ TTL: Final = 15
 REVOKE_TIMEOUT_SECONDS: Final = 0.5
 
 
-class Session:
+class KeepAliveLeaseSession:
     """A store lease that is kept alive in the background. It can only be started and closed once."""
 
     def __init__(self, store: Store, clock: Clock, ttl: int = TTL) -> None:
@@ -31,7 +31,7 @@ class Session:
     async def start(self) -> None:
         """Raises StoreError."""
         self._lease = (await self._store.grant(self.ttl)).id
-        self._tasks.start(self._keep_alive(), name="keep alive")
+        self._tasks.start(self._keep_lease_alive(), name="keep alive")
 
     async def put_key(self, key: bytes, value: bytes) -> None:
         """Writes a key that exists until it is deleted or this process exits. Raises StoreError."""
@@ -56,7 +56,7 @@ class Session:
             except (StoreError, TimeoutError) as error:
                 self._log.info("failed to revoke the session's lease", error=str(error))
 
-    async def _keep_alive(self) -> None:
+    async def _keep_lease_alive(self) -> None:
         while True:
             await self._clock.sleep(self.ttl / 3)
             try:

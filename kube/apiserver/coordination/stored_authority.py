@@ -17,7 +17,7 @@ from kube.apiserver.pki import (
     FRONT_PROXY,
     CertificateAuthority,
     KeyPair,
-    generate_token_key,
+    generate_token_signing_key,
     needs_renewal,
 )
 from kube.base.chance import SeededRandom
@@ -69,7 +69,7 @@ async def load_or_create_token_key(store: KV, chance: SeededRandom) -> bytes:
     found = await store.range(TOKEN_KEY)
     if found.kvs:
         return _validate_private_key(found.kvs[0])
-    made = generate_token_key(chance)
+    made = generate_token_signing_key(chance)
     result = await store.optimistic_put(TOKEN_KEY, made, 0)
     return (
         made if result.kv is None else _validate_private_key(result.kv)

@@ -12,7 +12,7 @@ _UNRECORDED: Final = "1.37"
 """The version assumed if the key is missing, as in stores written by earlier releases."""
 
 
-async def read_version(store: KV, wanted: str | None) -> str:
+async def read_stored_kubernetes_version(store: KV, wanted: str | None) -> str:
     """Returns the version to run: ``wanted`` if given, otherwise the stored version. Raises
     ConfigurationError on a downgrade, or StoreError.
     """
@@ -32,7 +32,7 @@ async def read_version(store: KV, wanted: str | None) -> str:
     return wanted or stored
 
 
-async def record_version(store: KV, version: str) -> None:
+async def store_kubernetes_version(store: KV, version: str) -> None:
     """Raises StoreError."""
     found = (await store.range(KEY)).kvs
     if (found[0].value.decode() if found else _UNRECORDED) != version:

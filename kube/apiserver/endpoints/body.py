@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from kube.api import protobuf
 from kube.api.releases import gated_fields
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource, ResourceTable, Subresource
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
@@ -20,19 +20,19 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_OBJECTS, enforce_body_limits, max_value_count
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apimachinery.yaml import YamlError, duplicate_key_warnings, yaml_to_json
-from kube.apiserver.backend.apply import APPLY_PATCH, apply_body_to_json, patch_decode_error
+from kube.apiserver.backend.apply import APPLY_PATCH, convert_apply_body_to_json, patch_decode_error
 from kube.apiserver.endpoints.negotiation import parse_patch_type, request_body_format
 from kube.apiserver.registry.context import add_warnings
 from kube.apiserver.registry.deletion import check_delete_options
 from kube.apiserver.registry.errors import (
-    conversion_error_message,
+    conversion_error_message_for_kind,
     kind_mismatch_error,
     missing_kind_message,
     split_api_version,
 )
 from kube.apiserver.registry.given_lists import mark_explicit_empty_lists
-from kube.base.cost import spend
-from kube.base.offload import offload
+from kube.base.cost import charge_loop_work_budget
+from kube.base.offload import run_in_thread_if_slow
 from kube.client.interface import Patch
 
 INLINE_YAML: Final = 4 * 1024
@@ -45,7 +45,7 @@ Row = Resource | Subresource
 class BodyReader:
     """Decodes request bodies. Each server has one instance."""
 
-    def __init__(self, table: ResourceTable, features: Features = LATEST) -> None:
+    def __init__(self, table: ResourceTable, features: EnabledFeatureGates = LATEST) -> None:
         self._features = features
         self._table = table
         self._long_yaml = asyncio.Lock()
@@ -69,9 +69,9 @@ class BodyReader:
         data, repeated = await self._to_json(
             body, content_type, expected.kind, expected.objects.max_objects, stored
         )
-        decoded = await offload(partial(self._decode, data, expected, mode))
+        decoded = await run_in_thread_if_slow(partial(self._decode, data, expected, mode))
         if self._features is not LATEST and not expected.objects.must_name_kind:
-            older = await offload(
+            older = await run_in_thread_if_slow(
                 gated_fields.drop_fields_unknown_to_version, self._features.version, decoded
             )
             # Protobuf silently ignores unknown fields.
@@ -100,7 +100,7 @@ class BodyReader:
     async def read_delete_options(self, data: bytes, content_type: str) -> DeleteOptions:
         """Decodes the DeleteOptions in a request body. Raises ApiError 400, 415 or 422."""
         data, _ = await self._to_json(data, content_type, "DeleteOptions")
-        return await offload(partial(_decode_delete_options, data))
+        return await run_in_thread_if_slow(partial(_decode_delete_options, data))
 
     async def read_patch(self, data: bytes, content_type: str, *, is_custom: bool = False) -> Patch:
         """Returns the body as a Patch. Large YAML is converted here in a thread, because parsing it later
@@ -110,13 +110,13 @@ class BodyReader:
         """
         kind: Any = parse_patch_type(content_type, is_custom=is_custom)
         if kind != APPLY_PATCH:
-            await offload(partial(enforce_body_limits, data))
+            await run_in_thread_if_slow(partial(enforce_body_limits, data))
             return Patch(type=kind, data=data)
         if len(data) <= INLINE_YAML:
             return Patch(type=kind, data=data)
         try:
             async with self._long_yaml:
-                data, repeated = await asyncio.to_thread(apply_body_to_json, data)
+                data, repeated = await asyncio.to_thread(convert_apply_body_to_json, data)
         except YamlError as error:
             raise patch_decode_error(error) from None
         return Patch(type=kind, data=data, repeated=repeated)
@@ -129,7 +129,7 @@ class BodyReader:
         repeated: list[str] = []
         try:
             if media == "protobuf":
-                data = await offload(partial(_protobuf_to_json, data, stored))
+                data = await run_in_thread_if_slow(partial(_protobuf_to_json, data, stored))
             elif media == "yaml" and len(data) <= INLINE_YAML:
                 data = yaml_to_json(data, repeated)
             elif media == "yaml":
@@ -141,11 +141,11 @@ class BodyReader:
             raise serializer.unrecognized_body_error(kind, error, data) from None
         except YamlError as error:
             raise serializer.unrecognized_body_error(kind, error.answer, data) from None
-        await offload(partial(enforce_body_limits, data, max_objects, stored))
+        await run_in_thread_if_slow(partial(enforce_body_limits, data, max_objects, stored))
         return data, repeated
 
-    def _decode(self, data: bytes, expected: Row, mode: str) -> serializer.Decoded[Any]:
-        spend(2 * len(data))
+    def _decode(self, data: bytes, expected: Row, mode: str) -> serializer.DecodeResult[Any]:
+        charge_loop_work_budget(2 * len(data))
         try:
             return expected.objects.decode_strict(data, mode)
         except serializer.DecodeError as error:
@@ -187,20 +187,20 @@ class BodyReader:
         group, version = split_api_version(api_version)
         if row is not None and (group, kind) == (expected.group, expected.kind):
             return _wrong_version_error(api_version, expected)
-        why = conversion_error_message(
+        why = conversion_error_message_for_kind(
             api_version, kind, expected.group, expected.kind, known=row is not None
         )
         return serializer.undecodable_body_error(kind, version, expected.kind, why)
 
 
 def _protobuf_to_json(data: bytes, stored: bytes) -> bytes:
-    spend(len(data))
+    charge_loop_work_budget(len(data))
     return protobuf.protobuf_to_json(data, max_value_count(stored))
 
 
 def _decode_delete_options(data: bytes) -> DeleteOptions:
     """Raises ApiError 400 or 422."""
-    spend(2 * len(data))
+    charge_loop_work_budget(2 * len(data))
     try:
         said = serializer.peek_type_meta(data)
         if said.kind and said.kind != "DeleteOptions":

@@ -11,7 +11,7 @@ from typing import Any, Final
 from msgspec import UNSET, Raw
 from msgspec.structs import replace
 
-from kube.api.discovery import AGGREGATED_GROUP, AGGREGATED_VERSIONS, Discovery
+from kube.api.discovery import AGGREGATED_GROUP, AGGREGATED_VERSIONS, DiscoveryDocuments
 from kube.apimachinery.errors import not_acceptable
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints import negotiation
@@ -42,7 +42,7 @@ def negotiate_aggregated_version(accept: str) -> str:
 
 
 class DiscoveryHandler:
-    def __init__(self, discovery: Discovery, address: Callable[[], str]) -> None:
+    def __init__(self, discovery: DiscoveryDocuments, address: Callable[[], str]) -> None:
         """`address` returns the server's `host:port`, which is unknown before it listens."""
         self._discovery = discovery
         self._address = address
@@ -94,7 +94,7 @@ class DiscoveryHandler:
         content_type = f"application/json;g={AGGREGATED_GROUP};v={version};as={_LIST}"
         return HttpResponse(200, found.body, content_type, headers, document=Raw(found.body))
 
-    def paths(self) -> list[str]:
+    def served_paths(self) -> list[str]:
         core = self._discovery.api_versions(self._address()).versions
         found = ["/api", "/apis", *(f"/api/{version}" for version in core)]
         for group in self._discovery.group_list().groups:

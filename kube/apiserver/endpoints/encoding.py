@@ -14,17 +14,17 @@ import msgspec
 from kube.api import protobuf
 from kube.api.printers.registry import printer_for
 from kube.api.resources import FOLDERS, Resource
-from kube.apimachinery.json.text import parse
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.v1 import ListMeta, Status
 from kube.apimachinery.serializer import encode
-from kube.apiserver.endpoints.negotiation import PLAIN, Representation, metadata_mismatch_error
+from kube.apiserver.endpoints.negotiation import PLAIN, ResponseRepresentation, metadata_mismatch_error
 from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata, printer_for_list
 from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
-from kube.apiserver.storage.interface import Entry, ListResult
-from kube.base.checkpoints import checkpoint
-from kube.base.cost import import_off_loop, spend
-from kube.base.offload import offload
+from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
+from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.cost import charge_loop_work_budget, import_off_loop
+from kube.base.offload import run_in_thread_if_slow
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
@@ -64,7 +64,9 @@ class _ListEnvelope(msgspec.Struct, frozen=True, rename={"api_version": "apiVers
     items: tuple[Any, ...] = ()
 
 
-def encode_result(result: Result, resource: Resource, form: Representation, include: str, now: float) -> Body:
+def encode_result(
+    result: Result, resource: Resource, form: ResponseRepresentation, include: str, now: float
+) -> Body:
     """Encodes a result. `include` is the Table's includeObject policy, and `now` is a Unix timestamp. Raises
     ApiError 406.
     """
@@ -81,7 +83,7 @@ async def encode_for_audit(
     record: "AuditRecord",
     result: Result,
     resource: Resource,
-    form: Representation = PLAIN,
+    form: ResponseRepresentation = PLAIN,
     *,
     include: str = "",
     now: float = 0.0,
@@ -92,35 +94,35 @@ async def encode_for_audit(
     if not record.logs_response_body:
         return None
     as_json = msgspec.structs.replace(form, media="json", pretty=False)
-    body = await offload(encode_result, result, resource, as_json, include, now)
+    body = await run_in_thread_if_slow(encode_result, result, resource, as_json, include, now)
     if isinstance(body, bytes):
         return await record.prepare_response_body(body)
     pieces = []
     for piece in body:
-        pieces.append(piece if isinstance(piece, bytes) else await offload(piece))
-        await checkpoint()
+        pieces.append(piece if isinstance(piece, bytes) else await run_in_thread_if_slow(piece))
+        await yield_if_time_slice_spent()
     return await record.prepare_response_body(b"".join(pieces))
 
 
-def encode_status(status: Status, form: Representation) -> bytes:
+def encode_status(status: Status, form: ResponseRepresentation) -> bytes:
     return encode_document(encode(status), form)
 
 
-def encode_document(document: bytes, form: Representation) -> bytes:
+def encode_document(document: bytes, form: ResponseRepresentation) -> bytes:
     """Converts a JSON document to the requested format: JSON, indented JSON, YAML or protobuf."""
     if form.media == "yaml":
         return to_yaml(document)
     if form.media == "protobuf":
-        spend(len(document))
+        charge_loop_work_budget(len(document))
         return protobuf.json_to_protobuf(document)
     return msgspec.json.format(document, indent=2) + b"\n" if form.pretty else document + b"\n"
 
 
 def to_yaml(document: bytes) -> bytes:
     """Converts JSON to YAML in the style of sigs.k8s.io/yaml: block style with sorted keys."""
-    spend(_YAML_COST_PER_BYTE * len(document))
+    charge_loop_work_budget(_YAML_COST_PER_BYTE * len(document))
     import_off_loop("kube.apimachinery.yaml.writer")
-    tree = parse(document)
+    tree = parse_json(document)
     if len(document) <= _YAML_SPLIT_THRESHOLD or not isinstance(tree, dict):
         return _dump_yaml(tree)
     return b"".join(_iter_yaml_chunks(tree))
@@ -150,7 +152,7 @@ def _dump_yaml(tree: Any) -> bytes:
 
 
 def _encode_object(
-    result: ObjectResult, resource: Resource, form: Representation, include: str, now: float
+    result: ObjectResult, resource: Resource, form: ResponseRepresentation, include: str, now: float
 ) -> bytes:
     if form.is_plain_json:
         return result.encoded + b"\n"
@@ -167,7 +169,7 @@ def _encode_object(
         )
     if form.media == "protobuf":
         stored = 0 if result.entry is None else result.entry.size
-        spend((stored or len(result.encoded)) // _PROTOBUF_BYTES)
+        charge_loop_work_budget((stored or len(result.encoded)) // _PROTOBUF_BYTES)
         return protobuf.wrap_in_envelope(obj.api_version, obj.kind, protobuf.encode_message(obj))
     return encode_document(result.encoded, form)
 
@@ -185,7 +187,7 @@ def _group_kind(obj: Any) -> tuple[str, str]:
 
 
 def _encode_list(
-    result: ListResult, resource: Resource, form: Representation, include: str, now: float
+    result: ListResult, resource: Resource, form: ResponseRepresentation, include: str, now: float
 ) -> Body:
     metadata = ListMeta(
         resource_version=result.resource_version,
@@ -196,7 +198,7 @@ def _encode_list(
     if form.transform == "Table" and not entries:
         table = TableBuilder(resource.printer, include, form.version).build_for_empty_list(metadata)
         return encode_document(encode(table), form)
-    head, item = _list_head_and_item_encoder(resource, form, include, now, metadata, entries=entries)
+    head, item = _prepare_list_encoding(resource, form, include, now, metadata, entries=entries)
     if form.media == "protobuf":
         if form.transform:
             version = f"{META_GROUP}/{form.version}"
@@ -219,15 +221,15 @@ def _encode_list(
     return first if first.endswith(b"\n") else chain((first,), pieces)
 
 
-def _list_head_and_item_encoder(
+def _prepare_list_encoding(
     resource: Resource,
-    form: Representation,
+    form: ResponseRepresentation,
     include: str,
     now: float,
     metadata: ListMeta,
     *,
-    entries: Sequence[Entry],
-) -> tuple[bytes, Callable[[Entry], bytes]]:
+    entries: Sequence[StoredObjectVersion],
+) -> tuple[bytes, Callable[[StoredObjectVersion], bytes]]:
     """Returns the JSON of the empty list, which ends in `[]}`, and a function that encodes one item."""
     match form.transform:
         case "Table":
@@ -253,40 +255,42 @@ def _list_head_and_item_encoder(
             )
 
 
-def cached_protobuf_message(entry: Entry) -> bytes:
+def cached_protobuf_message(entry: StoredObjectVersion) -> bytes:
     """Returns an object's protobuf message, cached and shared by all readers and watches."""
-    return entry.view(_encode_protobuf_message, _encode_protobuf_message)
+    return entry.get_or_compute(_encode_object_as_protobuf, _encode_object_as_protobuf)
 
 
-def _encode_protobuf_message(entry: Entry) -> bytes:
+def _encode_object_as_protobuf(entry: StoredObjectVersion) -> bytes:
     return protobuf.encode_message(entry.object)
 
 
 def _encode_protobuf_list(
-    head: bytes, entries: Sequence[Entry], message: Callable[[Entry], bytes]
+    head: bytes, entries: Sequence[StoredObjectVersion], message: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[Piece]:
     """Yields a protobuf list in chunks. The list begins with its total size, so nothing can be sent until all
     items are encoded. Until then, empty chunks are yielded to let other tasks run.
     """
     made: dict[int, bytes] = {}
 
-    def encode_batch(number: int, batch: Sequence[Entry]) -> bytes:
-        spend(sum(map(_estimate_size, batch)) // _PROTOBUF_BYTES)
+    def encode_batch(number: int, batch: Sequence[StoredObjectVersion]) -> bytes:
+        charge_loop_work_budget(sum(map(_estimate_size, batch)) // _PROTOBUF_BYTES)
         made[number] = b"".join(map(protobuf.encode_list_item, map(message, batch)))
         return b""
 
     for number, batch in enumerate(_split_into_batches(entries, _PROTOBUF_PIECE)):
         yield partial(encode_batch, number, batch)
-    before, after = protobuf.list_prefix_and_suffix(head, sum(map(len, made.values())))
+    before, after = protobuf.encode_list_prefix_and_suffix(head, sum(map(len, made.values())))
     yield from _coalesce_chunks((before, *made.values(), after))
 
 
-def _estimate_size(entry: Entry) -> int:
+def _estimate_size(entry: StoredObjectVersion) -> int:
     """The approximate size of an entry in JSON."""
     return entry.size or _DEFAULT_ITEM_SIZE
 
 
-def _split_into_batches(entries: Sequence[Entry], limit: int) -> Iterator[Sequence[Entry]]:
+def _split_into_batches(
+    entries: Sequence[StoredObjectVersion], limit: int
+) -> Iterator[Sequence[StoredObjectVersion]]:
     """Splits the entries into batches of at most ``limit`` bytes. A larger entry gets its own batch."""
     start = size = 0
     for at, entry in enumerate(entries):
@@ -320,7 +324,7 @@ def type_meta_prefix(resource: Resource) -> bytes:
 
 
 def _encode_json_list(
-    head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]
+    head: bytes, entries: Sequence[StoredObjectVersion], item: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[bytes]:
     """Yields a JSON list by inserting the items into the empty array at the end of `head`. Only the last
     chunk ends with a newline.
@@ -334,7 +338,9 @@ def _encode_json_list(
         yield head + b"\n"
 
 
-def _encode_list_from_stored_json(head: bytes, entries: Sequence[Entry], start: int) -> Iterator[bytes]:
+def _encode_list_from_stored_json(
+    head: bytes, entries: Sequence[StoredObjectVersion], start: int
+) -> Iterator[bytes]:
     """Yields a non-empty JSON list directly from stored bytes, skipping the first `start` bytes of each
     object. Copying each object only once makes listing pods 25 % faster.
     """
@@ -351,7 +357,7 @@ def _encode_list_from_stored_json(head: bytes, entries: Sequence[Entry], start: 
 
 
 def _encode_pretty_list(
-    head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]
+    head: bytes, entries: Sequence[StoredObjectVersion], item: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[Piece]:
     """Yields an indented JSON list. Each batch of items is formatted inside a dummy list to get the right
     indentation.
@@ -373,7 +379,7 @@ def _encode_pretty_list(
 
 
 def _encode_yaml_list(
-    head: bytes, entries: Sequence[Entry], item: Callable[[Entry], bytes]
+    head: bytes, entries: Sequence[StoredObjectVersion], item: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[Piece]:
     """Yields a list as one YAML document. Keys are sorted, so the items appear between the other fields."""
     outer = msgspec.json.decode(head)

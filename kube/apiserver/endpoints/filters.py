@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from kube.api.resources import ResourceTable
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery import gofmt
-from kube.apimachinery.errors import ApiError, bad_request, internal_error, timeout
+from kube.apimachinery.errors import ApiError, bad_request, internal_error, timeout_error
 from kube.apimachinery.meta.v1 import StatusCause
 from kube.apimachinery.time import duration_nanoseconds
 from kube.apiserver.authentication.interface import ANONYMOUS, MASTERS, Credentials
@@ -26,23 +26,23 @@ from kube.apiserver.authentication.websocket import pop_subprotocol_token
 from kube.apiserver.authorization.interface import (
     Attributes,
     AuthorizationDeniedError,
+    AuthorizationTimer,
     Authorizer,
     AuthorizerError,
-    DecisionTimer,
     authorize_or_raise,
 )
-from kube.apiserver.endpoints.access_metrics import AccessMetrics
+from kube.apiserver.endpoints.access_metrics import AuthnAuthzMetrics
 from kube.apiserver.endpoints.encoding import encode_status
 from kube.apiserver.endpoints.impersonation import Impersonator, has_impersonation
 from kube.apiserver.endpoints.measure import TOO_MANY, RequestMetrics
 from kube.apiserver.endpoints.negotiation import apply_pretty_option, negotiate_error_format
-from kube.apiserver.endpoints.paths import PathHandler, not_found_response
+from kube.apiserver.endpoints.paths import NonResourcePathHandler, not_found_response
 from kube.apiserver.endpoints.requestinfo import RequestInfo, find_route, request_info
-from kube.apiserver.endpoints.resources import ResourceHandler
+from kube.apiserver.endpoints.resources import ResourceRequestHandler
 from kube.apiserver.endpoints.warnings import warning_headers
 from kube.apiserver.flowcontrol.controller import FlowController, RejectedError
 from kube.apiserver.flowcontrol.matching import RequestDigest
-from kube.apiserver.http.deadlines import Deadline
+from kube.apiserver.http.deadlines import RequestDeadline
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, first_query_value, text_response
 from kube.apiserver.registry.context import RequestTelemetry
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
@@ -51,7 +51,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.cost import IS_LENGTHY
 from kube.base.logging import get_logger
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
@@ -103,7 +103,7 @@ class RequestState(Struct, frozen=True):
     warnings: list[str]
     headers: list[tuple[str, str]]
     """Headers to add to the response, even if it is an error."""
-    deadline: Deadline
+    deadline: RequestDeadline
     """The timeout for write requests. A handler that is meant to take longer can suspend the timeout."""
     user: UserInfo = UserInfo()
     """The authenticated user. It is empty until the authentication filter has run."""
@@ -124,10 +124,10 @@ class FilterChain:
         authorizer: Authorizer,
         table: ResourceTable,
         extension_server: FindServer,
-        resources: ResourceHandler,
-        paths: PathHandler,
+        resources: ResourceRequestHandler,
+        paths: NonResourcePathHandler,
         metrics: RequestMetrics,
-        access: AccessMetrics,
+        access: AuthnAuthzMetrics,
         flows: FlowController,
         clock: Clock,
         chance: SeededRandom,
@@ -151,7 +151,7 @@ class FilterChain:
         self._rng = chance
         self._causes = causes
         self._timeout = tuning.request_timeout or REQUEST_TIMEOUT
-        self._deadline = Deadline(self._timeout)
+        self._deadline = RequestDeadline(self._timeout)
         limit: Filter = self._apply_flow_control
         if not tuning.enable_priority_and_fairness:
             slots = max_in_flight.MaxInFlight(
@@ -165,8 +165,8 @@ class FilterChain:
             self._handle_errors,
             self._apply_timeout,
             self._authenticate,
-            None if auditor is None else partial(_audit_request, auditor),
-            self._impersonate,
+            None if auditor is None else partial(_begin_audit_record, auditor),
+            self._apply_impersonation,
             *test_bench,
             limit,
             trace,
@@ -182,7 +182,7 @@ class FilterChain:
         IS_LENGTHY.set(False)  # reset, because requests on one connection share a task
         audit_id = request.header(_AUDIT_ID)[:_MAX_AUDIT_ID] or self._rng.uid()
         info = request_info(request.method, request.path, request.query)
-        request.observation = RequestTelemetry(decisions=DecisionTimer(self._access.stopwatch))
+        request.observation = RequestTelemetry(decisions=AuthorizationTimer(self._access.stopwatch))
         exchange = RequestState(
             request, info, audit_id, request.observation, [], [("Audit-Id", audit_id)], self._deadline
         )
@@ -196,7 +196,7 @@ class FilterChain:
     async def _record_metrics(self, inner: Inner, exchange: RequestState) -> Answer:
         request, info, observation = exchange.request, exchange.info, exchange.observation
         started = self._clock.monotonic()
-        in_flight = self._metrics.record_start(info)
+        in_flight = self._metrics.increment_in_flight_gauge(info)
         try:
             answer = await inner(exchange)
         finally:
@@ -236,7 +236,7 @@ class FilterChain:
         except TimeoutError:
             self._metrics.record_termination(info, 504)
             message = "request did not complete within requested timeout - context deadline exceeded"
-            return await _error_response(request, timeout(message))
+            return await _error_response(request, timeout_error(message))
         except Exception as error:  # noqa: BLE001  # last resort: fail this request, not the server
             self._log.error("request panicked", URI=request.target, verb=info.verb, exc_info=error)
             return await _error_response(request, internal_error(_PANIC))
@@ -275,7 +275,7 @@ class FilterChain:
                 error.details = error.with_causes(_NO_CREDENTIAL).details
             raise
 
-    async def _impersonate(self, inner: Inner, exchange: RequestState) -> Answer:
+    async def _apply_impersonation(self, inner: Inner, exchange: RequestState) -> Answer:
         request = exchange.request
         if has_impersonation(request.headers):
             asked = build_request_attributes(exchange.user, exchange.info)
@@ -379,7 +379,7 @@ async def _audit_response(auditor: "Auditor", inner: Inner, exchange: RequestSta
     return answer
 
 
-async def _audit_request(auditor: "Auditor", inner: Inner, exchange: RequestState) -> Answer:
+async def _begin_audit_record(auditor: "Auditor", inner: Inner, exchange: RequestState) -> Answer:
     """Starts the request's audit record, if the audit policy selects the request."""
     request = exchange.request
     request.audit = auditor.log_request_received(
@@ -436,7 +436,7 @@ async def _error_response(request: HttpRequest, error: ApiError) -> HttpResponse
         negotiate_error_format(request.header("Accept")), request.query, request.header("User-Agent")
     )
     status = error.to_status()
-    body = await offload(encode_status, status, form)
+    body = await run_in_thread_if_slow(encode_status, status, form)
     answer = HttpResponse(error.code, body, form.content_type, document=status)
     if error.retry_after_seconds:
         answer.headers.append(("Retry-After", str(error.retry_after_seconds)))

@@ -9,7 +9,7 @@ from typing import Final
 
 import msgspec
 
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.apiserver.http.messages import HttpResponse, Query, text_response
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
@@ -26,7 +26,7 @@ def always_healthy() -> str:
     return ""
 
 
-async def _run_check(check: Check) -> str:
+async def _run_health_check(check: Check) -> str:
     result = check()
     return result if isinstance(result, str) else await result
 
@@ -55,7 +55,7 @@ class HealthChecks:
                 raise ValueError(f"{endpoint} already has a check {name}")
             self._checks[endpoint][name] = check
 
-    def paths(self) -> list[str]:
+    def served_paths(self) -> list[str]:
         """Returns all paths that `serve` handles."""
         found: list[str] = []
         for endpoint, checks in self._checks.items():
@@ -67,7 +67,7 @@ class HealthChecks:
         return self._metrics.render()
 
     async def is_ready(self) -> bool:
-        return not any([await _run_check(check) for check in tuple(self._checks["readyz"].values())])
+        return not any([await _run_health_check(check) for check in tuple(self._checks["readyz"].values())])
 
     async def serve(self, path: str, query: Query) -> HttpResponse | None:
         """Returns the response, or None if the path is not a health endpoint."""
@@ -80,7 +80,7 @@ class HealthChecks:
         check = checks.get(name)
         if check is None:
             return None
-        complaint = await _run_check(check)
+        complaint = await _run_health_check(check)
         return (
             text_response(500, f"internal server error: {complaint}\n")
             if complaint
@@ -98,9 +98,9 @@ class HealthChecks:
                 del excluded[name]
                 lines.append(f"[+]{name} excluded: ok\n")
                 continue
-            complaint = await _run_check(check)
-            self._last.child(name, endpoint).set(not complaint)
-            self._runs.child(name, endpoint, "error" if complaint else "success").inc()
+            complaint = await _run_health_check(check)
+            self._last.get_or_create_series(name, endpoint).set(not complaint)
+            self._runs.get_or_create_series(name, endpoint, "error" if complaint else "success").inc()
             if complaint:
                 failed.append(f"{name}: {complaint}")
                 lines.append(f"[-]{name} failed: reason withheld\n")
@@ -117,7 +117,7 @@ class HealthChecks:
         return text_response(200, "ok")
 
 
-def version_document(features: Features = LATEST) -> bytes:
+def version_document(features: EnabledFeatureGates = LATEST) -> bytes:
     minor = features.version.partition(".")[2]
     document = {
         "major": KUBERNETES_MAJOR,

@@ -59,7 +59,7 @@ class _ImpersonationMode(Struct, frozen=True):
         return f"impersonate:{self.name}" if self.name else "impersonate"
 
 
-def _is_own_node(wanted: UserInfo, caller: UserInfo) -> bool:
+def _is_impersonating_bound_node(wanted: UserInfo, caller: UserInfo) -> bool:
     """Returns whether a service account is impersonating the node that its token is bound to."""
     is_account = _parse_service_account_username(caller.username) is not None
     node = _parse_node_username(wanted.username)
@@ -72,7 +72,7 @@ def _is_own_node(wanted: UserInfo, caller: UserInfo) -> bool:
 
 
 _MODES: Final = (
-    _ImpersonationMode("associated-node", _is_own_node),
+    _ImpersonationMode("associated-node", _is_impersonating_bound_node),
     _ImpersonationMode(
         "arbitrary-node",
         lambda wanted, _: _has_only_username(wanted) and bool(_parse_node_username(wanted.username)),

@@ -30,7 +30,7 @@ TOO_MANY: Final = 429
 _MAX_CHILDREN: Final = 4096
 
 
-class _RequestSeries(Struct):
+class _RequestMetricSeries(Struct):
     """The metric series for one combination of request labels."""
 
     total: Counter
@@ -84,14 +84,17 @@ class RequestMetrics:
         inflight = metrics.gauge(
             f"{prefix}_current_inflight_requests", "Requests currently in flight.", ("request_kind",)
         )
-        self._reading, self._writing = inflight.child("readOnly"), inflight.child("mutating")
-        self._children: LruCache[tuple[str | bool | int, ...], _RequestSeries] = LruCache(_MAX_CHILDREN)
+        self._reading, self._writing = (
+            inflight.get_or_create_series("readOnly"),
+            inflight.get_or_create_series("mutating"),
+        )
+        self._children: LruCache[tuple[str | bool | int, ...], _RequestMetricSeries] = LruCache(_MAX_CHILDREN)
         metrics.on_series_removed("requests", self._children.clear)
         self._number = 0
         """The number of requests started so far."""
         self._settle = metrics.settle
 
-    def record_start(self, info: RequestInfo) -> Gauge:
+    def increment_in_flight_gauge(self, info: RequestInfo) -> Gauge:
         """Increments and returns the in-flight gauge. The caller decrements it when the response is ready."""
         self._number += 1
         if self._number % MAX_BUFFERED_OBSERVATIONS == 0:
@@ -103,12 +106,14 @@ class RequestMetrics:
     def record_termination(self, info: RequestInfo, code: int) -> None:
         """Records a request that was throttled (429) or timed out (504)."""
         labels = _request_labels(info, is_apply=False)
-        self._terminated.child(*labels, str(code)).inc()
+        self._terminated.get_or_create_series(*labels, str(code)).inc()
         if code == TOO_MANY:
-            self._total.child(*labels, "", str(code)).inc()
+            self._total.get_or_create_series(*labels, "", str(code)).inc()
 
     def record_deprecated_use(self, resource: Resource, subresource: str) -> None:
-        self._deprecated.child(resource.group, resource.version, resource.plural, subresource, "").set(1)
+        self._deprecated.get_or_create_series(
+            resource.group, resource.version, resource.plural, subresource, ""
+        ).set(1)
 
     def record_response(
         self, info: RequestInfo, request: HttpRequest, answer: Answer, seconds: float, waited: float = 0.0
@@ -143,16 +148,16 @@ class RequestMetrics:
         elif found.sizes is not None and isinstance(answer, HttpResponse) and isinstance(answer.body, bytes):
             found.sizes.recent.append(len(answer.body))
 
-    def _create_series(self, info: RequestInfo, key: tuple[str | bool | int, ...]) -> _RequestSeries:
+    def _create_series(self, info: RequestInfo, key: tuple[str | bool | int, ...]) -> _RequestMetricSeries:
         *_, dry_run, is_apply, status = key
         labels = _request_labels(info, is_apply=bool(is_apply))
         verb = labels[0]
-        return _RequestSeries(
-            self._total.child(*labels, str(dry_run), str(status)),
-            self._duration.child(*labels, str(dry_run)),
-            None if dry_run else self._own_duration.child(*labels),
-            self._sizes.child(*labels) if verb in ("GET", "LIST", "WATCH") else None,
-            self._open.child(*labels) if verb in ("WATCH", "CONNECT") else None,
+        return _RequestMetricSeries(
+            self._total.get_or_create_series(*labels, str(dry_run), str(status)),
+            self._duration.get_or_create_series(*labels, str(dry_run)),
+            None if dry_run else self._own_duration.get_or_create_series(*labels),
+            self._sizes.get_or_create_series(*labels) if verb in ("GET", "LIST", "WATCH") else None,
+            self._open.get_or_create_series(*labels) if verb in ("WATCH", "CONNECT") else None,
         )
 
 
@@ -160,7 +165,15 @@ def _request_labels(info: RequestInfo, *, is_apply: bool) -> tuple[str, ...]:
     verb = _verb_label(info, is_apply=is_apply)
     if not info.is_resource_request:
         return verb, "", "", "", _MEASURED_PATHS.get(info.path, ""), "", ""
-    return verb, info.group, info.version, info.resource, info.subresource, _scope_label(info), "apiserver"
+    return (
+        verb,
+        info.group,
+        info.version,
+        info.resource,
+        info.subresource,
+        _request_scope_label(info),
+        "apiserver",
+    )
 
 
 def _dry_run_label(request: HttpRequest) -> str:
@@ -178,7 +191,7 @@ def _verb_label(info: RequestInfo, *, is_apply: bool) -> str:
     return "GET" if info.method == "HEAD" else info.method
 
 
-def _scope_label(info: RequestInfo) -> str:
+def _request_scope_label(info: RequestInfo) -> str:
     if info.name or info.verb == "create":
         return "resource"
     return "namespace" if info.namespace else "cluster"

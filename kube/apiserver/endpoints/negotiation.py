@@ -47,7 +47,7 @@ _BROWSERS: Final = ("curl", "Wget", "Mozilla/5.0")
 """User agents that get indented JSON by default, because people read it."""
 
 
-class Representation(Struct, frozen=True):
+class ResponseRepresentation(Struct, frozen=True):
     """A response format. `transform` is the meta.k8s.io kind to return instead of the object, such as Table, or ""."""
 
     media: Media = "json"
@@ -65,7 +65,7 @@ class Representation(Struct, frozen=True):
         return self.media == "json" and not self.transform and not self.pretty
 
 
-PLAIN: Final = Representation()
+PLAIN: Final = ResponseRepresentation()
 
 
 class _MediaRange(Struct, frozen=True):
@@ -83,7 +83,7 @@ class _MediaRange(Struct, frozen=True):
 
 def negotiate(
     accept: str, *, streaming: bool = False, transforms: bool = True, protobuf: bool = True
-) -> Representation:
+) -> ResponseRepresentation:
     """Returns the response format that best matches the Accept header. Raises ApiError 406.
 
     If `streaming` is true, the response is a watch, which cannot use YAML. `transforms` is False for
@@ -107,14 +107,16 @@ def _not_acceptable_error(offered: Sequence[str]) -> ApiError:
     return ApiError(406, "NotAcceptable", why, StatusDetails())
 
 
-def negotiate_error_format(accept: str) -> Representation:
+def negotiate_error_format(accept: str) -> ResponseRepresentation:
     """Returns the format for an error response, falling back to JSON if the client accepts no supported format."""
     found = _find_representation(accept, MEDIA_TYPES, False) if accept else PLAIN
     return PLAIN if found is None else found
 
 
 @memoize(256)
-def _find_representation(accept: str, offered: tuple[str, ...], transforms: bool) -> Representation | None:
+def _find_representation(
+    accept: str, offered: tuple[str, ...], transforms: bool
+) -> ResponseRepresentation | None:
     for clause in parse_accept(accept):
         for media_type in offered:
             if clause.matches(media_type):
@@ -126,20 +128,20 @@ def _find_representation(accept: str, offered: tuple[str, ...], transforms: bool
 
 def _representation_for_range(
     clause: _MediaRange, media_type: str, transforms: bool
-) -> Representation | None:
+) -> ResponseRepresentation | None:
     given = dict(clause.parameters)
     media = _MEDIA[media_type]
     pretty = given.get("pretty") == "1"
     if given.get("stream", "watch") != "watch":
         return None
     if "as" not in given or not transforms:
-        return Representation(media, pretty=pretty) if "as" not in given else None
+        return ResponseRepresentation(media, pretty=pretty) if "as" not in given else None
     version = given.get("v", "")
     if given["as"] not in _TRANSFORMS or given.get("g") != "meta.k8s.io" or version not in _META_VERSIONS:
         return None
     if media == "protobuf" and given["as"] == "Table":
         return None
-    return Representation(media, given["as"], version, pretty)
+    return ResponseRepresentation(media, given["as"], version, pretty)
 
 
 def parse_accept(accept: str) -> list[_MediaRange]:
@@ -181,7 +183,9 @@ def wants_pretty(query: Query, user_agent: str) -> bool:
     return user_agent.startswith(_BROWSERS)
 
 
-def apply_pretty_option(form: Representation, query: Query, user_agent: str) -> Representation:
+def apply_pretty_option(
+    form: ResponseRepresentation, query: Query, user_agent: str
+) -> ResponseRepresentation:
     """Returns the format with indentation enabled if the request calls for it."""
     if form.pretty or form.media != "json" or not wants_pretty(query, user_agent):
         return form

@@ -9,7 +9,12 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final, Protocol
 
-from kube.api.openapi.documents import V2_PROTOBUF, V2_PROTOBUF_ACCEPTED, Document, OpenAPI
+from kube.api.openapi.documents import (
+    V2_PROTOBUF,
+    V2_PROTOBUF_ACCEPTED,
+    EncodedOpenAPIDocument,
+    OpenAPIDocumentBuilder,
+)
 from kube.api.openapi.foreign import ExtensionServerDocument
 from kube.apimachinery.errors import not_acceptable
 from kube.apiserver.endpoints.negotiation import JSON, parse_accept
@@ -33,7 +38,7 @@ class ExtensionOpenAPISource(Protocol):
 
 
 class OpenAPIHandler:
-    def __init__(self, documents: OpenAPI, extensions: ExtensionOpenAPISource) -> None:
+    def __init__(self, documents: OpenAPIDocumentBuilder, extensions: ExtensionOpenAPISource) -> None:
         self._documents = documents
         self._extensions = extensions
         self._making_v2 = asyncio.Lock()
@@ -54,7 +59,7 @@ class OpenAPIHandler:
             return self._route_v3(request, name)
         return None
 
-    def paths(self) -> list[str]:
+    def served_paths(self) -> list[str]:
         return ["/openapi/v2", V3_PREFIX, V3_PREFIX + "/"]
 
     async def _serve_v2(self, request: HttpRequest) -> HttpResponse:
@@ -62,16 +67,18 @@ class OpenAPIHandler:
         async with self._making_v2:
             others = await self._extensions.fetch_v2()
             document = await asyncio.to_thread(
-                self._documents.v2_builder("json" if is_json else "protobuf", others)
+                self._documents.make_v2_document_builder("json" if is_json else "protobuf", others)
             )
         return _response_with_etag(request, document, JSON if is_json else V2_PROTOBUF)
 
     def _route_v3(self, request: HttpRequest, path: str) -> Later | None:
         _negotiate_media_type(request.header("Accept"), (JSON,))
-        make = self._documents.v3_builder(path)
+        make = self._documents.get_v3_document_builder(path)
         return None if make is None else partial(self._build_and_serve_v3, request, make)
 
-    async def _build_and_serve_v3(self, request: HttpRequest, make: Callable[[], Document]) -> HttpResponse:
+    async def _build_and_serve_v3(
+        self, request: HttpRequest, make: Callable[[], EncodedOpenAPIDocument]
+    ) -> HttpResponse:
         async with self._making_v3:
             document = await asyncio.to_thread(make)
         asked = first_query_value(request.query, "hash")
@@ -95,7 +102,9 @@ def _negotiate_media_type(accept: str, offered: tuple[str, ...]) -> str:
     raise not_acceptable(offered)
 
 
-def _response_with_etag(request: HttpRequest, document: Document, content_type: str) -> HttpResponse:
+def _response_with_etag(
+    request: HttpRequest, document: EncodedOpenAPIDocument, content_type: str
+) -> HttpResponse:
     etag = f'"{document.etag}"'
     headers = (("ETag", etag), ("Vary", "Accept"))
     if request.header("If-None-Match") == etag:

@@ -45,5 +45,5 @@ class OpenIDMetadataHandler:
             return HttpResponse(200, msgspec.json.encode(keys), "application/jwk-set+json", _CACHED)
         return None
 
-    def paths(self) -> list[str]:
+    def served_paths(self) -> list[str]:
         return [CONFIGURATION, f"{KEYS}/"]

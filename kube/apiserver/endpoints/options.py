@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from msgspec import Struct
 from msgspec.structs import fields, replace
 
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.validation_base.field import Field, collect_errors
 from kube.api.validation_base.metadata import validate_field_manager
 from kube.apimachinery.errors import bad_request, invalid
@@ -23,7 +23,7 @@ from kube.apiserver.endpoints.requestinfo import parse_query_bool
 from kube.apiserver.http.messages import Query, first_query_value
 from kube.base.cache import memoize
 from kube.base.on_demand import LazyModule
-from kube.client.interface import NO_OPTIONS, Options
+from kube.client.interface import NO_OPTIONS, RequestOptions
 
 if TYPE_CHECKING:
     from kube.apiserver.registry import deletion
@@ -42,14 +42,16 @@ _MAX_PORTS: Final = 100
 _INT64: Final = range(-(2**63), 2**63)
 
 
-def parse_options(verb: str, query: Query, features: Features = LATEST) -> Options:
+def parse_options(verb: str, query: Query, features: EnabledFeatureGates = LATEST) -> RequestOptions:
     """Parses the query into the verb's options. A DELETE body may override them later. Raises ApiError 400 or 422."""
     if not query:
         return NO_OPTIONS
     return _make_list_parser(verb, features)(query) if verb == "watch" else _PARSERS[verb](query)
 
 
-def validate_and_default_options(verb: str, options: Options, features: Features = LATEST) -> Options:
+def validate_and_default_options(
+    verb: str, options: RequestOptions, features: EnabledFeatureGates = LATEST
+) -> RequestOptions:
     """Validates and defaults options like ``parse_options``, for options that did not come from a query
     string. Raises ApiError 422.
     """
@@ -68,7 +70,7 @@ def validate_and_default_options(verb: str, options: Options, features: Features
     return _with_watch_defaults(options) if verb == "watch" and "WatchList" in features else options
 
 
-def _with_watch_defaults(options: Options) -> Options:
+def _with_watch_defaults(options: RequestOptions) -> RequestOptions:
     """Sets sendInitialEvents for a watch that allows bookmarks and would start with the existing objects
     anyway. The client only notices this in the bookmarks that it receives.
     """
@@ -88,15 +90,15 @@ def parse_parameters(kind: type[T], query: Query) -> T:
     return kind(**found)
 
 
-def _parse_get_options(query: Query) -> Options:
-    return Options(resource_version=_parse_resource_version(query))
+def _parse_get_options(query: Query) -> RequestOptions:
+    return RequestOptions(resource_version=_parse_resource_version(query))
 
 
-def _make_list_parser(verb: str, features: Features = LATEST) -> Callable[[Query], Options]:
+def _make_list_parser(verb: str, features: EnabledFeatureGates = LATEST) -> Callable[[Query], RequestOptions]:
     """Returns the query parser for list, watch or deletecollection."""
 
-    def parse(query: Query) -> Options:
-        options = Options(
+    def parse(query: Query) -> RequestOptions:
+        options = RequestOptions(
             resource_version=_parse_resource_version(query),
             resource_version_match=first_query_value(query, "resourceVersionMatch"),
             label_selector=first_query_value(query, "labelSelector"),
@@ -112,26 +114,28 @@ def _make_list_parser(verb: str, features: Features = LATEST) -> Callable[[Query
     return parse
 
 
-def _parse_delete_collection(query: Query) -> Options:
+def _parse_delete_collection(query: Query) -> RequestOptions:
     listed = _PARSERS["list"](query)
     return replace(listed, dry_run=bool(query.get("dryRun")), delete=_parse_delete_options(query))
 
 
-def _parse_delete(query: Query) -> Options:
-    return Options(dry_run=bool(query.get("dryRun")), delete=_parse_delete_options(query))
+def _parse_delete_query(query: Query) -> RequestOptions:
+    return RequestOptions(dry_run=bool(query.get("dryRun")), delete=_parse_delete_options(query))
 
 
-def _make_write_parser(kind: str) -> Callable[[Query], Options]:
-    def parse(query: Query) -> Options:
+def _make_write_options_parser(kind: str) -> Callable[[Query], RequestOptions]:
+    def parse_write_options(query: Query) -> RequestOptions:
         dry_run = tuple(query.get("dryRun", ()))
         manager = first_query_value(query, "fieldManager")
         validation = first_query_value(query, "fieldValidation")
         errors = collect_errors(_validate_write, manager, dry_run, validation)
         force = _parse_bool(query, "force") if kind == "PatchOptions" else None
         _raise_if_invalid(kind, errors)
-        return Options(dry_run=bool(dry_run), field_manager=manager, field_validation=validation, force=force)
+        return RequestOptions(
+            dry_run=bool(dry_run), field_manager=manager, field_validation=validation, force=force
+        )
 
-    return parse
+    return parse_write_options
 
 
 def _parse_delete_options(query: Query) -> DeleteOptions:
@@ -150,7 +154,7 @@ def _parse_delete_options(query: Query) -> DeleteOptions:
     return options
 
 
-def _validate_list(options: Options, field: Field) -> None:
+def _validate_list(options: RequestOptions, field: Field) -> None:
     at = field.child("resourceVersionMatch")
     if match := options.resource_version_match:
         if not options.resource_version:
@@ -164,7 +168,7 @@ def _validate_list(options: Options, field: Field) -> None:
         field.child("sendInitialEvents").forbidden("sendInitialEvents is forbidden for list")
 
 
-def _validate_watch(options: Options, field: Field) -> None:
+def _validate_watch(options: RequestOptions, field: Field) -> None:
     at, match = field.child("resourceVersionMatch"), options.resource_version_match
     if options.send_initial_events is not None and match != NOT_OLDER_THAN:
         at.forbidden(f"sendInitialEvents requires setting resourceVersionMatch to {NOT_OLDER_THAN}")
@@ -187,17 +191,17 @@ def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, fie
     else:
         validate_field_manager(manager, field.child("fieldManager"))
     if set(dry_run) - {"All"}:
-        field.child("dryRun").not_supported(dry_run, ("All",))
+        field.child("dryRun").add_not_supported_error(dry_run, ("All",))
     field.child("fieldValidation").check_enum(validation, FIELD_VALIDATION, named=False)
 
 
-_PARSERS: Final[dict[str, Callable[[Query], Options]]] = {
+_PARSERS: Final[dict[str, Callable[[Query], RequestOptions]]] = {
     "get": _parse_get_options,
     "list": _make_list_parser("list"),
-    "create": _make_write_parser("CreateOptions"),
-    "update": _make_write_parser("UpdateOptions"),
-    "patch": _make_write_parser("PatchOptions"),
-    "delete": _parse_delete,
+    "create": _make_write_options_parser("CreateOptions"),
+    "update": _make_write_options_parser("UpdateOptions"),
+    "patch": _make_write_options_parser("PatchOptions"),
+    "delete": _parse_delete_query,
     "deletecollection": _parse_delete_collection,
 }
 

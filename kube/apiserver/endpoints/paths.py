@@ -6,7 +6,7 @@ from typing import Final, Protocol
 
 import msgspec
 
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.apimachinery.errors import method_not_allowed
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
 from kube.apiserver.endpoints.health import HealthChecks, version_document
@@ -23,7 +23,7 @@ class DocumentHandler(Protocol):
         """Returns the response, or None if the path belongs to another handler. Raises ApiError."""
         ...
 
-    def paths(self) -> list[str]: ...
+    def served_paths(self) -> list[str]: ...
 
 
 class LazyDocumentHandler:
@@ -36,8 +36,8 @@ class LazyDocumentHandler:
     def serve(self, request: HttpRequest) -> HttpResponse | Later | None:
         return self._handler().serve(request) if request.path.startswith(self._prefix) else None
 
-    def paths(self) -> list[str]:
-        return self._handler().paths()
+    def served_paths(self) -> list[str]:
+        return self._handler().served_paths()
 
 
 class StaticDocumentHandler:
@@ -50,11 +50,11 @@ class StaticDocumentHandler:
         found = self._texts.get(request.path)
         return None if found is None else _indented_json_response(found)
 
-    def paths(self) -> list[str]:
+    def served_paths(self) -> list[str]:
         return list(self._texts)
 
 
-class PathHandler:
+class NonResourcePathHandler:
     """Serves non-resource requests. An unknown path gets a plain-text 404, as from upstream's mux."""
 
     def __init__(
@@ -64,7 +64,7 @@ class PathHandler:
         metrics: Callable[[], Awaitable[bytes]],
         *documents: DocumentHandler,
         zpages: ZPages | None = None,
-        features: Features = LATEST,
+        features: EnabledFeatureGates = LATEST,
     ) -> None:
         self._zpages = zpages
         self._documents: tuple[DocumentHandler, ...] = (discovery, *documents)
@@ -105,11 +105,11 @@ class PathHandler:
         return HttpResponse(200, await self._metrics(), METRICS_TYPE)
 
     def _list_paths(self) -> list[str]:
-        found = ["/metrics", "/metrics/slis", "/version", *self._health.paths()]
+        found = ["/metrics", "/metrics/slis", "/version", *self._health.served_paths()]
         if self._zpages is not None:
             found += self._zpages.paths
         for documents in self._documents:
-            found += documents.paths()
+            found += documents.served_paths()
         return sorted(found)
 
 

@@ -57,7 +57,7 @@ class RequestInfo(Struct, frozen=True, kw_only=True):
         return self.resource != ""
 
 
-class Route(Struct, frozen=True):
+class ResourceRoute(Struct, frozen=True):
     """The resource and subresource that a request path refers to."""
 
     resource: Resource
@@ -135,13 +135,13 @@ def _name_from_field_selector(field_selector: str) -> str:
     if "metadata.name" not in field_selector:
         return ""
     try:
-        name = fields.parse(field_selector).requires_exact_match("metadata.name")
+        name = fields.parse_field_selector(field_selector).requires_exact_match("metadata.name")
     except fields.FieldSelectorError:
         return ""
     return "" if name is None or name in (".", "..") or "/" in name or "%" in name else name
 
 
-def find_route(info: RequestInfo, table: ResourceTable) -> Route:
+def find_route(info: RequestInfo, table: ResourceTable) -> ResourceRoute:
     """Returns the resource and subresource that a request targets.
 
     Raises ApiError 404 for an unknown path, with the message that kubectl expects, or 405 for an unsupported
@@ -157,7 +157,7 @@ def find_route(info: RequestInfo, table: ResourceTable) -> Route:
                 if _is_path_served(info, resource)
                 else not_found_error()
             )
-        return Route(resource)
+        return ResourceRoute(resource)
     subresource = resource.subresource(info.subresource)
     if subresource is None and resource.is_custom:
         raise errors.not_found(resource.group_resource, info.name)
@@ -165,12 +165,12 @@ def find_route(info: RequestInfo, table: ResourceTable) -> Route:
         raise not_found_error()
     allowed = (
         info.method in subresource.methods
-        if subresource.is_connection
+        if subresource.is_connect_subresource
         else info.verb in subresource.verbs and info.method != "HEAD"
     )
     if not allowed:
         raise _unsupported_verb_error(info, resource)
-    return Route(resource, subresource)
+    return ResourceRoute(resource, subresource)
 
 
 def _unsupported_verb_error(info: RequestInfo, resource: Resource) -> ApiError:

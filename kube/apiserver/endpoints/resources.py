@@ -9,19 +9,19 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.api import protobuf
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.backend.interface import DirectBackend
 from kube.apiserver.endpoints.body import BodyReader
 from kube.apiserver.endpoints.encoding import encode_for_audit, encode_result
-from kube.apiserver.endpoints.negotiation import Representation, apply_pretty_option, negotiate
+from kube.apiserver.endpoints.negotiation import ResponseRepresentation, apply_pretty_option, negotiate
 from kube.apiserver.endpoints.options import field_manager_from_user_agent, parse_options
 from kube.apiserver.endpoints.pods.connections import ConnectionHandler
-from kube.apiserver.endpoints.requestinfo import RequestInfo, Route
+from kube.apiserver.endpoints.requestinfo import RequestInfo, ResourceRoute
 from kube.apiserver.endpoints.tables import parse_include_object, sort_for_table
-from kube.apiserver.endpoints.watch import FrameEncoder, WatchFlusher, WatchStream
+from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
 from kube.apiserver.http.compression import GZIP_HEADERS, accepts_gzip
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpStream
 from kube.apiserver.registry.rest import ObjectResult, Result
@@ -30,9 +30,9 @@ from kube.apiserver.storage.interface import ListResult
 from kube.base.cause import Tracer
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 from kube.client.http.codec import TRACED_EVENTS
-from kube.client.interface import NO_OPTIONS, Options, Request
+from kube.client.interface import NO_OPTIONS, Request, RequestOptions
 
 _BODIES: Final = frozenset({"create", "update"})
 _SENT_AS_EVENT: Final = frozenset({410, 500, 504})
@@ -51,7 +51,7 @@ also accepts JSON gets JSON.
 """
 
 
-class ResourceHandler:
+class ResourceRequestHandler:
     def __init__(
         self,
         backend: DirectBackend,
@@ -62,7 +62,7 @@ class ResourceHandler:
         *,
         tracer: Tracer | None = None,
         watches_first: bool = False,
-        features: Features = LATEST,
+        features: EnabledFeatureGates = LATEST,
     ) -> None:
         self._features = features
         self._tracer = tracer
@@ -76,7 +76,12 @@ class ResourceHandler:
         )
 
     async def handle(
-        self, request: HttpRequest, info: RequestInfo, route: Route, user: UserInfo, warnings: list[str]
+        self,
+        request: HttpRequest,
+        info: RequestInfo,
+        route: ResourceRoute,
+        user: UserInfo,
+        warnings: list[str],
     ) -> Answer:
         """Serves an already authorized request, appending client warnings to `warnings`. Raises ApiError."""
         if route.resource.deprecation:  # warn even if the body turns out to be invalid
@@ -85,9 +90,11 @@ class ResourceHandler:
                 request.audit.is_deprecated = True
         if info.verb == "watch":
             return await self._serve_watch(request, info, route, user)
-        if route.subresource is not None and (route.subresource.is_connection or route.subresource.options):
+        if route.subresource is not None and (
+            route.subresource.is_connect_subresource or route.subresource.options
+        ):
             return await self._connections.handle(request, info, route, user)
-        form = self._negotiate_format(request, route)
+        form = self._negotiate_response_format(request, route)
         include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options(info.verb, request.query)
         body: Any = None
@@ -107,7 +114,9 @@ class ResourceHandler:
         if form.transform == "Table" and isinstance(result, ListResult):
             result = await sort_for_table(route.resource.printer, result)
         now = self._clock.now()
-        answer = await offload(partial(encode_result, result, route.resource, form, include, now))
+        answer = await run_in_thread_if_slow(
+            partial(encode_result, result, route.resource, form, include, now)
+        )
         document = None
         if request.audit is not None:
             document = await encode_for_audit(
@@ -119,10 +128,10 @@ class ResourceHandler:
         self,
         request: HttpRequest,
         info: RequestInfo,
-        route: Route,
+        route: ResourceRoute,
         user: UserInfo,
         *,
-        options: Options,
+        options: RequestOptions,
         warnings: list[str],
     ) -> Any:
         row = route.subresource or route.resource
@@ -138,14 +147,14 @@ class ResourceHandler:
             request.audit.set_request_object(row.objects, body)
         return body
 
-    async def _read_patch(self, request: HttpRequest, route: Route) -> Any:
+    async def _read_patch(self, request: HttpRequest, route: ResourceRoute) -> Any:
         data, content_type = await request.body(), request.header("Content-Type")
         patch = await self._bodies.read_patch(data, content_type, is_custom=route.resource.is_custom)
         if request.audit is not None:
             request.audit.set_request_patch(patch)
         return patch
 
-    async def _get_stored_json(self, info: RequestInfo, route: Route, user: UserInfo) -> bytes:
+    async def _get_stored_json(self, info: RequestInfo, route: ResourceRoute, user: UserInfo) -> bytes:
         """Returns the stored JSON of the object being updated, or b"" if it does not exist. The caller needs
         it because a stored object may already exceed the limits for request bodies.
 
@@ -162,14 +171,14 @@ class ResourceHandler:
         return found.encoded
 
     async def _serve_watch(
-        self, request: HttpRequest, info: RequestInfo, route: Route, user: UserInfo
+        self, request: HttpRequest, info: RequestInfo, route: ResourceRoute, user: UserInfo
     ) -> HttpStream:
         websocket = request.upgrade == "websocket"
         if websocket:
             from kube.apiserver.http.upgrade import validate_websocket_handshake  # noqa: PLC0415  # few clusters need it
 
             validate_websocket_handshake(request)
-        protobuf = not websocket and _has_protobuf(route.resource)
+        protobuf = not websocket and _supports_protobuf(route.resource)
         form = negotiate(request.header("Accept"), streaming=True, protobuf=protobuf)
         include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options("watch", request.query, self._features)
@@ -179,7 +188,7 @@ class ResourceHandler:
         may_compress = is_watch_list and not websocket and "WatchListCompression" in self._features
         gzipped = may_compress and accepts_gzip(request.header("Accept-Encoding"))
         tracer = self._tracer if request.header(TRACED_EVENTS) else None
-        frames = FrameEncoder(
+        frames = WatchFrameEncoder(
             form,
             route.resource,
             include,
@@ -188,7 +197,7 @@ class ResourceHandler:
             gzipped=gzipped,
             tracer=tracer,
         )
-        stream = WatchStream(frames, self._flusher, self._events.child(*route.resource.gvr))
+        stream = WatchStream(frames, self._flusher, self._events.get_or_create_series(*route.resource.gvr))
         try:
             stream.on_watch_started(
                 await self._backend.watch(
@@ -206,7 +215,7 @@ class ResourceHandler:
         content_type = f"{form.content_type};stream=watch" if form.media == "protobuf" else form.content_type
         return HttpStream(stream, content_type, websocket=websocket, headers=GZIP_HEADERS if gzipped else ())
 
-    async def _read_delete_options(self, request: HttpRequest, options: Options) -> Options:
+    async def _read_delete_options(self, request: HttpRequest, options: RequestOptions) -> RequestOptions:
         """Reads DeleteOptions from the request body. If present, they replace the query's options."""
         data = await request.body()
         if not data:
@@ -216,17 +225,23 @@ class ResourceHandler:
             request.audit.set_delete_options(delete)
         return replace(options, delete=delete, dry_run=bool(delete.dry_run))
 
-    def _negotiate_format(self, request: HttpRequest, route: Route) -> Representation:
+    def _negotiate_response_format(
+        self, request: HttpRequest, route: ResourceRoute
+    ) -> ResponseRepresentation:
         """Negotiates the response format. Create-only resources, such as reviews and bindings, have no Table form."""
         verbs = (route.subresource or route.resource).verbs
         tables = verbs != ("create",) and (
             route.subresource is None or route.resource.group_resource not in _WITHOUT_TABLE_OF_STATUS
         )
-        form = negotiate(request.header("Accept"), transforms=tables, protobuf=_has_protobuf(route.resource))
+        form = negotiate(
+            request.header("Accept"), transforms=tables, protobuf=_supports_protobuf(route.resource)
+        )
         return apply_pretty_option(form, request.query, request.header("User-Agent"))
 
 
-def _build_backend_request(info: RequestInfo, route: Route, options: Options, body: Any) -> Request:
+def _build_backend_request(
+    info: RequestInfo, route: ResourceRoute, options: RequestOptions, body: Any
+) -> Request:
     namespace = info.namespace if route.resource.namespaced else ""
     return Request(
         verb=info.verb,  # type: ignore[arg-type]  # find_route has validated the verb
@@ -239,7 +254,7 @@ def _build_backend_request(info: RequestInfo, route: Route, options: Options, bo
     )
 
 
-def _has_protobuf(resource: Resource) -> bool:
+def _supports_protobuf(resource: Resource) -> bool:
     """Custom resources have no protobuf messages."""
     return not resource.is_custom and protobuf.supports_protobuf(resource.api_version, resource.kind)
 

@@ -10,16 +10,16 @@ from typing import Any, Final, cast
 from msgspec import Raw
 from msgspec.structs import replace
 
-from kube.api.conversion.convert import convert
-from kube.api.printers.columns import DEFAULT, Printer
+from kube.api.conversion.convert import convert_api_version
+from kube.api.printers.columns import DEFAULT, TablePrinter
 from kube.api.types import autoscaling_v1, autoscaling_v2, core_v1, events_v1
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ListMeta, PartialObjectMetadata, Table, TableRow
 from kube.apimachinery.serializer import encode
 from kube.apiserver.http.messages import Query, first_query_value
-from kube.apiserver.storage.interface import Entry, ListResult
-from kube.base.checkpoints import batches
+from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
+from kube.base.checkpoints import iter_batches_with_checkpoints
 
 INCLUDE_OBJECT: Final = ("Metadata", "None", "Object")
 META_GROUP: Final = "meta.k8s.io"
@@ -43,7 +43,7 @@ def parse_include_object(query: Query) -> str:
 class TableBuilder:
     """Builds Table objects for one kind. The `now` parameters are Unix timestamps."""
 
-    def __init__(self, printer: Printer, include: str, version: str) -> None:
+    def __init__(self, printer: TablePrinter, include: str, version: str) -> None:
         """`include` is the `includeObject` policy, and `version` is the meta.k8s.io API version."""
         self._printer = printer
         self._include = include
@@ -69,11 +69,11 @@ class TableBuilder:
         """`encoded` is the object's JSON, which is needed only if rows contain whole objects."""
         printer, printed = self._printer, obj
         if (stored := _PRINTED_AS.get(type(obj))) is not None:
-            printed = convert(obj, stored)
+            printed = convert_api_version(obj, stored)
         cells, conditions = printer.cells(printed, now), printer.conditions(printed)
         return TableRow(cells=cells, conditions=conditions, object=self._encode_row_object(obj, encoded))
 
-    def build_entry_row(self, entry: Entry, now: float) -> TableRow:
+    def build_entry_row(self, entry: StoredObjectVersion, now: float) -> TableRow:
         return self.build_row(entry.object, entry.encoded if self._include == "Object" else None, now)
 
     def _encode_row_object(self, obj: Any, encoded: bytes | None) -> Raw:
@@ -89,17 +89,17 @@ class TableBuilder:
         return replace(head, rows=(self.build_row(obj, encoded, now),))
 
 
-def printer_for_list(printer: Printer, entries: Iterable[Entry]) -> Printer:
+def printer_for_list(printer: TablePrinter, entries: Iterable[StoredObjectVersion]) -> TablePrinter:
     return printer if printer.of_list is None else printer.of_list(entry.object for entry in entries)
 
 
-async def sort_for_table(printer: Printer, result: ListResult) -> ListResult:
+async def sort_for_table(printer: TablePrinter, result: ListResult) -> ListResult:
     """Sorts a list into the printer's row order. A long list is processed over several event loop iterations."""
     order = printer.order
     if order is None:
         return result
     entries, keys = result.entries, []
-    async for batch in batches(entries, cost=5):  # entries may need to be decoded
+    async for batch in iter_batches_with_checkpoints(entries, cost=5):  # entries may need to be decoded
         keys += [order(entry.object) for entry in batch]
     positions = sorted(range(len(entries)), key=keys.__getitem__)
     return replace(result, entries=[entries[at] for at in positions])

@@ -21,13 +21,13 @@ from kube.api.resources import Resource
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints.encoding import cached_protobuf_message
-from kube.apiserver.endpoints.negotiation import Representation
+from kube.apiserver.endpoints.negotiation import ResponseRepresentation
 from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata
-from kube.apiserver.http.compression import gzip_member
+from kube.apiserver.http.compression import compress_as_gzip_member
 from kube.apiserver.http.framing import encode_chunk
 from kube.apiserver.http.messages import ConnectionDroppedError, StreamWriter
 from kube.apiserver.storage.interface import StoredEvent
-from kube.base.byte_limit import ByteLimit
+from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cause import Tracer
 from kube.base.logging import get_logger
 from kube.base.metrics import Counter
@@ -51,7 +51,7 @@ class _WatchEvent(Struct, frozen=True):
     object: Raw
 
 
-class _WriteBatch(Struct, frozen=True):
+class _EncodedEventBatch(Struct, frozen=True):
     """A batch of events and the encoded messages that a stream sends for them in one write."""
 
     events: list[StoredEvent]
@@ -87,7 +87,7 @@ def _protobuf_event_frame(type_: str, body: bytes) -> bytes:
     return protobuf.encode_watch_event(type_, protobuf.json_to_protobuf(body))
 
 
-class FrameEncoder:
+class WatchFrameEncoder:
     """Encodes the frames of one watch for its representation and transport.
 
     Frames are shared between streams with the same representation. The exception is a stream's first Table,
@@ -96,7 +96,7 @@ class FrameEncoder:
 
     def __init__(
         self,
-        form: Representation,
+        form: ResponseRepresentation,
         resource: Resource,
         include: str,
         now: Callable[[], float],
@@ -138,7 +138,7 @@ class FrameEncoder:
         cannot be shared.
         """
 
-    def encode_batch(self, events: list[StoredEvent]) -> _WriteBatch:
+    def encode_batch(self, events: list[StoredEvent]) -> _EncodedEventBatch:
         """Encodes as many leading events as fit in one write, but at least one."""
         frames: list[bytes] = []
         size = 0
@@ -148,20 +148,20 @@ class FrameEncoder:
             if size >= _MAX_WRITE_BYTES:
                 break
         messages = [self._compress_if_needed(b"".join(frames))] if self._chunked else frames
-        return _WriteBatch(events[: len(frames)], messages, size >= _MAX_WRITE_BYTES)
+        return _EncodedEventBatch(events[: len(frames)], messages, size >= _MAX_WRITE_BYTES)
 
     def _encode_frame(self, event: StoredEvent) -> bytes:
         if self._first:
             self._first, self.shared = False, self._key if self._chunked else None
             return self._wrap(self._encode_table_event(event, columns=True))
-        return event.view(self._key, self._make)
+        return event.get_or_compute(self._key, self._make)
 
     def encode_error(self, error: ApiError) -> bytes:
         return self._compress_if_needed(self._wrap(self._line("ERROR", encode(error.to_status()))))
 
     def _compress_if_needed(self, frames: bytes) -> bytes:
         """Compresses and chunks the frames of one write if the stream is gzipped."""
-        return encode_chunk(gzip_member(frames)) if self._gzipped else frames
+        return encode_chunk(compress_as_gzip_member(frames)) if self._gzipped else frames
 
     def _encode_table_frame(self, event: StoredEvent) -> bytes:
         return self._wrap(self._encode_table_event(event, columns=False))
@@ -191,9 +191,9 @@ class WatchFlusher:
         """The streams to flush in the next round."""
         self._scheduled = False
         self._spent = 0.0
-        self._last: dict[str, _WriteBatch] = {}
-        """Caches the latest write of this round for each `FrameEncoder.shared` key, so that identical streams
-        can reuse it.
+        self._last: dict[str, _EncodedEventBatch] = {}
+        """Caches the latest write of this round for each `WatchFrameEncoder.shared` key, so that identical
+        streams can reuse it.
         """
 
     def schedule(self, stream: "WatchStream") -> None:
@@ -201,7 +201,7 @@ class WatchFlusher:
         self._next.append(stream)
         if not self._scheduled:
             self._scheduled = True
-            asyncio.get_running_loop().call_soon(self._start_round)
+            asyncio.get_running_loop().call_soon(self._start_flush_round)
 
     def must_flush_before_response(self, call: Request) -> bool:
         """Returns whether pending watch events must be flushed before responding to this request.
@@ -218,7 +218,7 @@ class WatchFlusher:
                 stream.flush()
             await asyncio.sleep(0)  # uvloop sends at the end of an iteration, in arbitrary socket order
 
-    def _start_round(self) -> None:
+    def _start_flush_round(self) -> None:
         self._due.extend(self._next)
         self._next.clear()
         self._spent = 0.0
@@ -244,11 +244,11 @@ class WatchFlusher:
         self._last.clear()
         if self._next:
             rest = self._spent if self._spent >= _CHEAP_SECONDS else 0.0
-            loop.call_later(min(rest, _MAX_PAUSE_SECONDS), self._start_round)
+            loop.call_later(min(rest, _MAX_PAUSE_SECONDS), self._start_flush_round)
         else:
             self._scheduled = False
 
-    def get_or_encode_batch(self, frames: FrameEncoder, events: list[StoredEvent]) -> _WriteBatch:
+    def get_or_encode_batch(self, frames: WatchFrameEncoder, events: list[StoredEvent]) -> _EncodedEventBatch:
         """Returns the encoded batch that a stream should write next. If the previous stream had the same
         format and events, its batch is reused.
         """
@@ -268,13 +268,13 @@ class WatchStream:
     the server stops. When the watch closes, the stream sends its error, if any, and closes too.
     """
 
-    def __init__(self, frames: FrameEncoder, flusher: WatchFlusher, sent: Counter) -> None:
+    def __init__(self, frames: WatchFrameEncoder, flusher: WatchFlusher, sent: Counter) -> None:
         """``sent`` is the metric that counts sent events."""
         self._sent = sent
         self._frames = frames
         self._flusher = flusher
         self._pending: list[StoredEvent] = []
-        self._limit = ByteLimit(StoredEvent.estimate_memory_bytes)
+        self._limit = QueueByteLimitTracker(StoredEvent.estimate_memory_bytes)
         self._initial = 0
         self._live = False
         self._scheduled = False
@@ -302,7 +302,8 @@ class WatchStream:
         waiting = len(self._pending)  # queued for a flush round or for a slow client
         self._pending.extend(events)
         if self._live and (
-            len(self._pending) - self._initial > MAX_PENDING or self._limit.is_exceeded(waiting, events)
+            len(self._pending) - self._initial > MAX_PENDING
+            or self._limit.add_and_check_exceeded(waiting, events)
         ):
             self._drop_slow_client()
             return False
@@ -326,7 +327,7 @@ class WatchStream:
     def on_resumed(self) -> None:
         self._schedule_flush()
 
-    def on_lost(self) -> None:
+    def on_connection_lost(self) -> None:
         self._writer = None
         self._finish = None
         self._pending.clear()
@@ -366,7 +367,7 @@ class WatchStream:
                     writer.write(message)
         except Exception as error:  # noqa: BLE001  # otherwise the stream would stay open but silent
             _LOG.error("watch event could not be encoded", exc_info=error)
-            self.on_lost()
+            self.on_connection_lost()
             writer.abort()
             return
         if pending:

@@ -10,11 +10,17 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.apimachinery.errors import not_acceptable
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.endpoints.encoding import encode_document
-from kube.apiserver.endpoints.negotiation import JSON, YAML, Representation, apply_pretty_option, parse_accept
+from kube.apiserver.endpoints.negotiation import (
+    JSON,
+    YAML,
+    ResponseRepresentation,
+    apply_pretty_option,
+    parse_accept,
+)
 from kube.apiserver.http.messages import HttpRequest, HttpResponse, text_response
 from kube.base.clock import Clock
 from kube.base.process_metrics import BUILD
@@ -35,7 +41,7 @@ _CAUTION: Final = (
 
 class ZPages:
     def __init__(
-        self, clock: Clock, flags: Callable[[], Mapping[str, str]], features: Features = LATEST
+        self, clock: Clock, flags: Callable[[], Mapping[str, str]], features: EnabledFeatureGates = LATEST
     ) -> None:
         gates = {"/flagz": "ComponentFlagz" in features, "/statusz": "ComponentStatusz" in features}
         self.paths = [path for path in KINDS if gates[path]]
@@ -48,7 +54,7 @@ class ZPages:
         """Serves one of the pages in ``KINDS``. ``paths`` lists all of the server's paths. Raises ApiError 406."""
         name, kind = request.path[1:], KINDS[request.path]
         wanted = _negotiate_format(request.header("Accept"), kind)
-        fields, lines = self._statusz_content(paths) if kind == "Statusz" else self._flagz_content()
+        fields, lines = self._statusz_content(paths) if kind == "Statusz" else self._build_flagz_content()
         if wanted is None:
             return text_response(200, "\n".join(("", f"{_COMPONENT} {name}", _CAUTION, *lines, "")))
         form, version = wanted
@@ -60,7 +66,7 @@ class ZPages:
             answer.headers.append(("Warning", f'299 - "{warning}"'))
         return answer
 
-    def _flagz_content(self) -> tuple[dict[str, Any], list[str]]:
+    def _build_flagz_content(self) -> tuple[dict[str, Any], list[str]]:
         """Returns the `/flagz` content as object fields and as text lines."""
         flags = dict(sorted(self._flags().items()))
         return {"flags": flags}, [f"{name}={value}" for name, value in flags.items()]
@@ -71,7 +77,7 @@ class ZPages:
         started = datetime.fromtimestamp(self._started, UTC)
         folders = sorted(f"/{name}" for name in {path.split("/")[1] for path in paths} - _NOT_FOR_DEBUGGING)
         fields = {
-            "startTime": from_seconds(self._started),
+            "startTime": time_from_unix_seconds(self._started),
             "uptimeSeconds": up,
             "goVersion": BUILD["go_version"],
             "binaryVersion": BUILD["git_version"].removeprefix("v"),
@@ -89,7 +95,7 @@ class ZPages:
         ]
 
 
-def _negotiate_format(accept: str, kind: str) -> tuple[Representation, str] | None:
+def _negotiate_format(accept: str, kind: str) -> tuple[ResponseRepresentation, str] | None:
     """Returns the requested format and API version, or None for plain text. Raises ApiError 406."""
     for clause in parse_accept(accept.strip() or _TEXT):
         given = dict(clause.parameters)
@@ -98,7 +104,7 @@ def _negotiate_format(accept: str, kind: str) -> tuple[Representation, str] | No
             return None
         if (group, wanted) == (_GROUP, kind) and version in _VERSIONS:
             if clause.matches(JSON):
-                return Representation(pretty=given.get("pretty") == "1"), version
+                return ResponseRepresentation(pretty=given.get("pretty") == "1"), version
             if clause.matches(YAML):
-                return Representation("yaml"), version
+                return ResponseRepresentation("yaml"), version
     raise not_acceptable((JSON, YAML, _TEXT))

@@ -14,12 +14,12 @@ from typing import Final, TypeVar
 
 from kube.api.types.flowcontrol_v1 import FlowSchema, PriorityLevelConfiguration
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.time import from_seconds
-from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apimachinery.time import time_from_unix_seconds
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.flowcontrol.default_objects import add_mandatory_objects
-from kube.apiserver.flowcontrol.fair_queue import Waiter
-from kube.apiserver.flowcontrol.matching import RequestDigest, matches
-from kube.apiserver.flowcontrol.metrics import FlowMetrics, SchemaMetrics
+from kube.apiserver.flowcontrol.fair_queue import QueuedRequest
+from kube.apiserver.flowcontrol.matching import RequestDigest, flow_schema_matches
+from kube.apiserver.flowcontrol.metrics import FlowControlMetrics, FlowSchemaMetrics
 from kube.apiserver.flowcontrol.schemas import (
     priority_level_name,
     sort_by_precedence,
@@ -58,7 +58,7 @@ class Flow:
     __slots__ = ("headers", "key", "level", "metrics", "schema")
 
     def __init__(
-        self, schema: FlowSchema, level: PriorityLevel, distinguisher: str, metrics: SchemaMetrics
+        self, schema: FlowSchema, level: PriorityLevel, distinguisher: str, metrics: FlowSchemaMetrics
     ) -> None:
         self.metrics = metrics
         self.schema = schema.metadata.name
@@ -80,8 +80,8 @@ class RejectedError(Exception):
 class FlowController:
     def __init__(
         self,
-        levels: Lookup,
-        schemas: Lookup,
+        levels: CachedObjectReader,
+        schemas: CachedObjectReader,
         *,
         client: TypedClient,
         tasks: TaskOwner,
@@ -101,14 +101,14 @@ class FlowController:
         self._order: list[FlowSchema] = []
         self._by_name: dict[str, PriorityLevel] = {}
         self._flows: LruCache[RequestDigest, Flow] = LruCache(_MAX_FLOWS)
-        self._metrics = FlowMetrics(metrics, lambda: self._by_name)
+        self._metrics = FlowControlMetrics(metrics, lambda: self._by_name)
         self._log = get_logger(__name__)
 
     async def get_flow(self, request: RequestDigest) -> Flow:
         levels, schemas = await self._levels.list(), await self._schemas.list()
         if self._read[0] is not levels or self._read[1] is not schemas:
             self._read = (levels, schemas)
-            self._configure(levels, schemas)
+            self._apply_levels_and_schemas(levels, schemas)
         flow = self._flows.get(request)
         if flow is None:
             flow = self._flows[request] = self._classify(request)
@@ -116,15 +116,17 @@ class FlowController:
 
     def _classify(self, request: RequestDigest) -> Flow:
         last = self._order[-1]  # catch-all, unless an administrator has added schemas that sort after it
-        schema = next((schema for schema in self._order if matches(schema, request)), last)
+        schema = next((schema for schema in self._order if flow_schema_matches(schema, request)), last)
         method = schema.spec.distinguisher_method
         by = "" if method is None else request.user if method.type == "ByUser" else request.namespace
         level = priority_level_name(schema)
         return Flow(schema, self._by_name[level], by, self._metrics.for_schema(level, schema.metadata.name))
 
-    def _configure(self, levels: Sequence[PriorityLevelConfiguration], schemas: Sequence[FlowSchema]) -> None:
+    def _apply_levels_and_schemas(
+        self, levels: Sequence[PriorityLevelConfiguration], schemas: Sequence[FlowSchema]
+    ) -> None:
         names = {level.metadata.name for level in levels}
-        changed = tuple(update_dangling_conditions(schemas, names, from_seconds(self._clock.now())))
+        changed = tuple(update_dangling_conditions(schemas, names, time_from_unix_seconds(self._clock.now())))
         self._by_name = dict(self._seats.configure(add_mandatory_objects(levels, PriorityLevelConfiguration)))
         self._order = sort_by_precedence(add_mandatory_objects(schemas, FlowSchema), self._by_name)
         self._flows.clear()
@@ -139,7 +141,7 @@ class FlowController:
             except ApiError as error:
                 self._log.debug("condition not written", schema=schema.metadata.name, error=error.message)
 
-    async def acquire_seat(self, flow: Flow) -> Waiter | None:
+    async def acquire_seat(self, flow: Flow) -> QueuedRequest | None:
         """Waits for a seat, which must be released with ``release_seat``. Returns the queue entry if the
         request had to wait.
 
@@ -173,17 +175,17 @@ class FlowController:
 
     def _reset_work_counters(self) -> None:
         self._is_turn_scheduled = False
-        if self._seats.start_iteration():
+        if self._seats.start_event_loop_iteration():
             self._schedule_work_counter_reset()
 
-    def release_seat(self, flow: Flow, waiter: Waiter | None, seconds: float) -> None:
+    def release_seat(self, flow: Flow, waiter: QueuedRequest | None, seconds: float) -> None:
         """Releases the seat of a request that ran for ``seconds``."""
         if waiter is not None:
             waiter.record_duration(seconds)
         flow.metrics.seconds.recent.append(seconds)
-        self._seats.release(flow.level)
+        self._seats.release_seat(flow.level)
 
-    async def _wait_in_queue(self, flow: Flow) -> Waiter:
+    async def _wait_in_queue(self, flow: Flow) -> QueuedRequest:
         level = flow.level
         waiter = None if level.rejects else self._seats.enqueue(level, flow.key)
         if waiter is None:
@@ -204,7 +206,7 @@ class FlowController:
             if waiter.future.cancelled():
                 level.queue.remove(waiter)
             else:
-                self._seats.release(level)
+                self._seats.release_seat(level)
             raise
         finally:
             metrics.waiting.dec()

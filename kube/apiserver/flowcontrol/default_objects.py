@@ -54,7 +54,7 @@ URLs). A resource rule is (verbs, group, resources, cluster scope).
 """
 
 
-def default_objects() -> Iterator[v1.PriorityLevelConfiguration | v1.FlowSchema]:
+def iter_default_flowcontrol_objects() -> Iterator[v1.PriorityLevelConfiguration | v1.FlowSchema]:
     """Yields the default priority levels, then the default flow schemas."""
     exempt = v1.ExemptPriorityLevelConfiguration(nominal_concurrency_shares=0, lendable_percent=0)
     spec = v1.PriorityLevelConfigurationSpec(type="Exempt", exempt=exempt)
@@ -76,7 +76,9 @@ def default_objects() -> Iterator[v1.PriorityLevelConfiguration | v1.FlowSchema]
 @cache
 def _mandatory_objects(kind: type) -> tuple[Any, ...]:
     return tuple(
-        obj for obj in default_objects() if isinstance(obj, kind) and obj.metadata.name in _MANDATORY
+        obj
+        for obj in iter_default_flowcontrol_objects()
+        if isinstance(obj, kind) and obj.metadata.name in _MANDATORY
     )
 
 

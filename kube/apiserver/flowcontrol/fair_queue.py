@@ -14,23 +14,23 @@ _ASSUMED_SECONDS: Final = 0.003
 """The estimated duration of a request that has not finished yet."""
 
 
-class _Queue:
+class _RequestQueue:
     __slots__ = ("requests", "service")
 
     def __init__(self, service: float) -> None:
-        self.requests: deque[Waiter] = deque()
+        self.requests: deque[QueuedRequest] = deque()
         self.service = service
         """The total execution time of this queue's requests, in seconds. A new queue starts with the value of
         the queue that was served last.
         """
 
 
-class Waiter:
+class QueuedRequest:
     """A request in a queue. `future` is set when the request gets a seat."""
 
     __slots__ = ("future", "queue")
 
-    def __init__(self, queue: _Queue) -> None:
+    def __init__(self, queue: _RequestQueue) -> None:
         self.future: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self.queue = queue
 
@@ -44,18 +44,18 @@ class FairQueue:
         self.shape = (queues, hand, length)
         """(number of queues, hand size, queue length limit)."""
         self.waiting = 0
-        self._queues: dict[int, _Queue] = {}
+        self._queues: dict[int, _RequestQueue] = {}
         self._served = 0.0
 
-    def add(self, flow: str) -> Waiter | None:
+    def add(self, flow: str) -> QueuedRequest | None:
         """Adds a request to the flow's shortest queue. Returns None if that queue is full."""
         queues, hand, length = self.shape
         lengths = {number: self._queue_length(number) for number in shuffle_shard(flow, queues, hand)}
         number = min(lengths, key=lengths.__getitem__)
         if lengths[number] >= length:
             return None
-        queue = self._queues.setdefault(number, _Queue(self._served))
-        waiter = Waiter(queue)
+        queue = self._queues.setdefault(number, _RequestQueue(self._served))
+        waiter = QueuedRequest(queue)
         queue.requests.append(waiter)
         self.waiting += 1
         return waiter
@@ -64,7 +64,7 @@ class FairQueue:
         queue = self._queues.get(number)
         return 0 if queue is None else len(queue.requests)
 
-    def pop_next(self) -> Waiter:
+    def pop_next(self) -> QueuedRequest:
         """Removes and returns the request that gets the next seat. At least one request must be waiting."""
         queue = min(self._queues.values(), key=lambda queue: queue.service)
         waiter = queue.requests[0]
@@ -73,7 +73,7 @@ class FairQueue:
         self.remove(waiter)
         return waiter
 
-    def remove(self, waiter: Waiter) -> None:
+    def remove(self, waiter: QueuedRequest) -> None:
         """Removes a request if it is still queued."""
         if waiter not in waiter.queue.requests:
             return

@@ -21,7 +21,7 @@ class RequestDigest(Struct, frozen=True, order=False):
     path: str = ""
 
 
-def matches(schema: FlowSchema, request: RequestDigest) -> bool:
+def flow_schema_matches(schema: FlowSchema, request: RequestDigest) -> bool:
     for rule in schema.spec.rules:
         if any(_matches_subject(subject, request) for subject in rule.subjects):
             if request.path:

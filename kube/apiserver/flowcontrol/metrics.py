@@ -30,7 +30,7 @@ _LIMITS: Final[Mapping[str, tuple[str, Callable[[PriorityLevel], float]]]] = {
 }
 
 
-class SchemaMetrics(Struct, frozen=True):
+class FlowSchemaMetrics(Struct, frozen=True):
     """The metrics of the requests of one flow schema."""
 
     dispatched: Counter
@@ -43,7 +43,7 @@ class SchemaMetrics(Struct, frozen=True):
     """The queue length after each request is enqueued."""
 
 
-class FlowMetrics:
+class FlowControlMetrics:
     """The priority and fairness metrics. ``levels`` returns the current priority levels by name."""
 
     def __init__(self, metrics: Metrics, levels: Callable[[], Mapping[str, PriorityLevel]]) -> None:
@@ -83,28 +83,30 @@ class FlowMetrics:
             labels=_LABELS,
         )
         for name, help_ in _EXECUTING.items():
-            metrics.register_callback(f"{prefix}_{name}", help_, self._count_executing, labels=_LABELS)
+            metrics.register_callback(
+                f"{prefix}_{name}", help_, self._count_executing_requests, labels=_LABELS
+            )
         for name, (help_, limit) in _LIMITS.items():
             metrics.register_callback(
                 f"{prefix}_{name}", help_, self._make_limit_reader(limit), labels=_LABELS[:1]
             )
 
-    def for_schema(self, level: str, schema: str) -> SchemaMetrics:
-        return SchemaMetrics(
-            self._dispatched.child(level, schema),
-            self._seconds.child(level, schema, "regular"),
-            self._waits.child(level, schema, "true"),
-            self._waiting.child(level, schema),
-            self._lengths.child(level, schema),
+    def for_schema(self, level: str, schema: str) -> FlowSchemaMetrics:
+        return FlowSchemaMetrics(
+            self._dispatched.get_or_create_series(level, schema),
+            self._seconds.get_or_create_series(level, schema, "regular"),
+            self._waits.get_or_create_series(level, schema, "true"),
+            self._waiting.get_or_create_series(level, schema),
+            self._lengths.get_or_create_series(level, schema),
         )
 
     def record_rejection(self, level: str, schema: str, reason: str) -> None:
-        self._rejected.child(level, schema, reason).inc()
+        self._rejected.get_or_create_series(level, schema, reason).inc()
 
-    def _count_executing(self) -> Reading:
+    def _count_executing_requests(self) -> Reading:
         """Returns the number of requests currently executing, per level and schema."""
         return [
-            (labels, begun.value - self._seconds.child(*labels, "regular").count)
+            (labels, begun.value - self._seconds.get_or_create_series(*labels, "regular").count)
             for labels, begun in self._dispatched.children()
         ]
 

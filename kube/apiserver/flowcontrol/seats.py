@@ -7,10 +7,10 @@ from typing import Final
 from msgspec import Struct
 
 from kube.api.types.flowcontrol_v1 import PriorityLevelConfiguration
-from kube.apiserver.flowcontrol.fair_queue import FairQueue, Waiter
+from kube.apiserver.flowcontrol.fair_queue import FairQueue, QueuedRequest
 from kube.apiserver.tuning import DEFAULT_TUNING
 
-SERVER_SEATS: Final = DEFAULT_TUNING.seats
+SERVER_SEATS: Final = DEFAULT_TUNING.total_inflight_limit
 
 
 class SeatLimits(Struct, frozen=True):
@@ -71,7 +71,7 @@ class SeatAllocator:
 
     def __init__(self, steps_per_turn: float = math.inf, seats: int = SERVER_SEATS) -> None:
         """``steps_per_turn`` limits a priority level's work per event loop iteration. Once it is reached, the
-        level's requests wait for ``start_iteration`` even if seats are free.
+        level's requests wait for ``start_event_loop_iteration`` even if seats are free.
         """
         self._steps_per_turn = steps_per_turn
         self._seats = seats
@@ -109,15 +109,15 @@ class SeatAllocator:
         """Takes a seat if one is free and no request of this level is queued. Returns whether it succeeded."""
         if level.queue.waiting or not self._has_capacity(level):
             return False
-        self._occupy_seat(level)
+        self._occupy_concurrency_seat(level)
         return True
 
-    def enqueue(self, level: PriorityLevel, flow: str) -> Waiter | None:
+    def enqueue(self, level: PriorityLevel, flow: str) -> QueuedRequest | None:
         """Queues a request at this level. Returns None if the queue is full."""
         self._is_crowded = True
         return level.queue.add(flow)
 
-    def release(self, level: PriorityLevel) -> None:
+    def release_seat(self, level: PriorityLevel) -> None:
         """Releases a seat, which may immediately be given to a queued request."""
         level.in_use -= 1
         if level.in_use >= level.limits.lower:
@@ -125,7 +125,7 @@ class SeatAllocator:
         if self._is_crowded:
             self._grant_seats_to_waiters()
 
-    def start_iteration(self) -> bool:
+    def start_event_loop_iteration(self) -> bool:
         """Resets the work counters for a new event loop iteration. Returns whether any level's counter is
         already above zero again afterwards.
         """
@@ -142,7 +142,7 @@ class SeatAllocator:
             return True
         return level.in_use < level.limits.upper and self._committed < self._size
 
-    def _occupy_seat(self, level: PriorityLevel) -> None:
+    def _occupy_concurrency_seat(self, level: PriorityLevel) -> None:
         if level.in_use >= level.limits.lower:
             self._committed += 1
         level.in_use += 1
@@ -151,8 +151,8 @@ class SeatAllocator:
     def _grant_seats_to_waiters(self) -> None:
         for level in self._levels.values():
             while level.queue.waiting and self._has_capacity(level):
-                waiter: Waiter = level.queue.pop_next()
+                waiter: QueuedRequest = level.queue.pop_next()
                 if not waiter.future.cancelled():  # the request may have just timed out
-                    self._occupy_seat(level)
+                    self._occupy_concurrency_seat(level)
                     waiter.future.set_result(None)
         self._is_crowded = any(level.queue.waiting for level in self._levels.values())

@@ -33,7 +33,7 @@ def split_into_chunks(body: bytes) -> Iterator[bytes]:
         yield body[start : start + _PIECE]
 
 
-def gzip_member(data: bytes) -> bytes:
+def compress_as_gzip_member(data: bytes) -> bytes:
     """Compresses one write to a stream as a complete gzip member, so that an idle stream does not have to
     keep a compressor in memory.
 

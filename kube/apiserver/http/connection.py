@@ -34,12 +34,12 @@ from kube.apiserver.http.messages import (
     HttpStream,
     HttpUpgrade,
     Piece,
-    Stream,
+    ResponseStreamSource,
     StreamWriter,
     text_response,
 )
 from kube.base.clock import Clock
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 from kube.base.tasks import TaskOwner
 
 IDLE_SECONDS: Final = 90.0
@@ -57,7 +57,7 @@ _LINGER_SECONDS: Final = 0.5
 """How long to keep reading after the last response. Closing a socket with unread data would discard that response."""
 
 
-class ServerState:
+class SharedHttpServerState:
     """The state that the connections of one server share."""
 
     def __init__(self, handler: Handler, clock: Clock, tasks: TaskOwner) -> None:
@@ -71,7 +71,7 @@ class ServerState:
 class Connection(asyncio.Protocol):
     """The asyncio protocol for one HTTP connection. It also acts as the StreamWriter for streaming responses."""
 
-    def __init__(self, shared: ServerState, loop: asyncio.AbstractEventLoop) -> None:
+    def __init__(self, shared: SharedHttpServerState, loop: asyncio.AbstractEventLoop) -> None:
         self.shared = shared
         self.tasks = shared.tasks
         self._loop = loop
@@ -110,7 +110,7 @@ class Connection(asyncio.Protocol):
         self._last_activity = 0.0
         self._idle: asyncio.TimerHandle | None = None
         self.worker: asyncio.Task[None]
-        self._stream: Stream | None = None
+        self._stream: ResponseStreamSource | None = None
         self._stream_ended: Callable[[], None] | None = None
         self._upgraded_protocol: asyncio.Protocol | None = None
         self.congested = False
@@ -261,7 +261,7 @@ class Connection(asyncio.Protocol):
             self._transport.pause_reading()
         self._arriving = request
         self._requests.append(request)
-        self._wake_worker()
+        self._wake_request_worker()
 
     def on_body(self, piece: bytes) -> None:
         if self._arriving is not None:
@@ -269,14 +269,14 @@ class Connection(asyncio.Protocol):
 
     def on_message_complete(self) -> None:
         if self._arriving is not None:
-            self._arriving.finish_body()
+            self._arriving.mark_body_complete()
             if self._parser is not None and not self._parser.should_keep_alive():
                 self._parser = None
             self._arriving = None
 
     # -- request queue
 
-    def _wake_worker(self) -> None:
+    def _wake_request_worker(self) -> None:
         if self._waiter is not None and not self._waiter.done():
             self._waiter.set_result(None)
 
@@ -297,9 +297,9 @@ class Connection(asyncio.Protocol):
     def _stop_reading(self) -> None:
         self._parser = None
         if self._arriving is not None:
-            self._arriving.finish_body(broken=True)
+            self._arriving.mark_body_complete(broken=True)
             self._arriving = None
-        self._wake_worker()
+        self._wake_request_worker()
 
     def _reject_malformed_request(self, status: HTTPStatus) -> None:
         """Sends an error for a malformed request. If an earlier response is still pending, the connection
@@ -359,9 +359,9 @@ class Connection(asyncio.Protocol):
             return
         if isinstance(answer, HttpStream):
             if not old and not self.shared.stopping and self._transport is not None:
-                await self._send_stream(request, answer)
+                await self._send_streaming_response(request, answer)
                 return
-            answer.stream.on_lost()
+            answer.stream.on_connection_lost()
             answer = (
                 text_response(505, "streams need HTTP/1.1\n")
                 if old
@@ -466,7 +466,7 @@ class Connection(asyncio.Protocol):
         finally:
             self._finish_stream()
 
-    async def _send_stream(self, request: HttpRequest, answer: HttpStream) -> None:
+    async def _send_streaming_response(self, request: HttpRequest, answer: HttpStream) -> None:
         """Keeps the response open until its source or the server closes the stream."""
         if answer.websocket:
             from kube.apiserver.http.websocket import stream_over_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
@@ -482,7 +482,9 @@ class Connection(asyncio.Protocol):
             self.end_stream()
         self.write(LAST_CHUNK)
 
-    def open_stream(self, stream: Stream, writer: StreamWriter, ended: Callable[[], None]) -> None:
+    def open_stream(
+        self, stream: ResponseStreamSource, writer: StreamWriter, ended: Callable[[], None]
+    ) -> None:
         """Starts a stream. `ended` is called when the source finishes it or the server closes it."""
         self._stream, self._stream_ended = stream, ended
         stream.on_opened(writer, self._finish_stream)
@@ -497,7 +499,7 @@ class Connection(asyncio.Protocol):
         """Closes the current stream, if any, and notifies its source."""
         stream, self._stream = self._stream, None
         if stream is not None:
-            stream.on_lost()
+            stream.on_connection_lost()
         self._finish_stream()
 
     # -- StreamWriter
@@ -552,7 +554,7 @@ class _CancelOnDisconnectStream:
 
     def on_resumed(self) -> None: ...
 
-    def on_lost(self) -> None:
+    def on_connection_lost(self) -> None:
         self._task.cancel()
 
 
@@ -561,7 +563,7 @@ def _status_text(status: HTTPStatus) -> str:
 
 
 async def _resolve_chunk(piece: Piece) -> bytes:
-    return piece if isinstance(piece, bytes) else await offload(piece)
+    return piece if isinstance(piece, bytes) else await run_in_thread_if_slow(piece)
 
 
 async def _peek_body(pieces: Iterator[Piece]) -> tuple[bytes, Iterator[Piece] | None]:

@@ -14,7 +14,7 @@ SWEEP_SECONDS: Final = 1.0
 """The interval between deadline checks. A request can overrun its deadline by this much."""
 
 
-class Deadline:
+class RequestDeadline:
     """``with deadline:`` raises TimeoutError if the block takes longer than ``seconds``. It is not reentrant
     within a task.
     """
@@ -29,7 +29,7 @@ class Deadline:
         loop = asyncio.get_running_loop()
         self._ends[asyncio.current_task(loop)] = loop.time() + self._seconds
         if self._timer is None:
-            self._timer = loop.call_later(SWEEP_SECONDS, self._cancel_expired, loop)
+            self._timer = loop.call_later(SWEEP_SECONDS, self._cancel_expired_tasks, loop)
 
     @contextmanager
     def suspended(self) -> Iterator[None]:
@@ -41,14 +41,14 @@ class Deadline:
             if had_deadline:
                 self.__enter__()
 
-    def _cancel_expired(self, loop: asyncio.AbstractEventLoop) -> None:
+    def _cancel_expired_tasks(self, loop: asyncio.AbstractEventLoop) -> None:
         for task, end in tuple(self._ends.items()):
             if end > loop.time():
                 break
             del self._ends[task]
             if task is not None:
                 task.cancel()
-        self._timer = loop.call_later(SWEEP_SECONDS, self._cancel_expired, loop) if self._ends else None
+        self._timer = loop.call_later(SWEEP_SECONDS, self._cancel_expired_tasks, loop) if self._ends else None
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None

@@ -20,7 +20,7 @@ from kube.apiserver.http.upgrade import background_receive_loop, upgrade_to_raw_
 from kube.base.streams import write_and_drain
 
 if TYPE_CHECKING:
-    from kube.base.wire.channels import Pipe
+    from kube.base.wire.channels import SpdyTransport
 
 _READ: Final = 64 * 1024
 _MAX_HEAD: Final = 1024 * 1024
@@ -39,10 +39,10 @@ _BODILESS: Final = (204, 304)
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Open = Callable[[], Awaitable[Streams]]
-"""Connects to the backend server. Exceptions propagate to the caller of `forward`."""
+"""Connects to the backend server. Exceptions propagate to the caller of `proxy_request_to_backend`."""
 
 
-async def forward(
+async def proxy_request_to_backend(
     request: HttpRequest, open_: Open, path: str, headers: Iterable[tuple[str, str]] = ()
 ) -> Answer:
     """Proxies a request and returns the backend's response. `path` may include a query, and `headers`
@@ -189,7 +189,7 @@ async def _tunnel(
     fields = "".join(f"{name}: {value}\r\n" for name, value in (*received.headers, *answer.headers))
     head = f"HTTP/1.1 101 Switching Protocols\r\n{fields}\r\n".encode("utf-8", "surrogateescape")
 
-    async def serve(client: "Pipe") -> None:
+    async def relay_both_directions(client: "SpdyTransport") -> None:
         async def receive() -> None:
             while data := await client.read():
                 await write_and_drain(writer, data)
@@ -201,6 +201,6 @@ async def _tunnel(
                 await client.write(data)
 
     try:
-        await upgrade_to_raw_stream(connection, head, serve)
+        await upgrade_to_raw_stream(connection, head, relay_both_directions)
     finally:
         writer.close()

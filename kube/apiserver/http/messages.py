@@ -13,8 +13,8 @@ from multidict import CIMultiDict
 
 from kube.apimachinery.errors import bad_request, request_entity_too_large
 from kube.apimachinery.json.body_limits import MAX_BYTES
-from kube.base.cost import spend
-from kube.base.offload import offload
+from kube.base.cost import charge_loop_work_budget
+from kube.base.offload import run_in_thread_if_slow
 from kube.base.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
 
@@ -35,7 +35,9 @@ Query = Mapping[str, Sequence[str]]
 NO_QUERY: Final[Query] = {}
 
 Piece = bytes | Callable[[], bytes]
-"""A chunk of a long body, or a function that produces it. The function may be called twice (see `offload`)."""
+"""A chunk of a long body, or a function that produces it. The function may be called twice (see
+`run_in_thread_if_slow`).
+"""
 
 JSON: Final = "application/json"
 TEXT: Final = "text/plain; charset=utf-8"
@@ -43,7 +45,7 @@ TEXT: Final = "text/plain; charset=utf-8"
 
 def split_target(raw: str) -> tuple[str, Query]:
     """Splits a request target into its decoded path and query parameters."""
-    spend(5 * len(raw))
+    charge_loop_work_budget(5 * len(raw))
     path, mark, query = raw.partition("?")
     if "%" in path:
         path = unquote(path)
@@ -139,7 +141,7 @@ class HttpRequest:
     async def decode_long_target(self) -> None:
         """Decodes a long request target off the event loop, setting `path` and `query`."""
         if len(self.target) > _SHORT_TARGET:
-            self.path, self.query = await offload(partial(split_target, self.target))
+            self.path, self.query = await run_in_thread_if_slow(partial(split_target, self.target))
 
     def header(self, name: str) -> str:
         return self.headers.get(name, "")
@@ -151,7 +153,7 @@ class HttpRequest:
         else:
             self._wake_body_reader()
 
-    def finish_body(self, *, broken: bool = False) -> None:
+    def mark_body_complete(self, *, broken: bool = False) -> None:
         self.complete = True
         self.broken = broken
         self._wake_body_reader()
@@ -218,17 +220,21 @@ class StreamWriter(Protocol):
 
     @property
     def congested(self) -> bool:
-        """Whether earlier frames are still waiting to be sent. `Stream.on_resumed` is called once they have drained."""
+        """Whether earlier frames are still waiting to be sent. `ResponseStreamSource.on_resumed` is called
+        once they have drained.
+        """
         ...
 
     def abort(self) -> None:
-        """Close the connection immediately and discard unsent frames. `Stream.on_lost` is not called."""
+        """Close the connection immediately and discard unsent frames.
+        `ResponseStreamSource.on_connection_lost` is not called.
+        """
         ...
 
 
-class Stream(Protocol):
+class ResponseStreamSource(Protocol):
     """The source of a streamed response. It may start writing when `on_opened` is called, and stops when
-    `on_lost` is called or when it calls `finish`.
+    `on_connection_lost` is called or when it calls `finish`.
     """
 
     def on_opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:
@@ -239,7 +245,7 @@ class Stream(Protocol):
         """Called when the writer is no longer congested."""
         ...
 
-    def on_lost(self) -> None:
+    def on_connection_lost(self) -> None:
         """Called when the client disconnects or the server stops. No further calls follow."""
         ...
 
@@ -252,7 +258,7 @@ class HttpStream:
 
     def __init__(
         self,
-        stream: Stream,
+        stream: ResponseStreamSource,
         content_type: str = JSON,
         *,
         websocket: bool = False,
@@ -271,7 +277,9 @@ class UpgradableConnection(Protocol):
 
     def cancel_on_disconnect(self) -> AbstractContextManager[None]: ...
     async def switch_protocol(self, successor: asyncio.Protocol, data: bytes = b"") -> None: ...
-    def open_stream(self, stream: Stream, writer: StreamWriter, ended: Callable[[], None]) -> None: ...
+    def open_stream(
+        self, stream: ResponseStreamSource, writer: StreamWriter, ended: Callable[[], None]
+    ) -> None: ...
     def end_stream(self) -> None: ...
     def close(self) -> None: ...
     def abort(self) -> None: ...

@@ -33,7 +33,7 @@ def create_server_context(pair: "KeyPair | None", client_authority: bytes) -> ss
         context.verify_mode = ssl.CERT_OPTIONAL
         context.load_verify_locations(cadata=pem.normalize_certificates(client_authority).decode())
     if pair is not None:
-        pem.load_chain(context, pair.certificate, pair.key)
+        pem.load_cert_chain_from_pem(context, pair.certificate, pair.key)
     return context
 
 
@@ -53,7 +53,7 @@ async def reload_renewed_certificate(
         await clock.sleep(CHECK_SECONDS)
         if (pair := current()) is not loaded:
             try:
-                pem.load_chain(context, pair.certificate, pair.key)
+                pem.load_cert_chain_from_pem(context, pair.certificate, pair.key)
                 loaded = pair
             except OSError as error:  # loading writes a temporary file, which can fail
                 get_logger(__name__).warning("server certificate not renewed", error=str(error))

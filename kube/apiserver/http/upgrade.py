@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kube.apimachinery.errors import bad_request
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
 from kube.base.streams import write_and_drain
-from kube.base.wire.channels import Pipe, TcpPipe
+from kube.base.wire.channels import SpdyTransport, TcpPipe
 
 if TYPE_CHECKING:
     from aiohttp import web
@@ -67,7 +67,7 @@ async def upgrade_and_serve(
     answer: HttpUpgrade,
     protocol: str,
     *,
-    over_spdy: Callable[[Pipe], Awaitable[None]],
+    over_spdy: Callable[[SpdyTransport], Awaitable[None]],
     over_websocket: Callable[["web.WebSocketResponse"], Awaitable[None]],
 ) -> None:
     """Upgrades to WebSocket or SPDY, whichever the client requested, and serves the client over it."""
@@ -87,7 +87,7 @@ async def upgrade_and_serve(
 
 
 async def upgrade_to_raw_stream(
-    connection: UpgradableConnection, head: bytes, serve: Callable[[Pipe], Awaitable[None]]
+    connection: UpgradableConnection, head: bytes, serve: Callable[[SpdyTransport], Awaitable[None]]
 ) -> None:
     """Writes the response headers, then runs ``serve`` on the raw connection. Returns when the connection is closed."""
 

@@ -77,7 +77,7 @@ async def stream_over_websocket(
     messages = _WebSocketWriter(connection)
 
     async def serve(socket: web.WebSocketResponse) -> None:
-        sender = connection.tasks.start(messages.send(socket, answer), name="websocket")
+        sender = connection.tasks.start(messages.send_queued_frames(socket, answer), name="websocket")
         connection.open_stream(answer.stream, messages, messages.finish)
         try:
             async for _ in socket:
@@ -93,7 +93,7 @@ async def stream_over_websocket(
         serve,
         protocol=offered if _PROTOCOL.fullmatch(offered) else "",
         heartbeat=_HEARTBEAT_SECONDS,
-        refused=answer.stream.on_lost,
+        refused=answer.stream.on_connection_lost,
     )
 
 
@@ -116,7 +116,7 @@ class _WebSocketWriter:
     def finish(self) -> None:
         self._queue.put_nowait(None)
 
-    async def send(self, socket: web.WebSocketResponse, answer: HttpStream) -> None:
+    async def send_queued_frames(self, socket: web.WebSocketResponse, answer: HttpStream) -> None:
         with suppress(ConnectionError):
             while (frame := await self._queue.get()) is not None:
                 await socket.send_str(frame.decode())

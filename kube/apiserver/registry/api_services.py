@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from kube.api.types.apiregistration_v1 import APIService, APIServiceCondition, APIServiceStatus
 from kube.apimachinery.meta.accessor import find_condition
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import Strategy
 
@@ -22,7 +22,11 @@ def with_available_condition(service: APIService, outcome: Outcome, now: float) 
     before = find_condition(service.status.conditions, "Available")
     if before is not None and (before.status, before.reason, before.message) == outcome:
         return service
-    since = from_seconds(now) if before is None or before.status != status else before.last_transition_time
+    since = (
+        time_from_unix_seconds(now)
+        if before is None or before.status != status
+        else before.last_transition_time
+    )
     condition = APIServiceCondition(
         type="Available", status=status, reason=reason, message=message, last_transition_time=since
     )

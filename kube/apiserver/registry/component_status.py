@@ -10,13 +10,13 @@ from kube.apimachinery.errors import not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
-from kube.apiserver.storage.interface import Entry, ListOptions, ListResult
+from kube.apiserver.storage.interface import ListOptions, ListResult, StoredObjectVersion
 
 Checks = Mapping[str, Callable[[], str | Awaitable[str]]]
 """Maps each component name to a health check that returns an error message, or "" if healthy."""
 
 
-class ComponentStatuses:
+class ComponentStatusHandler:
     def __init__(self, checks: Checks) -> None:
         self._checks = checks
 
@@ -28,7 +28,7 @@ class ComponentStatuses:
     async def list(self, ctx: Context, options: ListOptions) -> ListResult:  # noqa: ARG002  # required by the REST interface
         name, matches = options.selection.name, options.selection.matches
         found = [await self._check_component(each) for each in sorted(self._checks) if name in ("", each)]
-        entries = [Entry(b"", 0, each) for each in found if matches is None or matches(each)]
+        entries = [StoredObjectVersion(b"", 0, each) for each in found if matches is None or matches(each)]
         return ListResult(entries=entries, resource_version="")
 
     async def _check_component(self, name: str) -> ComponentStatus:

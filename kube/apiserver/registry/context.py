@@ -4,12 +4,12 @@ from collections.abc import Awaitable, Callable, Iterable
 
 from msgspec import Struct, field
 
-from kube.api.releases.features import LATEST, Features
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.authorization.interface import DecisionTimer
+from kube.apiserver.authorization.interface import AuthorizationTimer
 from kube.base.chance import SeededRandom
-from kube.client.interface import NO_OPTIONS, Options
+from kube.client.interface import NO_OPTIONS, RequestOptions
 
 Undo = list[Callable[[], Awaitable[None]]]
 """Rollback callbacks that release what a write attempt reserved, such as quota or a cluster IP. They must not raise."""
@@ -20,7 +20,7 @@ class RequestTelemetry(Struct):
 
     annotations: dict[str, tuple[str, str]] | None = None
     """Maps each audit annotation to its value and minimum audit level. None if the request is not audited."""
-    decisions: DecisionTimer | None = None
+    decisions: AuthorizationTimer | None = None
     waited: float = 0.0
     """The seconds spent waiting for webhooks and in priority and fairness queues."""
     agent: str = ""
@@ -56,13 +56,13 @@ class Context(Struct, frozen=True):
     name: str = ""
     """The object name from the URL. Empty for a create, where the name is in the object's metadata."""
     subresource: str = ""
-    options: Options = NO_OPTIONS
+    options: RequestOptions = NO_OPTIONS
     dry_run: bool = False
     field_manager: str = ""
     """The owner of the fields that the request sets."""
     warnings: list[str] = field(default_factory=list)
     observation: RequestTelemetry | None = None
-    features: Features = LATEST
+    features: EnabledFeatureGates = LATEST
 
     @property
     def is_audited(self) -> bool:

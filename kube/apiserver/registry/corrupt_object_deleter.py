@@ -9,7 +9,7 @@ from typing import Final
 from kube.apimachinery import errors
 from kube.apimachinery.field import Path
 from kube.apimachinery.meta.v1 import Status, StatusDetails
-from kube.apiserver.registry.deleter import Deleter
+from kube.apiserver.registry.deleter import ObjectDeleter
 from kube.apiserver.registry.deletion import check_delete_options
 from kube.apiserver.registry.rest import StatusResult
 from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError, PreconditionError
@@ -19,12 +19,12 @@ UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
 """The verb that the user must be authorized for, in addition to `delete`, to use this option."""
 
 
-class CorruptObjectDeleter(Deleter):
+class CorruptObjectDeleter(ObjectDeleter):
     """Deletes an undecodable stored value, unless it has changed in the meantime. ``object`` is always None."""
 
     _revision = 0
 
-    async def plan_step(self) -> bool:
+    async def plan_next_deletion_action(self) -> bool:
         """Raises ApiError 409 if the object is readable, 422 for conflicting options, or 404 if it does not exist."""
         if self.outcome is not None:
             return False
@@ -40,7 +40,7 @@ class CorruptObjectDeleter(Deleter):
         why = "unsafe deletion is not allowed because the object is decodable from storage"
         raise errors.conflict(resource, name, PreconditionError(self._key, why))
 
-    async def execute_step(self) -> None:
+    async def attempt_delete(self) -> None:
         if self._ctx.dry_run or await self._storage.delete_corrupt(self._key, self._revision):
             details = StatusDetails(name=self._ctx.name, kind=self._ctx.resource.kind)
             self.outcome = StatusResult(Status(status="Success", details=details)), True

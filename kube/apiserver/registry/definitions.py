@@ -13,7 +13,7 @@ from kube.api.apiextensions.conditions import CLEANUP_FINALIZER, DELETION_PENDIN
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.meta.struct import ApiStruct
 from kube.apimachinery.serializer import encode
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import Strategy
 
@@ -63,7 +63,7 @@ class CrdStrategy(Strategy):
             else obj
         )
 
-    def blocks_removal(self, obj: CustomResourceDefinition) -> bool:
+    def has_non_finalizer_removal_block(self, obj: CustomResourceDefinition) -> bool:
         """The first DELETE only marks a CRD for deletion."""
         return obj.metadata.deletion_timestamp is None
 
@@ -74,6 +74,6 @@ class CrdStrategy(Strategy):
         finalizers = tuple(dict.fromkeys((*meta.finalizers, CLEANUP_FINALIZER)))
         return replace(
             obj,
-            metadata=replace(meta, deletion_timestamp=from_seconds(now), finalizers=finalizers),
+            metadata=replace(meta, deletion_timestamp=time_from_unix_seconds(now), finalizers=finalizers),
             status=with_condition(obj.status, DELETION_PENDING, now),
         )

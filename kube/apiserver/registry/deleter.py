@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions, Status, StatusDetails
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.deletion import DeletionStep, plan_deletion_step
+from kube.apiserver.registry.deletion import NextDeletionAction, plan_deletion_step
 from kube.apiserver.registry.errors import storage_error_to_api_error
 from kube.apiserver.registry.rest import Deleted, ObjectResult, StatusResult
 from kube.apiserver.registry.strategy import Strategy
@@ -14,9 +14,9 @@ from kube.apiserver.storage.errors import KeyNotFoundError, PreconditionError, S
 from kube.apiserver.storage.interface import Storage, update_with_retry
 
 
-class Deleter:
-    """Deletes one object. The caller alternates between ``plan_step`` and ``execute_step``, running admission
-    in between.
+class ObjectDeleter:
+    """Deletes one object. The caller alternates between ``plan_next_deletion_action`` and ``attempt_delete``,
+    running admission in between.
 
     Each step is valid only for the resourceVersion that it was planned for. If the object changes in the
     meantime, the step is planned again.
@@ -30,13 +30,13 @@ class Deleter:
         self._key = key
         self._ctx = ctx
         self._options = options
-        self._step: DeletionStep | None = None
+        self._step: NextDeletionAction | None = None
         self._marked: Any = None
         self.object: Any = None
         """The stored object that the planned step applies to."""
         self.outcome: Deleted | None = None
 
-    async def plan_step(self) -> bool:
+    async def plan_next_deletion_action(self) -> bool:
         """Plans the next step and returns True, or sets ``outcome`` and returns False if no step remains.
         Raises ApiError (404, 409, 422).
         """
@@ -47,14 +47,14 @@ class Deleter:
         except StorageError as error:
             if self._marked is None or not isinstance(error, KeyNotFoundError):
                 raise storage_error_to_api_error(error, self._ctx.resource, self._ctx.name) from None
-            self.outcome = self._deleted_result(self._marked)  # another request has removed it
+            self.outcome = self._build_delete_response(self._marked)  # another request has removed it
             return False
         self._step = plan_deletion_step(self._strategy, self._ctx, self.object, self._options)
         if self._step.step == "wait":
             self.outcome = ObjectResult(self._step.object, unchanged=self._marked is None), False
         return self.outcome is None
 
-    async def execute_step(self) -> None:
+    async def attempt_delete(self) -> None:
         step, dry_run, meta = self._step, self._ctx.dry_run, self.object.metadata
         assert step is not None
         seen = Preconditions(uid=meta.uid, resource_version=meta.resource_version)
@@ -63,7 +63,7 @@ class Deleter:
                 removed = await self._storage.delete(self._key, preconditions=seen, dry_run=dry_run)
                 if not dry_run:
                     await self._strategy.after_delete(self._ctx, removed.object)
-                self.outcome = self._deleted_result(removed.object)
+                self.outcome = self._build_delete_response(removed.object)
                 return
             ttl = self._strategy.resource.ttl
             update = self._storage.begin_update(self._key, preconditions=seen, ttl=ttl, dry_run=dry_run)
@@ -77,7 +77,7 @@ class Deleter:
             asked = replace(asked, resource_version=marked.object.metadata.resource_version)
             self._options = replace(self._options, preconditions=asked)
 
-    def _deleted_result(self, obj: Any) -> Deleted:
+    def _build_delete_response(self, obj: Any) -> Deleted:
         if self._strategy.resource.returns_deleted:
             return ObjectResult(obj), True
         meta: ObjectMeta = obj.metadata

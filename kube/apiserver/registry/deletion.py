@@ -14,7 +14,7 @@ from kube.apimachinery import field
 from kube.apimachinery.errors import conflict, invalid
 from kube.apimachinery.field import FieldError, Path
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
-from kube.apimachinery.time import from_seconds, to_seconds
+from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.apimachinery.version import GroupResource
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import Strategy
@@ -27,7 +27,7 @@ FINALIZER_ORPHAN: Final = "orphan"
 FINALIZER_FOREGROUND: Final = "foregroundDeletion"
 
 
-class DeletionStep(msgspec.Struct, frozen=True):
+class NextDeletionAction(msgspec.Struct, frozen=True):
     """The next step of a deletion, and the delete options with the effective grace period. The steps are:
 
     - ``remove``: remove the object from storage.
@@ -88,7 +88,9 @@ def _check_preconditions(strategy: Strategy, meta: ObjectMeta, options: DeleteOp
         )
 
 
-def plan_deletion_step(strategy: Strategy, ctx: Context, obj: Any, options: DeleteOptions) -> DeletionStep:
+def plan_deletion_step(
+    strategy: Strategy, ctx: Context, obj: Any, options: DeleteOptions
+) -> NextDeletionAction:
     """Plans the next step in deleting an object. Raises ApiError (409, 422)."""
     meta: ObjectMeta = obj.metadata
     check_delete_options(options)
@@ -107,20 +109,20 @@ def plan_deletion_step(strategy: Strategy, ctx: Context, obj: Any, options: Dele
         held = max(held, 1)
         wanted = options.grace_period_seconds
         if wanted is None or wanted >= held:
-            return DeletionStep("wait", obj, options)
+            return NextDeletionAction("wait", obj, options)
         marked = _with_grace_period(obj, to_seconds(meta.deletion_timestamp) - held + wanted, wanted)
-    elif strategy.blocks_removal(obj):
-        return DeletionStep("wait", obj, options)
-    finalizers = deletion_finalizers(strategy, meta, options)
-    keeps = bool(finalizers) or strategy.blocks_removal(obj)
+    elif strategy.has_non_finalizer_removal_block(obj):
+        return NextDeletionAction("wait", obj, options)
+    finalizers = compute_deletion_finalizers(strategy, meta, options)
+    keeps = bool(finalizers) or strategy.has_non_finalizer_removal_block(obj)
     if marked is obj and not keeps:
-        return DeletionStep("remove", obj, options)
+        return NextDeletionAction("remove", obj, options)
     is_graceful = marked is not obj
     if finalizers is not meta.finalizers:
         marked = replace(marked, metadata=replace(marked.metadata, finalizers=finalizers))
     if not is_graceful:
-        return DeletionStep("mark", strategy.mark_as_deleting(marked, ctx.now), options, keeps=True)
-    return DeletionStep("mark", marked, options, keeps=keeps or bool(options.grace_period_seconds))
+        return NextDeletionAction("mark", strategy.mark_as_deleting(marked, ctx.now), options, keeps=True)
+    return NextDeletionAction("mark", marked, options, keeps=keeps or bool(options.grace_period_seconds))
 
 
 def _with_grace_period(obj: Any, ends: float, grace: int) -> Any:
@@ -128,7 +130,7 @@ def _with_grace_period(obj: Any, ends: float, grace: int) -> Any:
     is_first = meta.deletion_timestamp is None
     marked = replace(
         meta,
-        deletion_timestamp=from_seconds(ends),
+        deletion_timestamp=time_from_unix_seconds(ends),
         deletion_grace_period_seconds=grace,
         generation=meta.generation + 1 if is_first and meta.generation > 0 else meta.generation,
     )
@@ -149,7 +151,9 @@ def _policy_finalizer(strategy: Strategy, meta: ObjectMeta, options: DeleteOptio
     return FINALIZER_ORPHAN if strategy.resource.garbage_collection == "OrphanDependents" else None
 
 
-def deletion_finalizers(strategy: Strategy, meta: ObjectMeta, options: DeleteOptions) -> tuple[str, ...]:
+def compute_deletion_finalizers(
+    strategy: Strategy, meta: ObjectMeta, options: DeleteOptions
+) -> tuple[str, ...]:
     """The object's finalizers after applying the propagation policy."""
     kept = [name for name in meta.finalizers if name not in (FINALIZER_ORPHAN, FINALIZER_FOREGROUND)]
     wanted = _policy_finalizer(strategy, meta, options)
@@ -158,7 +162,7 @@ def deletion_finalizers(strategy: Strategy, meta: ObjectMeta, options: DeleteOpt
     return meta.finalizers if sorted(kept) == sorted(meta.finalizers) else tuple(kept)
 
 
-def is_deleted_by_update(new: ObjectMeta, old: ObjectMeta) -> bool:
+def update_completes_deletion(new: ObjectMeta, old: ObjectMeta) -> bool:
     """Returns whether an update completes a pending deletion, because no finalizers and no grace period remain."""
     if new.finalizers or old.deletion_timestamp is None:
         return False

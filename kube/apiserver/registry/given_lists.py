@@ -13,7 +13,7 @@ from typing import Any, Final
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.apimachinery.json.text import JsonTree, parse
+from kube.apimachinery.json.text import JsonTree, parse_json
 from kube.apimachinery.managedfields.manager import RESET
 from kube.apiserver.registry.metadata import with_managed_fields
 
@@ -53,13 +53,13 @@ def mark_explicit_empty_lists(obj: Any, data: bytes) -> Any:
     """Returns ``obj``, decoded from ``data``, with its explicitly empty lists replaced by RESET or EXPLICIT_EMPTY."""
     if _EMPTY.search(data) is None:
         return obj
-    tree = parse(data)
-    if not obj.metadata.managed_fields and _get_at_path(tree, ("metadata", "managedFields")) == []:
+    tree = parse_json(data)
+    if not obj.metadata.managed_fields and _get_json_value_at_path(tree, ("metadata", "managedFields")) == []:
         obj = with_managed_fields(obj, RESET)
     for path in ALWAYS_PRESENT.get((obj.api_version, obj.kind), ()):
-        if _get_at_path(tree, path) == []:
+        if _get_json_value_at_path(tree, path) == []:
             obj = _replace_at_path(obj, path, EXPLICIT_EMPTY)
-    if (obj.api_version, obj.kind) == ("v1", "Pod") and _get_at_path(tree, _CLAIM_STATUSES) == []:
+    if (obj.api_version, obj.kind) == ("v1", "Pod") and _get_json_value_at_path(tree, _CLAIM_STATUSES) == []:
         obj = _replace_at_path(obj, _CLAIM_STATUSES, EXPLICIT_EMPTY)
     return obj
 
@@ -77,7 +77,7 @@ def pop_explicit_empty_lists(obj: Any, paths: tuple[ListPath, ...]) -> tuple[Any
     return obj, found
 
 
-def _get_at_path(tree: JsonTree, path: ListPath) -> JsonTree:
+def _get_json_value_at_path(tree: JsonTree, path: ListPath) -> JsonTree:
     for name in path:
         tree = tree.get(name) if isinstance(tree, dict) else None
     return tree

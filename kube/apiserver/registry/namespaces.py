@@ -14,9 +14,9 @@ from kube.api.defaults.core_v1 import NAMESPACE_NAME_LABEL
 from kube.api.types.core_v1 import Namespace, NamespaceStatus
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import DeleteOptions
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.deleter import Deleter
+from kube.apiserver.registry.deleter import ObjectDeleter
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 
@@ -42,17 +42,17 @@ class NamespaceStrategy(Strategy):
             return obj
         return replace(obj, metadata=replace(meta, labels={**meta.labels, NAMESPACE_NAME_LABEL: meta.name}))
 
-    def blocks_removal(self, obj: Namespace) -> bool:
+    def has_non_finalizer_removal_block(self, obj: Namespace) -> bool:
         """The first DELETE only marks a namespace. A later DELETE removes it once ``spec.finalizers`` is empty."""
         return obj.metadata.deletion_timestamp is None or bool(obj.spec.finalizers)
 
     def mark_as_deleting(self, obj: Namespace, now: float) -> Namespace:
         meta = obj.metadata
-        meta = replace(meta, deletion_timestamp=meta.deletion_timestamp or from_seconds(now))
+        meta = replace(meta, deletion_timestamp=meta.deletion_timestamp or time_from_unix_seconds(now))
         return replace(obj, metadata=meta, status=replace(obj.status, phase=TERMINATING))
 
 
-class FinalizeStrategy(StatusStrategy):
+class NamespaceFinalizeStrategy(StatusStrategy):
     """``namespaces/finalize``, which updates ``spec.finalizers``."""
 
     subresource: ClassVar[str] = "finalize"
@@ -61,10 +61,10 @@ class FinalizeStrategy(StatusStrategy):
         return replace(new, status=old.status)
 
 
-class ControllerFinalizedStore(Store):
+class AlwaysFinalizedDeletionStore(Store):
     """The store for namespaces and CRDs, whose deletion always waits for a controller."""
 
-    async def begin_delete(self, ctx: Context, options: DeleteOptions) -> Deleter:
+    async def create_deleter(self, ctx: Context, options: DeleteOptions) -> ObjectDeleter:
         """Checks the UID precondition first, because these kinds have their own error message for it."""
         wanted = options.preconditions
         if wanted is not None and wanted.uid is not None:
@@ -72,4 +72,4 @@ class ControllerFinalizedStore(Store):
             if wanted.uid != uid:
                 why = f"Precondition failed: UID in precondition: {wanted.uid}, UID in object meta: {uid}"
                 raise errors.conflict(ctx.resource.group_resource, ctx.name, why)
-        return await super().begin_delete(ctx, options)
+        return await super().create_deleter(ctx, options)

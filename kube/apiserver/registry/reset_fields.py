@@ -82,7 +82,7 @@ def reset_fields_filter(resource: Resource, subresource: str) -> Filter:
         if subresource == "status":
             excluded = frozenset((_SPEC,) if key[0] in _METADATA_BY_STATUS else (_SPEC, _METADATA))
         elif subresource or resource.subresource("status") is None:
-            return keep_all_fields
+            return identity_field_filter
         else:
             excluded = frozenset((_STATUS,))
     return partial(_exclude_fields, excluded)
@@ -104,7 +104,7 @@ def metadata_for_status_update(resource: Resource, new: ObjectMeta, old: ObjectM
     )
 
 
-def keep_all_fields(fields: FieldSet) -> FieldSet:
+def identity_field_filter(fields: FieldSet) -> FieldSet:
     """A filter that keeps all fields."""
     return fields
 

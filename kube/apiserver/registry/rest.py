@@ -10,7 +10,7 @@ method for each verb that it serves, and each may raise ApiError:
 
 Writes consist of several steps, which ``backend.writes`` calls. Most resources use a ``store.Store`` for
 them, scale subresources use a ``subresources.ScaleRest``, and kinds that are created but not stored use an
-:class:`Action`.
+:class:`CreateOnlyRestHandler`.
 """
 
 from abc import abstractmethod
@@ -22,7 +22,7 @@ from kube.api.resources import Resource, ResourceTable
 from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import Context
-from kube.apiserver.storage.interface import Entry, ListResult
+from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
 from kube.apiserver.storage.nil_lists import empty_lists_to_null
 
 METHODS: Final = {"update": "begin_update", "patch": "begin_update", "deletecollection": "delete_collection"}
@@ -37,7 +37,7 @@ class ObjectResult(msgspec.Struct, frozen=True):
     """
 
     object: Any
-    entry: Entry | None = None
+    entry: StoredObjectVersion | None = None
     created: bool = False
     accepted: bool = False
     unchanged: bool = False
@@ -72,7 +72,7 @@ finalizers.
 """
 
 
-class Action:
+class CreateOnlyRestHandler:
     """Serves a kind that is created but not stored: a binding, an eviction, a review, a token request."""
 
     async def validate_body(self, ctx: Context, body: Any) -> Any:  # noqa: ARG002  # used by overrides
@@ -116,11 +116,11 @@ class Registry:
         self._handlers[resources.resource.gvr] = resources
         self._changes += 1
 
-    def uninstall(self, row: Resource) -> None:
+    def uninstall_resource(self, row: Resource) -> None:
         del self._handlers[row.gvr]
         self._changes += 1
 
-    def find(self, resource: Resource) -> ResourceHandlers:
+    def find_handlers(self, resource: Resource) -> ResourceHandlers:
         """Returns the REST handlers for a resource. Raises LookupError if it is not served."""
         home = self.table.storage_resource_for(resource) or resource
         found = self._handlers.get(home.gvr)

@@ -12,13 +12,13 @@ from typing import Any, Final
 import msgspec
 
 from kube.api.resources import Resource, SelectableField
-from kube.api.resources.selectable import field_value
+from kube.api.resources.selectable import get_selectable_field_value
 from kube.apimachinery import fields, labels
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.names import check_dns1123_label
 from kube.apiserver.storage.interface import EVERYTHING, Selection
 from kube.base.cache import memoize
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 Filter = Callable[[Any], bool]
 FieldGetter = Callable[[Any], str]
@@ -31,7 +31,7 @@ _META: Mapping[str, FieldGetter] = {
 }
 
 
-def field_getter(resource: Resource, label: str, stored: Resource | None = None) -> FieldGetter:
+def make_field_getter(resource: Resource, label: str, stored: Resource | None = None) -> FieldGetter:
     """Returns a function that reads a selectable field from a stored object. Raises KeyError for an unknown
     field.
 
@@ -46,10 +46,14 @@ def field_getter(resource: Resource, label: str, stored: Resource | None = None)
 
 
 def _build_field_getter(zero: Any, field: SelectableField) -> FieldGetter:
-    path = _string_attribute_path(zero, field.sources[0]) if len(field.sources) == 1 else None
+    path = (
+        _string_attribute_path(zero, field.source_field_paths[0])
+        if len(field.source_field_paths) == 1
+        else None
+    )
     if path is not None:
         return attrgetter(path)
-    return lambda obj: field_value(field, obj)
+    return lambda obj: get_selectable_field_value(field, obj)
 
 
 def _string_attribute_path(value: Any, path: str) -> str | None:
@@ -81,8 +85,8 @@ class SelectorCompiler:
     def __init__(self, resource: Resource, stored: Resource) -> None:
         self._resource = resource
         self._stored = stored
-        self._known = memoize(1024)(self._compile)
-        self._getter = memoize(64)(partial(field_getter, resource, stored=stored))
+        self._known = memoize(1024)(self._compile_selection)
+        self._getter = memoize(64)(partial(make_field_getter, resource, stored=stored))
 
     def compile(self, namespace: str, name: str, label_selector: str, field_selector: str) -> Selection:
         """Compiles a request's selection. ``name`` comes from the URL. Must be called through ``offload``.
@@ -90,13 +94,15 @@ class SelectorCompiler:
         """
         return self._known(namespace, name, label_selector, field_selector)
 
-    def _compile(self, namespace: str, name: str, label_selector: str, field_selector: str) -> Selection:
+    def _compile_selection(
+        self, namespace: str, name: str, label_selector: str, field_selector: str
+    ) -> Selection:
         size = len(label_selector) + len(field_selector)
-        spend(_COST_PER_CHAR * size)
+        charge_loop_work_budget(_COST_PER_CHAR * size)
         if not (name or label_selector or field_selector):
             return Selection(namespace=namespace) if namespace else EVERYTHING
         terms = self._parse_field_terms(name, field_selector)
-        by_label = self._label_filter(label_selector)
+        by_label = self._compile_label_filter(label_selector)
         namespace, name, terms = self._extract_key_terms(namespace, terms)
         index: tuple[str, str] | None = None
         rest = terms
@@ -117,7 +123,7 @@ class SelectorCompiler:
 
     def _parse_field_terms(self, name: str, text: str) -> tuple[fields.FieldRequirement, ...]:
         try:
-            selector = fields.parse(text)
+            selector = fields.parse_field_selector(text)
         except fields.FieldSelectorError as error:
             raise bad_request(str(error)) from None
         for term in selector.requirements:
@@ -130,9 +136,9 @@ class SelectorCompiler:
             raise bad_request("field-selector metadata.name doesn't match requested name")
         return (*selector.requirements, fields.FieldRequirement(_NAME, True, name))
 
-    def _label_filter(self, text: str) -> Filter | None:
+    def _compile_label_filter(self, text: str) -> Filter | None:
         try:
-            selector = labels.parse(text)
+            selector = labels.parse_label_selector(text)
         except labels.SelectorError as error:
             raise bad_request(str(error)) from None
         if selector.empty:
@@ -160,12 +166,12 @@ class SelectorCompiler:
     def _combine_filters(
         self, by_label: Filter | None, terms: tuple[fields.FieldRequirement, ...]
     ) -> Filter | None:
-        by_field = self._field_filter(terms)
+        by_field = self._compile_field_filter(terms)
         if by_label is None or by_field is None:
             return by_label or by_field
         return lambda obj: by_label(obj) and by_field(obj)
 
-    def _field_filter(self, terms: tuple[fields.FieldRequirement, ...]) -> Filter | None:
+    def _compile_field_filter(self, terms: tuple[fields.FieldRequirement, ...]) -> Filter | None:
         if not terms:
             return None
         checks = tuple((self._getter(term.field), term.equal, term.value) for term in terms)

@@ -19,11 +19,11 @@ from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
 from kube.apimachinery.names import check_path_segment_name
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry import corrupt_object_deleter
 from kube.apiserver.registry.context import Context, Undo
-from kube.apiserver.registry.deleter import Deleter
-from kube.apiserver.registry.deletion import is_deleted_by_update
+from kube.apiserver.registry.deleter import ObjectDeleter
+from kube.apiserver.registry.deletion import update_completes_deletion
 from kube.apiserver.registry.errors import (
     storage_error_to_api_error,
     store_read_error,
@@ -37,7 +37,7 @@ from kube.apiserver.registry.metadata import (
 )
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.strategy import Strategy
-from kube.apiserver.registry.unattended import RequiredController
+from kube.apiserver.registry.unattended import ControllerDependency
 from kube.apiserver.storage.continue_token import parse_revision
 from kube.apiserver.storage.errors import (
     CorruptListError,
@@ -47,13 +47,13 @@ from kube.apiserver.storage.errors import (
     StorageError,
 )
 from kube.apiserver.storage.interface import (
-    Entry,
     EventSink,
     ListOptions,
     ListResult,
+    OptimisticKeyUpdate,
     Storage,
     StorageWatch,
-    Update,
+    StoredObjectVersion,
     WatchOptions,
     update_with_retry,
 )
@@ -73,7 +73,7 @@ class Store:
     """
 
     def __init__(
-        self, strategy: Strategy, storage: Storage, unattended: Sequence[RequiredController] = ()
+        self, strategy: Strategy, storage: Storage, unattended: Sequence[ControllerDependency] = ()
     ) -> None:
         self.strategy = strategy
         self.storage = storage
@@ -91,9 +91,9 @@ class Store:
             raise bad_request("Name parameter required.")
         if complaints := check_path_segment_name(name):
             raise bad_request(f"Name parameter invalid: {quote(name)}: {';'.join(complaints)}")
-        return self.unchecked_key(namespace, name)
+        return self.storage_key_without_validation(namespace, name)
 
-    def unchecked_key(self, namespace: str, name: str) -> bytes:
+    def storage_key_without_validation(self, namespace: str, name: str) -> bytes:
         """Returns the storage key without validating the name. An invalid name simply matches no object."""
         if self.resource.namespaced:
             return f"{self._root}{namespace}/{name}".encode()
@@ -133,7 +133,7 @@ class Store:
             meta,
             name=name,
             uid=ctx.chance.uid(),
-            creation_timestamp=from_seconds(ctx.now),
+            creation_timestamp=time_from_unix_seconds(ctx.now),
             deletion_timestamp=None,
             deletion_grace_period_seconds=None,
             self_link="",
@@ -176,7 +176,7 @@ class Store:
             key = self.key(ctx.namespace, name)
             entry = await self.storage.create(key, new, ttl=self.resource.ttl, dry_run=ctx.dry_run)
         except KeyExistsError as error:
-            raise await self._already_exists_error(ctx, error.key, new.metadata) from None
+            raise await self._build_already_exists_error(ctx, error.key, new.metadata) from None
         except StorageError as error:
             raise storage_error_to_api_error(error, ctx.resource, name) from None
         except BaseException as error:
@@ -193,11 +193,11 @@ class Store:
         obj = self.strategy.canonicalize(obj)
         meta: ObjectMeta = obj.metadata
         try:
-            await self.storage.create(self.unchecked_key(meta.namespace, meta.name), obj)
+            await self.storage.create(self.storage_key_without_validation(meta.namespace, meta.name), obj)
         except KeyExistsError:
             raise errors.already_exists(self.resource.group_resource, meta.name) from None
 
-    async def _already_exists_error(self, ctx: Context, key: bytes, meta: ObjectMeta) -> ApiError:
+    async def _build_already_exists_error(self, ctx: Context, key: bytes, meta: ObjectMeta) -> ApiError:
         """Returns the 409 AlreadyExists error. The message says so if the existing object is being deleted."""
         resource = ctx.resource.group_resource
         if meta.generate_name:
@@ -214,7 +214,9 @@ class Store:
 
     # -- update
 
-    def begin_update(self, ctx: Context, preconditions: Preconditions | None, *, may_create: bool) -> Update:
+    def begin_update(
+        self, ctx: Context, preconditions: Preconditions | None, *, may_create: bool
+    ) -> OptimisticKeyUpdate:
         """With ``may_create``, a missing object is created even if its kind does not allow create-on-update."""
         return self.storage.begin_update(
             self.key(ctx.namespace, ctx.name),
@@ -224,7 +226,7 @@ class Store:
             dry_run=ctx.dry_run,
         )
 
-    def check_resource_version(self, ctx: Context, new: Any, old: Any) -> Any:
+    def check_or_fill_resource_version(self, ctx: Context, new: Any, old: Any) -> Any:
         """Checks the resourceVersion of an update, filling in the current version if it is unset. Raises
         ApiError (409) if it is stale.
         """
@@ -253,7 +255,9 @@ class Store:
         faults = strategy.validate_update(ctx, new, old)
         finalizers = new.metadata.finalizers
         if faults or (finalizers and finalizers != old.metadata.finalizers):
-            faults = strategy.blocking_errors(ctx, strategy.with_metadata_errors(ctx, faults, new, old), old)
+            faults = strategy.select_update_blocking_errors(
+                ctx, strategy.with_metadata_errors(ctx, faults, new, old), old
+            )
         if faults:
             raise errors.invalid(self._group_kind, new.metadata.name, faults)
         if warnings := strategy.warnings_on_update(ctx, new, old):
@@ -261,15 +265,15 @@ class Store:
         return strategy.canonicalize(new)
 
     async def finish_update(
-        self, ctx: Context, update: Update, new: Any, old: Any, undo: Undo
+        self, ctx: Context, update: OptimisticKeyUpdate, new: Any, old: Any, undo: Undo
     ) -> ObjectResult:
         """Stores a validated object, or deletes it if its last finalizer was removed. The rollback callbacks
         in ``undo`` are removed unless the write definitely failed.
         """
         is_over = (
             old is not None
-            and is_deleted_by_update(new.metadata, old.metadata)
-            and not self.strategy.blocks_removal(new)
+            and update_completes_deletion(new.metadata, old.metadata)
+            and not self.strategy.has_non_finalizer_removal_block(new)
         )
         try:
             entry = await (update.delete() if is_over else update.write(new))
@@ -287,14 +291,14 @@ class Store:
             return ObjectResult(new)
         return ObjectResult(entry.object, entry, created=old is None, unchanged=entry.object is old)
 
-    async def update_directly(
+    async def update_bypassing_admission(
         self,
         ctx: Context,
         namespace: str,
         name: str,
         change: Callable[[Any], Any],
         preconditions: Preconditions | None = None,
-    ) -> Entry:
+    ) -> StoredObjectVersion:
         """Updates an object with ``change``, bypassing admission and the strategy. Raises ApiError and any
         error from ``change``.
         """
@@ -307,13 +311,13 @@ class Store:
 
     # -- delete
 
-    async def begin_delete(self, ctx: Context, options: DeleteOptions) -> Deleter:
+    async def create_deleter(self, ctx: Context, options: DeleteOptions) -> ObjectDeleter:
         for warning in self.strategy.warnings_on_delete(options):
             ctx.warn(warning)
         make = (
             corrupt_object_deleter.CorruptObjectDeleter
             if options.ignore_store_read_error_with_cluster_breaking_potential
-            else Deleter
+            else ObjectDeleter
         )
         return make(self.strategy, self.storage, self.key(ctx.namespace, ctx.name), ctx, options)
 
@@ -328,9 +332,9 @@ class Store:
 
     async def delete(self, ctx: Context, options: DeleteOptions) -> None:
         """Deletes an object without admission, for use by the server itself."""
-        deleter = await self.begin_delete(ctx, options)
-        while await deleter.plan_step():
-            await deleter.execute_step()
+        deleter = await self.create_deleter(ctx, options)
+        while await deleter.plan_next_deletion_action():
+            await deleter.attempt_delete()
 
     async def delete_collection(
         self, ctx: Context, options: DeleteOptions, list_options: ListOptions

@@ -18,11 +18,11 @@ from kube.api.resources import Resource
 from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
-from kube.api.warnings.kinds import warnings_for_kind
+from kube.api.warnings.kinds import get_warning_checks_for_kind
 from kube.apimachinery.field import FieldError
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
 from kube.apimachinery.names import check_path_segment_name, generate_name
-from kube.apimachinery.time import from_seconds, to_seconds
+from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.reset_fields import metadata_for_status_update
 from kube.base.chance import SeededRandom
@@ -54,7 +54,7 @@ _FORMERLY_ACCEPTED_ERRORS: Final = re.compile(
 )
 
 
-def _remove_if_present(faults: list[FieldError], fault: FieldError) -> bool:
+def _remove_error_if_present(faults: list[FieldError], fault: FieldError) -> bool:
     """Removes one occurrence of the error from the list, and returns whether it was present."""
     if fault not in faults:
         return False
@@ -87,7 +87,7 @@ class Strategy:
         None on create.
         """
 
-    async def allocate(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
+    async def allocate_ips_and_ports(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
         """Returns the object with cluster-allocated values, such as a cluster IP or node port, filled in.
         Raises ApiError.
 
@@ -109,7 +109,7 @@ class Strategy:
 
     def validate(self, ctx: Context, obj: Any) -> list[FieldError]:
         """Returns the validation errors of a new object. If the kind has no rules, only its metadata is checked."""
-        rules = validation.get_rules(obj.__class__)
+        rules = validation.get_validators_for_type(obj.__class__)
         if rules is not None:
             return validation.collect_errors(rules.create, obj, features=ctx.features)
         return validation.collect_errors(
@@ -120,7 +120,7 @@ class Strategy:
         """Returns client warnings, without a ``Warning:`` prefix. Field warnings have the form
         ``path.to.field: message``.
         """
-        found = warnings_for_kind(obj.__class__).create
+        found = get_warning_checks_for_kind(obj.__class__).create
         return found(obj) if found is not None else ()
 
     def canonicalize(self, obj: Any) -> Any:
@@ -141,11 +141,11 @@ class Strategy:
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
         """Returns the validation errors for replacing ``old`` with ``new``."""
-        rules = validation.get_rules(new.__class__)
+        rules = validation.get_validators_for_type(new.__class__)
         if rules is not None and rules.update is not None:
             faults = validation.collect_errors(rules.update, new, old, features=ctx.features)
             return self._drop_preexisting_errors(ctx, faults, old) if faults else faults
-        return self.metadata_errors(new, old)
+        return self.validate_metadata(new, old)
 
     def _drop_preexisting_errors(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
         """Drops errors that the old object already had, so that objects accepted under earlier, laxer rules
@@ -170,10 +170,12 @@ class Strategy:
             faults = [fault for fault in faults if not fault.field.startswith("metadata")]
         elif self.resource.kind in _KINDS_WITHOUT_METADATA_DIFF:
             compared = validation.collect_errors(validate_object_meta_update, new.metadata, old.metadata)
-            faults = [fault for fault in faults if not _remove_if_present(compared, fault)]
-        return [*self.metadata_errors(new, old), *faults]
+            faults = [fault for fault in faults if not _remove_error_if_present(compared, fault)]
+        return [*self.validate_metadata(new, old), *faults]
 
-    def blocking_errors(self, ctx: Context, faults: list[FieldError], old: Any) -> list[FieldError]:
+    def select_update_blocking_errors(
+        self, ctx: Context, faults: list[FieldError], old: Any
+    ) -> list[FieldError]:
         """Returns the errors that should reject the update.
 
         An object imported from a dump may already be invalid. Errors that it already had do not stop
@@ -192,7 +194,7 @@ class Strategy:
             if each not in known or (each.field.startswith("status") and not is_deleted)
         ]
 
-    def metadata_errors(self, new: Any, old: Any) -> list[FieldError]:
+    def validate_metadata(self, new: Any, old: Any) -> list[FieldError]:
         field = Field()
         validate_object_meta(
             new.metadata, self.resource.namespaced, check_path_segment_name, field, any_finalizer=True
@@ -201,7 +203,7 @@ class Strategy:
         return field.errors
 
     def warnings_on_update(self, ctx: Context, new: Any, old: Any) -> Sequence[str]:
-        found = warnings_for_kind(new.__class__).update
+        found = get_warning_checks_for_kind(new.__class__).update
         return found(new, old) if found is not None else ()
 
     async def after_update(self, ctx: Context, new: Any, old: Any) -> None:
@@ -216,7 +218,7 @@ class Strategy:
         """Returns the grace period in seconds for the first DELETE, or None if the kind has no graceful deletion."""
         return None
 
-    def blocks_removal(self, obj: Any) -> bool:
+    def has_non_finalizer_removal_block(self, obj: Any) -> bool:
         """Returns whether a deleted object must stay in storage for a reason other than metadata.finalizers."""
         return False
 
@@ -230,7 +232,7 @@ class Strategy:
         if when is None and generation > 0:
             generation += 1
         if when is None or to_seconds(when) > now:
-            when = from_seconds(now)
+            when = time_from_unix_seconds(now)
         marked = replace(
             meta, deletion_timestamp=when, deletion_grace_period_seconds=0, generation=generation
         )
@@ -256,22 +258,22 @@ class StatusStrategy(Strategy):
         return replace(old, metadata=metadata, status=new.status)
 
     def validate_update(self, ctx: Context, new: Any, old: Any) -> list[FieldError]:
-        rules = validation.get_rules(new.__class__)
+        rules = validation.get_validators_for_type(new.__class__)
         if rules is not None and self.subresource in rules.subresources:
             return validation.collect_errors(
                 rules.subresources[self.subresource], new, old, features=ctx.features
             )
-        return self.metadata_errors(new, old)
+        return self.validate_metadata(new, old)
 
     def warnings_on_update(self, ctx: Context, new: Any, old: Any) -> Sequence[str]:
-        found = warnings_for_kind(new.__class__).status if self.subresource == "status" else None
+        found = get_warning_checks_for_kind(new.__class__).status if self.subresource == "status" else None
         return found(new, old) if found is not None else ()
 
     def canonicalize(self, obj: Any) -> Any:
         return self.parent.canonicalize(obj)
 
-    def blocks_removal(self, obj: Any) -> bool:
-        return self.parent.blocks_removal(obj)
+    def has_non_finalizer_removal_block(self, obj: Any) -> bool:
+        return self.parent.has_non_finalizer_removal_block(obj)
 
     async def after_delete(self, ctx: Context, obj: Any) -> None:
         await self.parent.after_delete(ctx, obj)

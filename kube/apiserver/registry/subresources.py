@@ -22,7 +22,7 @@ from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.metadata import with_managed_fields
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.store import Store
-from kube.apiserver.storage.interface import Entry, Update
+from kube.apiserver.storage.interface import OptimisticKeyUpdate, StoredObjectVersion
 
 
 class ScaleRest:
@@ -54,15 +54,15 @@ class ScaleRest:
         found = await self.store.get(ctx)
         return ObjectResult(self.get_scale(ctx, found.object))
 
-    def begin_update(self, ctx: Context, _: Preconditions | None, **__: bool) -> Update:
+    def begin_update(self, ctx: Context, _: Preconditions | None, **__: bool) -> OptimisticKeyUpdate:
         """Starts an update that never creates the object. The UID precondition is checked later, in ``apply_scale``."""
         return self.store.begin_update(ctx, None, may_create=False)
 
-    def get_scale_entry(self, ctx: Context, stored: Entry) -> Entry:
+    def build_scale_storage_entry(self, ctx: Context, stored: StoredObjectVersion) -> StoredObjectVersion:
         """Returns a stored object's Scale as an entry, with the field managers of its replica count."""
         paths = {ctx.resource.api_version: self.replicas_path(ctx)}
         managers = to_scale_entries(stored.object.metadata.managed_fields, paths)
-        return Entry(
+        return StoredObjectVersion(
             stored.key, stored.revision, with_managed_fields(self.get_scale(ctx, stored.object), managers)
         )
 
@@ -84,7 +84,7 @@ class ScaleRest:
         return self.with_replicas(ctx, replace(old, metadata=meta), scale.spec.replicas)
 
 
-def scale_metadata(meta: ObjectMeta) -> ObjectMeta:
+def build_scale_metadata(meta: ObjectMeta) -> ObjectMeta:
     """Returns the subset of an object's metadata that its Scale carries."""
     return ObjectMeta(
         name=meta.name,
@@ -100,11 +100,11 @@ def build_scale(obj: Any) -> Scale:
     meta: ObjectMeta = obj.metadata
     selector: LabelSelector | Mapping[str, str] | None = obj.spec.selector
     if isinstance(selector, Mapping):
-        selected = labels.from_set(selector)
+        selected = labels.selector_from_set(selector)
     else:
         selected = labels.from_label_selector(selector)
     return Scale(
-        metadata=scale_metadata(meta),
+        metadata=build_scale_metadata(meta),
         spec=ScaleSpec(replicas=obj.spec.replicas or 0),
         status=ScaleStatus(replicas=obj.status.replicas, selector=str(selected)),
     )

@@ -25,7 +25,7 @@ from kube.apiserver.registry.auth.certificates import (
 )
 from kube.apiserver.registry.auth.escalation import EscalationCheckStrategy, EscalationGuard
 from kube.apiserver.registry.auth.token_requests import TokenRest
-from kube.apiserver.registry.component_status import Checks, ComponentStatuses
+from kube.apiserver.registry.component_status import Checks, ComponentStatusHandler
 from kube.apiserver.registry.definitions import CrdStrategy
 from kube.apiserver.registry.devices.claims import (
     DeviceTaintRuleStrategy,
@@ -34,7 +34,11 @@ from kube.apiserver.registry.devices.claims import (
     TaintedDevicesStrategy,
 )
 from kube.apiserver.registry.jobs import JobStrategy
-from kube.apiserver.registry.namespaces import ControllerFinalizedStore, FinalizeStrategy, NamespaceStrategy
+from kube.apiserver.registry.namespaces import (
+    AlwaysFinalizedDeletionStore,
+    NamespaceFinalizeStrategy,
+    NamespaceStrategy,
+)
 from kube.apiserver.registry.nodes import NodeStatusStrategy, NodeStrategy
 from kube.apiserver.registry.pods.binding import BindingRest
 from kube.apiserver.registry.pods.eviction import EvictionRest
@@ -47,18 +51,18 @@ from kube.apiserver.registry.pods.strategy import (
 )
 from kube.apiserver.registry.pods.streams import LogRest, StreamRest
 from kube.apiserver.registry.rest import Registry, ResourceHandlers
-from kube.apiserver.registry.selection import FieldGetter, field_getter
-from kube.apiserver.registry.services.allocation import ServiceAllocator, ServiceRange
+from kube.apiserver.registry.selection import FieldGetter, make_field_getter
+from kube.apiserver.registry.services.allocation import ServiceAllocator, ServiceIPAndPortRanges
 from kube.apiserver.registry.services.ip_allocator import IPAllocator
 from kube.apiserver.registry.services.strategy import ServiceStrategy
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 from kube.apiserver.registry.subresources import ScaleRest
-from kube.apiserver.registry.unattended import REQUIRED_CONTROLLERS, RequiredController
+from kube.apiserver.registry.unattended import REQUIRED_CONTROLLERS, ControllerDependency
 from kube.apiserver.registry.volumes import (
     PersistentVolumeClaimStrategy,
+    PersistentVolumeStrategy,
     VolumeStatusStrategy,
-    VolumeStrategy,
 )
 from kube.apiserver.registry.workloads import DaemonSetStrategy, DeploymentStrategy
 from kube.apiserver.storage.interface import Storage
@@ -77,7 +81,7 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
     ("", "namespaces"): NamespaceStrategy,
     ("", "nodes"): NodeStrategy,
     ("", "persistentvolumeclaims"): PersistentVolumeClaimStrategy,
-    ("", "persistentvolumes"): VolumeStrategy,
+    ("", "persistentvolumes"): PersistentVolumeStrategy,
     ("", "serviceaccounts"): traits.ServiceAccountStrategy,
     ("apiextensions.k8s.io", "customresourcedefinitions"): CrdStrategy,
     ("apiregistration.k8s.io", "apiservices"): APIServiceStrategy,
@@ -98,7 +102,7 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
 """Strategies that are constructed from the resource alone. ``install`` builds those with further dependencies."""
 
 SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
-    ("", "namespaces", "finalize"): FinalizeStrategy,
+    ("", "namespaces", "finalize"): NamespaceFinalizeStrategy,
     ("", "nodes", "status"): NodeStatusStrategy,
     ("", "persistentvolumes", "status"): VolumeStatusStrategy,
     ("", "pods", "ephemeralcontainers"): EphemeralContainersStrategy,
@@ -112,13 +116,13 @@ SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]
 
 
 STORES: Final[Mapping[Name, type[Store]]] = {
-    ("", "namespaces"): ControllerFinalizedStore,
-    ("apiextensions.k8s.io", "customresourcedefinitions"): ControllerFinalizedStore,
+    ("", "namespaces"): AlwaysFinalizedDeletionStore,
+    ("apiextensions.k8s.io", "customresourcedefinitions"): AlwaysFinalizedDeletionStore,
 }
 
 
 def _create_storage(row: Resource, make_storage: MakeStorage) -> Storage:
-    return make_storage(row, {label: field_getter(row, label) for label in row.indexed_fields})
+    return make_storage(row, {label: make_field_getter(row, label) for label in row.indexed_fields})
 
 
 def install_resource(
@@ -126,7 +130,7 @@ def install_resource(
     row: Resource,
     make_storage: MakeStorage,
     strategy: Strategy,
-    unattended: Sequence[RequiredController] = (),
+    unattended: Sequence[ControllerDependency] = (),
     *,
     store_of: Callable[[str, str], Store] | None = None,
     issuer: TokenIssuer | None = None,
@@ -193,7 +197,7 @@ def install_all_resources(
     holds the health checks behind componentstatuses. ``prepare_ips`` is awaited before a cluster IP is
     allocated. ``issuer`` signs service account tokens. Raises LookupError if a resource has no handler.
     """
-    rows = {(row.group, row.plural): row for row in registry.table.storage_resources()}
+    rows = {(row.group, row.plural): row for row in registry.table.list_storage_version_resources()}
 
     @cache
     def get_store(group: str, plural: str) -> Store:
@@ -203,10 +207,16 @@ def install_all_resources(
             each for each in needed if controllers is not None and each.controller not in controllers
         ]
         return install_resource(
-            registry, row, make_storage, build_strategy(row), unattended, store_of=get_store, issuer=issuer
+            registry,
+            row,
+            make_storage,
+            build_resource_strategy(row),
+            unattended,
+            store_of=get_store,
+            issuer=issuer,
         )
 
-    def build_strategy(row: Resource) -> Strategy:
+    def build_resource_strategy(row: Resource) -> Strategy:
         match row.group, row.plural:
             case "", "pods":
                 return PodStrategy(row, has_gangs=POD_GROUPS in registry.table)
@@ -217,7 +227,7 @@ def install_all_resources(
                     get_store("networking.k8s.io", each) for each in ("ipaddresses", "servicecidrs")
                 )
                 ips = IPAllocator(service_range, addresses, cidrs.storage, prepare_ips)
-                ranges = ServiceRange(service_range, *tuning.service_node_port_range)
+                ranges = ServiceIPAndPortRanges(service_range, *tuning.service_node_port_range)
                 allocator = ServiceAllocator(ranges, ips, _create_storage(row, make_storage))
                 return ServiceStrategy(row, allocator, get_store("", "endpoints"))
             case "resource.k8s.io", "resourceclaims" | "resourceclaimtemplates":
@@ -231,7 +241,7 @@ def install_all_resources(
 
     stores = {name: get_store(*name) for name in rows}
     _install_virtual_resources(
-        registry, stores, {**reviews, ("", "componentstatuses"): ComponentStatuses(components)}
+        registry, stores, {**reviews, ("", "componentstatuses"): ComponentStatusHandler(components)}
     )
     return stores
 

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.api.helpers.jobs import external_manager
+from kube.api.helpers.jobs import get_external_controller_name
 from kube.api.helpers.legacy_tokens import TYPE
 from kube.api.helpers.pods import has_ephemeral_volume
 
@@ -14,7 +14,7 @@ def _always_true(_: Any) -> bool:
     return True
 
 
-class RequiredController(Struct, frozen=True):
+class ControllerDependency(Struct, frozen=True):
     """A controller and the consequence of disabling it. ``concerns`` returns whether a given object needs the
     controller.
     """
@@ -40,78 +40,80 @@ def _has_claim_templates(pod: Any) -> bool:
     return bool(claims) and any(each.resource_claim_template_name is not None for each in claims)
 
 
-REQUIRED_CONTROLLERS: Final[Mapping[tuple[str, str], tuple[RequiredController, ...]]] = {
+REQUIRED_CONTROLLERS: Final[Mapping[tuple[str, str], tuple[ControllerDependency, ...]]] = {
     ("", "endpoints"): (
-        RequiredController("endpointslicemirroring", "no EndpointSlice will show these endpoints"),
+        ControllerDependency("endpointslicemirroring", "no EndpointSlice will show these endpoints"),
     ),
-    ("", "namespaces"): (RequiredController("namespace", "the namespace can't be deleted"),),
+    ("", "namespaces"): (ControllerDependency("namespace", "the namespace can't be deleted"),),
     ("", "persistentvolumeclaims"): (
-        RequiredController("persistentvolume-binder", "the PVC will stay Pending"),
+        ControllerDependency("persistentvolume-binder", "the PVC will stay Pending"),
     ),
     ("", "persistentvolumes"): (
-        RequiredController("persistentvolume-binder", "no PVC will be bound to the volume"),
+        ControllerDependency("persistentvolume-binder", "no PVC will be bound to the volume"),
     ),
     ("", "pods"): (
-        RequiredController("resourceclaim", "the pod will wait for its devices", _has_claim_templates),
-        RequiredController(
+        ControllerDependency("resourceclaim", "the pod will wait for its devices", _has_claim_templates),
+        ControllerDependency(
             "ephemeral-volume", "the pod will wait for its ephemeral volumes", has_ephemeral_volume
         ),
     ),
-    ("", "replicationcontrollers"): (RequiredController("replicationcontroller", _NO_PODS),),
-    ("", "resourcequotas"): (RequiredController("resourcequota", "the quota will not be enforced"),),
+    ("", "replicationcontrollers"): (ControllerDependency("replicationcontroller", _NO_PODS),),
+    ("", "resourcequotas"): (ControllerDependency("resourcequota", "the quota will not be enforced"),),
     ("", "secrets"): (
-        RequiredController(
+        ControllerDependency(
             "serviceaccount-token", "the secret will get no token", lambda secret: secret.type == TYPE
         ),
     ),
     ("", "services"): (
-        RequiredController("endpointslice", "the service will have no endpoints", _has_selector),
-        RequiredController("endpoint", "the service will have no Endpoints object", _has_selector),
+        ControllerDependency("endpointslice", "the service will have no endpoints", _has_selector),
+        ControllerDependency("endpoint", "the service will have no Endpoints object", _has_selector),
     ),
-    ("apps", "daemonsets"): (RequiredController("daemonset", _NO_PODS),),
+    ("apps", "daemonsets"): (ControllerDependency("daemonset", _NO_PODS),),
     ("apps", "deployments"): (
-        RequiredController("deployment", "no ReplicaSet will be created"),
-        RequiredController("replicaset", _NO_PODS),
+        ControllerDependency("deployment", "no ReplicaSet will be created"),
+        ControllerDependency("replicaset", _NO_PODS),
     ),
-    ("apps", "replicasets"): (RequiredController("replicaset", _NO_PODS),),
-    ("apps", "statefulsets"): (RequiredController("statefulset", _NO_PODS),),
+    ("apps", "replicasets"): (ControllerDependency("replicaset", _NO_PODS),),
+    ("apps", "statefulsets"): (ControllerDependency("statefulset", _NO_PODS),),
     ("autoscaling", "horizontalpodautoscalers"): (
-        RequiredController("horizontalpodautoscaling", "nothing will be scaled"),
+        ControllerDependency("horizontalpodautoscaling", "nothing will be scaled"),
     ),
     ("batch", "cronjobs"): (
-        RequiredController("cronjob", "no jobs will be started"),
-        RequiredController("job", _NO_PODS),
+        ControllerDependency("cronjob", "no jobs will be started"),
+        ControllerDependency("job", _NO_PODS),
     ),
     ("batch", "jobs"): (
-        RequiredController("job", _NO_PODS, lambda job: not external_manager(job)),
-        RequiredController(
+        ControllerDependency("job", _NO_PODS, lambda job: not get_external_controller_name(job)),
+        ControllerDependency(
             "ttl-after-finished",
             "spec.ttlSecondsAfterFinished will not delete the job",
             lambda job: job.spec.ttl_seconds_after_finished is not None,
         ),
     ),
     ("certificates.k8s.io", "certificatesigningrequests"): (
-        RequiredController(
+        ControllerDependency(
             "csrsigning",
             "the certificate will not be signed",
             lambda request: request.spec.signer_name.startswith("kubernetes.io/"),
         ),
     ),
     ("networking.k8s.io", "servicecidrs"): (
-        RequiredController("service-cidr", "the range can be deleted while Services still use its addresses"),
+        ControllerDependency(
+            "service-cidr", "the range can be deleted while Services still use its addresses"
+        ),
     ),
     ("policy", "poddisruptionbudgets"): (
-        RequiredController("disruption", "evictions of the pods will be rejected"),
+        ControllerDependency("disruption", "evictions of the pods will be rejected"),
     ),
     ("rbac.authorization.k8s.io", "clusterroles"): (
-        RequiredController(
+        ControllerDependency(
             "clusterrole-aggregation",
             "the rules of other roles will not be added",
             lambda role: role.aggregation_rule is not None,
         ),
     ),
     ("storagemigration.k8s.io", "storageversionmigrations"): (
-        RequiredController("svm", "nothing will be migrated"),
+        ControllerDependency("svm", "nothing will be migrated"),
     ),
 }
 """Maps each (group, resource) to the controllers that its objects need."""

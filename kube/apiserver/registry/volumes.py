@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.types import core_v1 as v1
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 
@@ -18,9 +18,11 @@ _SOURCES: Final = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "V
 """The API groups and kinds that dataSource can name."""
 
 
-class VolumeStrategy(Strategy):
+class PersistentVolumeStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: v1.PersistentVolume) -> v1.PersistentVolume:
-        status = v1.PersistentVolumeStatus(phase=_PENDING, last_phase_transition_time=from_seconds(ctx.now))
+        status = v1.PersistentVolumeStatus(
+            phase=_PENDING, last_phase_transition_time=time_from_unix_seconds(ctx.now)
+        )
         return replace(obj, status=status)
 
 
@@ -33,7 +35,7 @@ class VolumeStatusStrategy(StatusStrategy):
         if status.phase == before.phase:
             since = since or before.last_phase_transition_time
         elif since is None or since == before.last_phase_transition_time:
-            since = from_seconds(ctx.now)
+            since = time_from_unix_seconds(ctx.now)
         status = replace(status, last_phase_transition_time=since)
         return replace(old, metadata=new.metadata, status=status)
 

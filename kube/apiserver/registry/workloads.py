@@ -26,18 +26,18 @@ class DaemonSetStrategy(Strategy):
     """Tracks the pod template's generation in an annotation, which replaces a field of older API versions."""
 
     def prepare_for_create(self, ctx: Context, obj: DaemonSet) -> DaemonSet:
-        asked = _template_generation(obj)
+        asked = _get_template_generation(obj)
         return _with_template_generation(super().prepare_for_create(ctx, obj), max(asked, 1))
 
     def prepare_for_update(self, ctx: Context, new: DaemonSet, old: DaemonSet) -> DaemonSet:
-        held = _template_generation(old)
+        held = _get_template_generation(old)
         changed = not semantic_equal(new.spec.template, old.spec.template)
         new = _with_template_generation(new, held + 1 if changed else held)
         prepared: DaemonSet = super().prepare_for_update(ctx, new, old)
         return prepared
 
 
-def _template_generation(obj: DaemonSet) -> int:
+def _get_template_generation(obj: DaemonSet) -> int:
     text = obj.metadata.annotations.get(TEMPLATE_GENERATION, "")
     return int(text) if text.isascii() and text.isdigit() else 0
 

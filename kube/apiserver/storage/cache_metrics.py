@@ -84,7 +84,7 @@ def add_cache_metrics(metrics: Metrics, caches: Mapping[tuple[str, str], CacheCo
     def collect_counts() -> list[tuple[tuple[str, str], CacheCounts]]:
         return [(name, counts) for name, cache in caches.items() if (counts := cache.counts).starts]
 
-    def build_metric_reader(value: Callable[[CacheCounts], float]) -> Callable[[], Reading]:
+    def build_cache_metric_reader(value: Callable[[CacheCounts], float]) -> Callable[[], Reading]:
         return lambda: [(name, value(counts)) for name, counts in collect_counts()]
 
     def build_per_index_metric_reader(part: int) -> Callable[[], Reading]:
@@ -95,7 +95,7 @@ def add_cache_metrics(metrics: Metrics, caches: Mapping[tuple[str, str], CacheCo
         ]
 
     for name, (kind, help_, value) in _READINGS.items():
-        metrics.register_callback(name, help_, build_metric_reader(value), labels=_LABELS, kind=kind)
+        metrics.register_callback(name, help_, build_cache_metric_reader(value), labels=_LABELS, kind=kind)
     for name, (help_, part) in _BY_INDEX.items():
         labels = ("group", "index", "resource")
         metrics.register_callback(

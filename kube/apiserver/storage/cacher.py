@@ -1,7 +1,7 @@
 """The watch cache of one resource, in front of its storage (k8s.io/apiserver/pkg/storage/cacher).
 
 The cache starts lazily. It receives every change through a single store watch (``store_follower``), and
-``Cacher._dispatch`` forwards the change to all watchers of the resource.
+``Cacher._dispatch_watch_batch`` forwards the change to all watchers of the resource.
 
 Lists come from the cache once it has reached the store's revision (KEP-2340).
 """
@@ -14,7 +14,7 @@ from kube.api.resources import ObjectHandler
 from kube.apimachinery.errors import (
     ApiError,
     is_timeout,
-    too_large_resource_version,
+    resource_version_too_large_error,
     too_old_resource_version,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -24,18 +24,18 @@ from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError
 from kube.apiserver.storage.etcd3 import DECODE_COST, Etcd3Storage
 from kube.apiserver.storage.interface import (
     INITIAL_EVENTS_END,
-    Entry,
     EventSink,
     ListOptions,
     ListResult,
     Selection,
     StoredEvent,
+    StoredObjectVersion,
     WatchOptions,
 )
-from kube.apiserver.storage.store_follower import WAIT_SECONDS, StoreFollower
+from kube.apiserver.storage.store_follower import WAIT_SECONDS, WatchCacheFeeder
 from kube.apiserver.storage.watch_cache import CacheEvent, FieldGetter, WatchCache
-from kube.apiserver.storage.watchers import Watcher, Watchers
-from kube.base.checkpoints import batches, checkpoint
+from kube.apiserver.storage.watchers import CacheWatcherRegistry, Watcher
+from kube.base.checkpoints import iter_batches_with_checkpoints, yield_if_time_slice_spent
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.store.errors import CompactedError
@@ -63,22 +63,22 @@ class Cacher:
     ) -> None:
         self._zero = objects.zero
         self._clock = clock
-        self._cache = WatchCache(prefix, fields, lambda: self._follower.update_emptiness())  # noqa: PLW0108  # _follower is assigned below
+        self._cache = WatchCache(prefix, fields, lambda: self._follower.update_cache_empty_flag())  # noqa: PLW0108  # _follower is assigned below
         self._storage = storage = open_storage(peek=self._cache.get)
-        self._watchers = Watchers(self._cache, self._build_bookmark)
-        self._follower = StoreFollower(
+        self._watchers = CacheWatcherRegistry(self._cache, self._build_bookmark)
+        self._follower = WatchCacheFeeder(
             storage,
             self._cache,
             self._watchers,
-            self._dispatch,
+            self._dispatch_watch_batch,
             clock=clock,
             tasks=tasks,
             wait_seconds=wait_seconds,
         )
         self.start = self._follower.start
         self.presence = self._follower.presence
-        self.peek = self._cache.get
-        self.memo = self._cache.memo
+        self.get_cached_entry = self._cache.get
+        self.memoized_results = self._cache.memo
         self.create = storage.create
         self.begin_update = storage.begin_update
         self.delete = storage.delete
@@ -88,7 +88,7 @@ class Cacher:
 
     # -- event dispatch
 
-    def _dispatch(self, batch: WatchBatch) -> None:
+    def _dispatch_watch_batch(self, batch: WatchBatch) -> None:
         """Apply the store's events to the cache, and send each one to the watchers that select its object."""
         cache = self._cache
         now = self._clock.monotonic()
@@ -96,18 +96,18 @@ class Cacher:
         for event in batch.events:
             kv = event.kv
             if event.type is EventType.PUT:
-                changes.append(cache.put(self._entry_from_event(event), now))
+                changes.append(cache.put(self._cache_entry_from_store_event(event), now))
             elif (change := cache.delete(kv.key, kv.mod_revision, now)) is not None:
                 changes.append(change)
         cache.revision = batch.revision
         self._watchers.dispatch(changes)
 
-    def _entry_from_event(self, event: Event) -> Entry:
+    def _cache_entry_from_store_event(self, event: Event) -> StoredObjectVersion:
         """Returns the entry for a store event. If this process made the write, its entry is reused. Otherwise
         the stored value is decoded.
         """
         note = event.note
-        if type(note) is Entry and note.key == event.kv.key:
+        if type(note) is StoredObjectVersion and note.key == event.kv.key:
             note.set_revision(event.kv.mod_revision, event.kv)
             return note
         return self._storage.decode_entry(event.kv)
@@ -120,7 +120,7 @@ class Cacher:
         return self._follower.is_following
 
     @property
-    def is_populated(self) -> bool:
+    def is_cache_populated(self) -> bool:
         """Whether the cache holds the current state, or the last state before an undecodable value stopped
         its updates.
         """
@@ -134,16 +134,18 @@ class Cacher:
     def __len__(self) -> int:
         return len(self._cache)
 
-    def peek_all(self, namespace: str = "") -> Sequence[Entry]:
+    def peek_all(self, namespace: str = "") -> Sequence[StoredObjectVersion]:
         """Returns the cached entries of one namespace, or of all namespaces, sorted by key."""
         return self._cache.entries(namespace.encode())
 
-    def peek_indexed(self, field: str, value: str, namespace: str = "") -> Sequence[Entry]:
+    def list_cached_entries_by_index(
+        self, field: str, value: str, namespace: str = ""
+    ) -> Sequence[StoredObjectVersion]:
         """Returns the cached entries whose indexed ``field`` equals ``value``."""
         found, _ = self._cache.find_candidates(Selection(namespace=namespace, index=(field, value)))
         return found
 
-    def peek_path(self, path: str) -> Entry | None:
+    def peek_by_namespaced_name(self, path: str) -> StoredObjectVersion | None:
         """Returns the cached entry for ``namespace/name``, or for ``name`` if the resource is cluster-scoped."""
         return self._cache.get(self._cache.prefix + path.encode())
 
@@ -172,7 +174,7 @@ class Cacher:
 
     # -- reading
 
-    async def get(self, key: bytes, resource_version: str = "") -> Entry:
+    async def get(self, key: bytes, resource_version: str = "") -> StoredObjectVersion:
         if not resource_version:
             # Start the cache, because the object is likely to be read again.
             self._follower.start_in_background()
@@ -181,7 +183,7 @@ class Cacher:
         try:
             await self.start()
         except ApiError:
-            if self._follower.is_bypassed:
+            if self._follower.is_cache_bypassed:
                 return await self._get_from_store(key, revision)
             raise
         await self._follower.wait_for_revision(revision)
@@ -190,11 +192,11 @@ class Cacher:
             raise KeyNotFoundError(key)
         return entry
 
-    async def _get_from_store(self, key: bytes, revision: int) -> Entry:
+    async def _get_from_store(self, key: bytes, revision: int) -> StoredObjectVersion:
         """Reads directly from the store. Raises ApiError (504) if the store has not reached the revision."""
         now = await self._storage.current_revision()
         if revision > now:
-            raise too_large_resource_version(revision, now, 1)
+            raise resource_version_too_large_error(revision, now, 1)
         return await self._storage.get(key)
 
     async def get_list(self, options: ListOptions) -> ListResult:
@@ -203,7 +205,7 @@ class Cacher:
         try:
             await self.start()
         except ApiError:
-            if self._follower.is_bypassed:
+            if self._follower.is_cache_bypassed:
                 return await self._storage.get_list(options)
             raise
         if options.resource_version:
@@ -227,7 +229,7 @@ class Cacher:
             entries=entries[:limit],
             resource_version=str(at),
             continue_=continue_token.encode(entries[limit - 1].key + b"\0", scope, at),
-            remaining=len(entries) - limit if options.selection.is_everything else None,
+            remaining=len(entries) - limit if options.selection.selects_whole_namespace else None,
         )
 
     # -- watches
@@ -243,7 +245,7 @@ class Cacher:
         await self._follower.wait_for_revision(
             asked or (await self._storage.current_revision() if options.is_fresh else 0)
         )
-        self._follower.check_open()
+        self._follower.raise_if_closed()
         watcher = self._watchers.add(sink, options.selection, bookmarks=options.bookmarks)
         try:
             initial = await self._get_initial_events(options, asked, watcher)
@@ -271,11 +273,13 @@ class Cacher:
         in_memory = asked >= self._cache.floor
         changes = self._cache.changes_since(asked) if in_memory else await self._replay_history(asked)
         events: list[StoredEvent] = []
-        async for batch in batches(changes, cost=2):
-            events += filter(None, (self._watchers.get_event_for_watcher(watcher, each) for each in batch))
+        async for batch in iter_batches_with_checkpoints(changes, cost=2):
+            events += filter(None, (self._watchers.past_event_for_watcher(watcher, each) for each in batch))
         return events
 
-    async def _select_entries(self, selection: Selection, *, is_list: bool = False) -> Sequence[Entry]:
+    async def _select_entries(
+        self, selection: Selection, *, is_list: bool = False
+    ) -> Sequence[StoredObjectVersion]:
         """Returns the cached entries that match the selection. Yields to the event loop while filtering a large set."""
         found, matches = self._cache.find_candidates(selection)
         if is_list:
@@ -284,14 +288,14 @@ class Cacher:
             self._lists[index] = lists + 1, fetched + len(found)
         if matches is None:
             return found
-        selected: list[Entry] = []
-        async for batch in batches(found, cost=selection.work):
+        selected: list[StoredObjectVersion] = []
+        async for batch in iter_batches_with_checkpoints(found, cost=selection.work):
             selected += [entry for entry in batch if matches(entry.object)]
         return selected
 
-    async def _to_added_events(self, entries: Sequence[Entry]) -> list[StoredEvent]:
+    async def _to_added_events(self, entries: Sequence[StoredObjectVersion]) -> list[StoredEvent]:
         events: list[StoredEvent] = []
-        async for batch in batches(entries, cost=1):
+        async for batch in iter_batches_with_checkpoints(entries, cost=1):
             events += [StoredEvent("ADDED", entry) for entry in batch]
         return events
 
@@ -300,7 +304,7 @@ class Cacher:
         ApiError (410).
         """
         upto = self._cache.revision
-        known: dict[bytes, Entry] = {}
+        known: dict[bytes, StoredObjectVersion] = {}
         changes: list[CacheEvent] = []
         try:
             async for event in self._storage.iter_history(after + 1, upto):
@@ -315,7 +319,7 @@ class Cacher:
                     known[kv.key] = entry
                 namespace = self._cache.namespace_of(kv.key)
                 changes.append(CacheEvent(kv.key, namespace, kv.mod_revision, entry=entry, prev=prev))
-                await checkpoint(DECODE_COST)
+                await yield_if_time_slice_spent(DECODE_COST)
         except CompactedError as error:
             raise too_old_resource_version(after, error.compact_revision) from None
         except CorruptObjectError as error:  # the history contains a corrupt value
@@ -327,7 +331,7 @@ class Cacher:
         at = initial_events_end_at or self._cache.revision
         annotations = {INITIAL_EVENTS_END: "true"} if initial_events_end_at else {}
         meta = ObjectMeta(resource_version=str(at), annotations=annotations)
-        return StoredEvent("BOOKMARK", Entry(b"", at, replace(self._zero, metadata=meta)))
+        return StoredEvent("BOOKMARK", StoredObjectVersion(b"", at, replace(self._zero, metadata=meta)))
 
     def forget_old_events(self) -> None:
         """Drops expired history. Call this periodically, or a burst of events stays in memory until the next change."""

@@ -24,7 +24,7 @@ class StoreHealthCheck:
         self._lock = asyncio.Lock()
         self._bytes = metrics.gauge(
             "apiserver_storage_size_bytes", "Size of the store.", ("storage_cluster_id",)
-        ).child("etcd-0")
+        ).get_or_create_series("etcd-0")
 
     async def check(self) -> str:
         """Returns an error message, or "" if the store responds and has a leader. Also updates the size metric."""

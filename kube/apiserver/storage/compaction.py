@@ -32,7 +32,7 @@ KEPT_SHARE: Final = 0.75
 """The fraction of ``MAX_HISTORY_BYTES`` that remains after a compaction by size."""
 
 
-class Compactor:
+class StoreCompactor:
     """Compacts the store's history. Start ``run`` as a background task."""
 
     def __init__(

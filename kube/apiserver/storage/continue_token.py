@@ -56,7 +56,7 @@ def encode(start: bytes, prefix: bytes, revision: int) -> str:
     return urlsafe_b64encode(msgspec.json.encode(token)).rstrip(b"=").decode()
 
 
-def decode(token: str, prefix: bytes) -> tuple[bytes, int]:
+def decode_continue_token(token: str, prefix: bytes) -> tuple[bytes, int]:
     """Returns the next key (under ``prefix``) and the revision from a token. Raises ApiError (400)."""
     data = _decode_base64(token.encode("utf-8", "surrogateescape"))
     try:

@@ -96,7 +96,7 @@ SCHEMES: Final = {
 }
 
 
-class Key(NamedTuple):
+class EncryptionKey(NamedTuple):
     """An encryption key. The key of the `identity` provider has no secret and leaves values unencrypted."""
 
     scheme: str
@@ -109,10 +109,10 @@ class Key(NamedTuple):
         return b"" if self.scheme == "identity" else f"k8s:enc:{self.scheme}:v1:{self.name}:".encode()
 
 
-class Transformer:
+class EncryptionTransformer:
     """Encrypts values with the first key, and decrypts them with whichever key matches."""
 
-    def __init__(self, keys: Sequence[Key], random: Random) -> None:
+    def __init__(self, keys: Sequence[EncryptionKey], random: Random) -> None:
         self._keys = keys
         self._random = random
 

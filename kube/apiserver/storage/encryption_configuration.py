@@ -16,8 +16,8 @@ from msgspec import Struct
 from kube.apimachinery import field
 from kube.apimachinery.config_files import ConfigFile
 from kube.apimachinery.field import FieldError, Path
-from kube.apiserver.storage.encryption import Key, Random, Transformer
-from kube.base.extras import install_command
+from kube.apiserver.storage.encryption import EncryptionKey, EncryptionTransformer, Random
+from kube.base.extras import build_pip_install_command
 
 _VERSION: Final = "apiserver.config.k8s.io/v1"
 _KIND: Final = "EncryptionConfiguration"
@@ -35,7 +35,7 @@ class _ProviderKeys(Struct):
     keys: tuple[_NamedSecret, ...] = ()
 
 
-class _Provider(Struct):
+class _EncryptionProviderConfig(Struct):
     aesgcm: _ProviderKeys | None = None
     aescbc: _ProviderKeys | None = None
     secretbox: _ProviderKeys | None = None
@@ -48,34 +48,36 @@ class _Provider(Struct):
 
 class _ResourceConfiguration(Struct):
     resources: tuple[str, ...] = ()
-    providers: tuple[_Provider, ...] = ()
+    providers: tuple[_EncryptionProviderConfig, ...] = ()
 
 
-class _Configuration(Struct, rename="camel"):
+class _EncryptionConfiguration(Struct, rename="camel"):
     api_version: str = ""
     kind: str = ""
     resources: tuple[_ResourceConfiguration, ...] = ()
 
 
-class Encryption:
+class EncryptionKeysByResource:
     """The encryption keys for each resource pattern, such as `secrets`, `deployments.apps`, `*.apps`, `*.` or `*.*`."""
 
-    def __init__(self, keys: dict[str, tuple[Key, ...]]) -> None:
+    def __init__(self, keys: dict[str, tuple[EncryptionKey, ...]]) -> None:
         self._keys = keys
 
-    def transformer(self, group: str, resource: str, random: Random) -> Transformer:
+    def transformer_for_resource(self, group: str, resource: str, random: Random) -> EncryptionTransformer:
         """Returns the transformer for a resource's values. `group` is the API group in which they are stored."""
         names = (f"{resource}.{group}".rstrip("."), f"*.{group}", "*.*")
-        keys = next((found for name in names if (found := self._keys.get(name))), (Key("identity"),))
-        return Transformer(keys, random)
+        keys = next(
+            (found for name in names if (found := self._keys.get(name))), (EncryptionKey("identity"),)
+        )
+        return EncryptionTransformer(keys, random)
 
 
-def read(data: bytes, source: str = "") -> Encryption:
+def read(data: bytes, source: str = "") -> EncryptionKeysByResource:
     """Reads the configuration from a YAML or JSON file. Raises ConfigurationError."""
     file = ConfigFile(data, source, lenient=True)
-    found = file.decode_kind(_Configuration, _KIND, (_VERSION,))
+    found = file.decode_versioned_config(_EncryptionConfiguration, _KIND, (_VERSION,))
     file.raise_for_errors(_validate_configuration(found))
-    keys: dict[str, tuple[Key, ...]] = {}
+    keys: dict[str, tuple[EncryptionKey, ...]] = {}
     for index, rule in enumerate(found.resources):
         own = tuple(key for provider in rule.providers for key in _decode_keys(provider))
         for resource in rule.resources:
@@ -85,19 +87,19 @@ def read(data: bytes, source: str = "") -> Encryption:
                 why = f'resource "{resource}" is masked by earlier rule "{masking}"'
                 raise file.error_at(("resources", index, "resources"), why)
             keys[name] = keys.get(name, ()) + own
-    return Encryption(keys)
+    return EncryptionKeysByResource(keys)
 
 
-def _decode_keys(provider: _Provider) -> Iterator[Key]:
+def _decode_keys(provider: _EncryptionProviderConfig) -> Iterator[EncryptionKey]:
     (kind,) = provider.configured_provider_types()
     if kind == "identity":
-        yield Key(kind)
+        yield EncryptionKey(kind)
         return
     for key in getattr(provider, kind).keys:
-        yield Key(kind, key.name, b64decode(key.secret))
+        yield EncryptionKey(kind, key.name, b64decode(key.secret))
 
 
-def _validate_configuration(configuration: _Configuration) -> Iterator[FieldError]:
+def _validate_configuration(configuration: _EncryptionConfiguration) -> Iterator[FieldError]:
     root = Path("resources")
     if not configuration.resources:
         yield field.required(root, "at least one resources is required")
@@ -143,7 +145,7 @@ def _validate_resource_name(name: str) -> str:
     return ""
 
 
-def _validate_provider(provider: _Provider, path: Path) -> Iterator[FieldError]:
+def _validate_provider(provider: _EncryptionProviderConfig, path: Path) -> Iterator[FieldError]:
     kinds = provider.configured_provider_types()
     if not kinds:
         why = "provider does not contain any of the expected providers: KMS, AESGCM, AESCBC, Secretbox, Identity"
@@ -156,7 +158,7 @@ def _validate_provider(provider: _Provider, path: Path) -> Iterator[FieldError]:
     elif kinds[0] == "kms":
         yield field.forbidden(path.child("kms"), "this server has no KMS provider")
     elif kinds[0] == "secretbox" and find_spec("nacl") is None:
-        why = f"this provider needs a package: {install_command('PyNaCl')}"
+        why = f"this provider needs a package: {build_pip_install_command('PyNaCl')}"
         yield field.forbidden(path.child("secretbox"), why)
     elif kinds[0] != "identity":
         yield from _validate_keys(

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from msgspec import Struct
 
-from kube.apimachinery.errors import ApiError, bad_request, expired, too_large_resource_version
+from kube.apimachinery.errors import ApiError, bad_request, expired, resource_version_too_large_error
 from kube.apimachinery.meta.accessor import with_metadata
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apimachinery.serializer import DecodeError
@@ -27,29 +27,29 @@ from kube.apiserver.storage.errors import (
     PreconditionError,
     WriteConflictError,
 )
-from kube.apiserver.storage.headroom import MAX_UNCHECKED_BYTES, check_headroom
+from kube.apiserver.storage.headroom import MAX_UNCHECKED_BYTES, require_request_size_headroom
 from kube.apiserver.storage.interface import (
-    Entry,
     ListOptions,
     ListResult,
-    Update,
+    OptimisticKeyUpdate,
+    StoredObjectVersion,
     with_resource_version,
 )
 from kube.apiserver.storage.lease_manager import LeaseManager
 from kube.apiserver.storage.preconditions import check_preconditions
 from kube.base.cause import CURRENT
-from kube.base.checkpoints import checkpoint
-from kube.base.cost import IS_LENGTHY, items_per_slice
-from kube.base.offload import offload
+from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.cost import IS_LENGTHY, items_per_time_slice
+from kube.base.offload import run_in_thread_if_slow
 from kube.store.errors import CompactedError, FutureRevisionError
 from kube.store.kv import Event, KeyValue, RangeResult, Store, WatchSink, WatchStream, prefix_end
 
 if TYPE_CHECKING:
-    from kube.apiserver.storage.encryption import Transformer
+    from kube.apiserver.storage.encryption import EncryptionTransformer
 
 DECODE_COST: Final = 16
 """The approximate time to decode one object, in microseconds."""
-PAGE: Final = items_per_slice(DECODE_COST)
+PAGE: Final = items_per_time_slice(DECODE_COST)
 """The maximum number of keys per range request."""
 
 
@@ -66,9 +66,9 @@ class Etcd3Storage:
         prefix: bytes,
         codec: Codec,
         leases: LeaseManager,
-        encryption: Transformer | None = None,
+        encryption: EncryptionTransformer | None = None,
         *,
-        peek: Callable[[bytes], Entry | None] = lambda _: None,
+        peek: Callable[[bytes], StoredObjectVersion | None] = lambda _: None,
     ) -> None:
         self.prefix = prefix
         self.end = prefix_end(prefix)
@@ -82,7 +82,7 @@ class Etcd3Storage:
 
     # -- single objects
 
-    def decode_entry(self, kv: KeyValue) -> Entry:
+    def decode_entry(self, kv: KeyValue) -> StoredObjectVersion:
         """Decodes a stored value, or reuses the cached entry if it has the same revision. Raises CorruptObjectError."""
         found = self.peek(kv.key)
         if found is not None and found.revision == kv.mod_revision:
@@ -97,58 +97,64 @@ class Etcd3Storage:
         except DecodeError as error:
             raise CorruptObjectError(kv.key, kv.mod_revision, error) from None
         obj = with_resource_version(obj, kv.mod_revision)
-        entry = Entry(kv.key, kv.mod_revision, obj, value if exact and is_current else None)
+        entry = StoredObjectVersion(kv.key, kv.mod_revision, obj, value if exact and is_current else None)
         entry.set_revision(kv.mod_revision, kv)
         return entry
 
-    async def read(self, key: bytes, *, dry_run: bool = False) -> Entry | None:
+    async def read(self, key: bytes, *, dry_run: bool = False) -> StoredObjectVersion | None:
         """Returns the current entry for a key, or None if the key does not exist."""
         if dry_run:  # yield to the event loop, since a request can dry-run thousands of deletions
-            await checkpoint()
+            await yield_if_time_slice_spent()
         result = await self._kv.range(key)
         return self.decode_entry(result.kvs[0]) if result.kvs else None
 
-    async def get(self, key: bytes) -> Entry:
+    async def get(self, key: bytes) -> StoredObjectVersion:
         """Returns the current entry for a key. Raises KeyNotFoundError."""
         found = (await self._kv.range(key)).kvs
         if not found:
             raise KeyNotFoundError(key)
         return self.decode_entry(found[0])
 
-    async def create(self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False) -> Entry:
+    async def create(
+        self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False
+    ) -> StoredObjectVersion:
         if dry_run:
             if await self.read(key) is not None:
                 raise KeyExistsError(key)
-            return Entry(key, 0, obj)
+            return StoredObjectVersion(key, 0, obj)
         if obj.metadata.resource_version:
             raise ApiError(500, "", "resourceVersion should not be set on objects to be created")
         written = await self.compare_and_swap(key, obj, None, ttl)
-        if not isinstance(written, Entry):
+        if not isinstance(written, StoredObjectVersion):
             raise KeyExistsError(key)
         return written
 
     async def compare_and_swap(
-        self, key: bytes, obj: Any, current: Entry | None, ttl: int
-    ) -> Entry | KeyValue | None:
+        self, key: bytes, obj: Any, current: StoredObjectVersion | None, ttl: int
+    ) -> StoredObjectVersion | KeyValue | None:
         """Writes ``obj`` if the key still has the revision of ``current`` (compare-and-swap). An unchanged
         value is not written.
 
         Returns the object's entry. If a concurrent write won, returns the key's new KeyValue instead, or None
         if it was deleted.
         """
-        # ``Entry.set_revision`` mutates the object, so make a private copy.
+        # ``StoredObjectVersion.set_revision`` mutates the object, so make a private copy.
         obj = with_metadata(obj, "resource_version", "")
-        value = await offload(self._codec.encode, obj) if IS_LENGTHY.get() else self._codec.encode(obj)
+        value = (
+            await run_in_thread_if_slow(self._codec.encode, obj)
+            if IS_LENGTHY.get()
+            else self._codec.encode(obj)
+        )
         revision = 0
         if current is not None:
             if value == current.value:
                 return current
             revision = current.revision
-        entry = Entry(key, 0, obj, value, CURRENT.get())
+        entry = StoredObjectVersion(key, 0, obj, value, CURRENT.get())
         lease = await self._leases.get_lease(ttl) if ttl else 0
         stored = value if self._encryption is None else self._encryption.to_storage(value, key)
         if len(stored) > MAX_UNCHECKED_BYTES:
-            await check_headroom(self._kv, entry, stored, current)
+            await require_request_size_headroom(self._kv, entry, stored, current)
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv
@@ -164,12 +170,12 @@ class Etcd3Storage:
         preconditions: Preconditions | None = None,
         ttl: int = 0,
         dry_run: bool = False,
-    ) -> Update:
-        return _Update(self, key, may_create, preconditions, ttl, dry_run)
+    ) -> OptimisticKeyUpdate:
+        return _Etcd3GuaranteedUpdate(self, key, may_create, preconditions, ttl, dry_run)
 
     async def delete(
         self, key: bytes, *, preconditions: Preconditions | None = None, dry_run: bool = False
-    ) -> Entry:
+    ) -> StoredObjectVersion:
         current = await self.read(key, dry_run=dry_run)
         while True:
             if current is None:
@@ -179,7 +185,9 @@ class Etcd3Storage:
                 return current
             result = await self._kv.optimistic_delete(key, current.revision)
             if result.succeeded:
-                return Entry(key, result.revision, with_resource_version(current.object, result.revision))
+                return StoredObjectVersion(
+                    key, result.revision, with_resource_version(current.object, result.revision)
+                )
             current = None if result.kv is None else self.decode_entry(result.kv)
 
     async def delete_corrupt(self, key: bytes, revision: int) -> bool:
@@ -199,14 +207,14 @@ class Etcd3Storage:
         if selection.name:
             start = scope + selection.name.encode()
         try:
-            result = await self._read_list(options, scope, start, max(revision, 0))
+            result = await self._read_list_at_revision(options, scope, start, max(revision, 0))
         except CompactedError:
             if not options.continue_:
                 raise expired("The resourceVersion for the provided list is too old.") from None
             token = continue_token.encode(start, scope, continue_token.INCONSISTENT)
             raise continue_token.ContinueExpiredError(token) from None
         except FutureRevisionError as error:
-            raise too_large_resource_version(error.revision, error.current_revision, 1) from None
+            raise resource_version_too_large_error(error.revision, error.current_revision, 1) from None
         self.lists += 1
         self.returned += len(result.entries)
         return result
@@ -218,23 +226,25 @@ class Etcd3Storage:
         return asked if exact else 0
 
     def _decode_continue_token(self, options: ListOptions, scope: bytes) -> tuple[bytes, int]:
-        start = continue_token.decode(options.continue_, scope)
+        start = continue_token.decode_continue_token(options.continue_, scope)
         if options.resource_version not in ("", "0"):
             raise bad_request("specifying resource version is not allowed when using continue")
         return start
 
-    async def _read_list(self, options: ListOptions, scope: bytes, start: bytes, revision: int) -> ListResult:
+    async def _read_list_at_revision(
+        self, options: ListOptions, scope: bytes, start: bytes, revision: int
+    ) -> ListResult:
         selection, limit = options.selection, options.limit
         end = b"" if selection.name else prefix_end(scope)
         minimum = continue_token.parse_revision(options.resource_version)
         matches = selection.matches
-        found: list[Entry] = []
+        found: list[StoredObjectVersion] = []
         corrupt: list[CorruptObjectError] = []
         async for result, at in self._iter_range_pages(
             start, end, revision, limit, filtered=matches is not None
         ):
             if minimum > at:
-                raise too_large_resource_version(minimum, at, 1)
+                raise resource_version_too_large_error(minimum, at, 1)
             self.fetched += len(result.kvs)
             for index, kv in enumerate(result.kvs):
                 try:
@@ -272,11 +282,11 @@ class Etcd3Storage:
             yield result, revision
             if not result.more:
                 return
-            await checkpoint(page * DECODE_COST)
+            await yield_if_time_slice_spent(page * DECODE_COST)
             start = result.kvs[-1].key + b"\0"
             page = min(page * 2, PAGE) if filtered else page
 
-    async def iter_all_pages(self) -> AsyncIterator[tuple[list[Entry], int]]:
+    async def iter_all_pages(self) -> AsyncIterator[tuple[list[StoredObjectVersion], int]]:
         """Yields all objects as (page, revision) pairs. This is used to initialize the watch cache."""
         async for result, revision in self._iter_range_pages(self.prefix, self.end, 0, PAGE, filtered=False):
             yield [self.decode_entry(kv) for kv in result.kvs], revision
@@ -308,8 +318,8 @@ class Etcd3Storage:
             stream.cancel()
 
 
-class _Update(Struct):
-    """Implements ``Update``. A failed write returns the key's new state, so a retry needs no read."""
+class _Etcd3GuaranteedUpdate(Struct):
+    """Implements ``OptimisticKeyUpdate``. A failed write returns the key's new state, so a retry needs no read."""
 
     storage: Etcd3Storage
     key: bytes
@@ -317,9 +327,9 @@ class _Update(Struct):
     preconditions: Preconditions | None
     ttl: int
     dry_run: bool
-    current: Entry | None = None
+    current: StoredObjectVersion | None = None
 
-    async def read(self) -> Entry | None:
+    async def read(self) -> StoredObjectVersion | None:
         if self.current is None:
             self.current = await self.storage.read(self.key, dry_run=self.dry_run)
         if self.current is None and not self.may_create:
@@ -327,16 +337,16 @@ class _Update(Struct):
         check_preconditions(self.key, self.preconditions, self.current)
         return self.current
 
-    async def write(self, obj: Any) -> Entry:
+    async def write(self, obj: Any) -> StoredObjectVersion:
         if self.dry_run:
-            return Entry(self.key, 0 if self.current is None else self.current.revision, obj)
+            return StoredObjectVersion(self.key, 0 if self.current is None else self.current.revision, obj)
         written = await self.storage.compare_and_swap(self.key, obj, self.current, self.ttl)
-        if not isinstance(written, Entry):
+        if not isinstance(written, StoredObjectVersion):
             self.current = None if written is None else self.storage.decode_entry(written)
             raise WriteConflictError(self.key)
         return written
 
-    async def delete(self) -> Entry | None:
+    async def delete(self) -> StoredObjectVersion | None:
         assert self.current is not None
         unchanged = Preconditions(resource_version=str(self.current.revision))
         try:

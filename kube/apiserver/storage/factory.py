@@ -18,7 +18,7 @@ from kube.base.tasks import TaskOwner
 from kube.store.kv import Store
 
 if TYPE_CHECKING:
-    from kube.apiserver.storage.encryption import Transformer
+    from kube.apiserver.storage.encryption import EncryptionTransformer
 
 BOOKMARK_SECONDS: Final = 60.0
 """The interval between watch bookmarks (upstream's defaultBookmarkFrequency)."""
@@ -37,7 +37,7 @@ class StorageFactory:
         clock: Clock,
         *,
         max_events: int = MAX_EXPIRING,
-        encryption: "Callable[[str, str], Transformer] | None" = None,
+        encryption: "Callable[[str, str], EncryptionTransformer] | None" = None,
         metrics: Metrics | None = None,
     ) -> None:
         metrics = metrics or Metrics()
@@ -73,7 +73,7 @@ class StorageFactory:
 
     def object_counts(self) -> Iterator[tuple[tuple[str, str], int]]:
         """Returns the object count for each group and resource whose watch cache is populated."""
-        return ((name, len(cacher)) for name, cacher in self._named.items() if cacher.is_populated)
+        return ((name, len(cacher)) for name, cacher in self._named.items() if cacher.is_cache_populated)
 
     def remove(self, resource: Resource) -> None:
         """Closes the storage of a custom resource that is no longer served. The stored objects are not deleted."""
@@ -84,9 +84,9 @@ class StorageFactory:
             cacher.close()
 
     def start(self) -> None:
-        self._tasks.start(self._run_bookmarks(), name="bookmarks")
+        self._tasks.start(self._run_bookmark_loop(), name="bookmarks")
 
-    async def _run_bookmarks(self) -> None:
+    async def _run_bookmark_loop(self) -> None:
         while True:
             await self._clock.sleep(BOOKMARK_SECONDS)
             for cacher in tuple(self._cachers.values()):

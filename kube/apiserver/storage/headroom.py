@@ -10,7 +10,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from kube.apimachinery.serializer import encode
-from kube.apiserver.storage.interface import Entry
+from kube.apiserver.storage.interface import StoredObjectVersion
 from kube.store.errors import RequestTooLargeError
 from kube.store.kv import MAX_REQUEST_BYTES, Store
 
@@ -23,15 +23,17 @@ MAX_UNCHECKED_BYTES: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
 """Values up to this size always leave enough headroom under the default limit."""
 
 
-async def check_headroom(store: Store, entry: Entry, stored: bytes, current: Entry | None) -> None:
+async def require_request_size_headroom(
+    store: Store, entry: StoredObjectVersion, stored: bytes, current: StoredObjectVersion | None
+) -> None:
     """Raises RequestTooLargeError if writing ``entry`` as the bytes ``stored`` would leave too little headroom."""
     limit = (await store.status()).max_request_bytes
-    needed = len(entry.key) + len(stored) + _required_headroom(entry.object, entry.size, current)
+    needed = len(entry.key) + len(stored) + _required_free_bytes(entry.object, entry.size, current)
     if limit and needed > limit:
         raise RequestTooLargeError(needed, limit)
 
 
-def _required_headroom(obj: Any, size: int, current: Entry | None) -> int:
+def _required_free_bytes(obj: Any, size: int, current: StoredObjectVersion | None) -> int:
     """Returns how many bytes must stay free when ``obj`` (``size`` bytes of JSON) replaces ``current``."""
     if current is None:
         return AFTER_CREATION

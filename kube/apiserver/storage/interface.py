@@ -1,7 +1,8 @@
 """The storage interface that the registry uses, and the entry types that all readers share.
 
 The behavior follows ``Interface`` in k8s.io/apiserver/pkg/storage. Keys are store keys, as bytes. Each stored
-version of an object has one :class:`Entry`, which all gets, lists and watches in the process share.
+version of an object has one :class:`StoredObjectVersion`, which all gets, lists and watches in the process
+share.
 """
 
 import re
@@ -43,12 +44,12 @@ def with_resource_version(obj: Any, revision: int) -> Any:
     return with_metadata(obj, "resource_version", str(revision) if revision else "")
 
 
-class ViewCache(msgspec.Struct, eq=False, kw_only=True):
+class DerivedFormCache(msgspec.Struct, eq=False, kw_only=True):
     """A base class that gives each instance a cache for its derived forms, such as its encodings."""
 
     _views: dict[Hashable, Any] | None = None
 
-    def view(self, key: Hashable, make: Callable[[Self], T]) -> T:
+    def get_or_compute(self, key: Hashable, make: Callable[[Self], T]) -> T:
         """Returns ``make(self)``, cached under ``key`` (such as an API version, a representation or a frame)."""
         if self._views is None:
             self._views = {}
@@ -59,7 +60,7 @@ class ViewCache(msgspec.Struct, eq=False, kw_only=True):
         return found
 
 
-class Entry(ViewCache, eq=False, gc=False):
+class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
     """One version of one object.
 
     ``object`` has ``revision`` as its metadata.resourceVersion. ``value`` holds the stored bytes, which
@@ -132,7 +133,7 @@ class Entry(ViewCache, eq=False, gc=False):
         return f"<Entry {self.key.decode()} at {self.revision}>"
 
 
-class StoredEvent(ViewCache, eq=False):
+class StoredEvent(DerivedFormCache, eq=False):
     """A watch event, shared by all streams that deliver it. For a deletion, ``entry`` is the object's last
     state.
 
@@ -140,8 +141,8 @@ class StoredEvent(ViewCache, eq=False):
     """
 
     type: EventKind
-    entry: Entry
-    prev_entry: Entry | None = None
+    entry: StoredObjectVersion
+    prev_entry: StoredObjectVersion | None = None
     _watch_event: AnyWatchEvent | None = None
 
     @property
@@ -190,7 +191,7 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The relative cost of filtering one object. It is above 1 for selectors with very many terms."""
 
     @property
-    def is_everything(self) -> bool:
+    def selects_whole_namespace(self) -> bool:
         """Whether only the namespace restricts the selection."""
         return not self.name and self.matches is None
 
@@ -229,26 +230,26 @@ class WatchOptions(msgspec.Struct, frozen=True, kw_only=True):
 class ListResult(msgspec.Struct, frozen=True, kw_only=True):
     """A list of entries, sorted by key. ``remaining`` is upstream's remainingItemCount, or None if unknown."""
 
-    entries: Sequence[Entry]
+    entries: Sequence[StoredObjectVersion]
     resource_version: str
     continue_: str = ""
     remaining: int | None = None
 
 
-class Update(Protocol):
+class OptimisticKeyUpdate(Protocol):
     """An optimistic update of one key. Call ``read``, then ``write`` or ``delete``, and repeat while
     ``should_retry`` is true.
     """
 
-    async def read(self) -> Entry | None:
+    async def read(self) -> StoredObjectVersion | None:
         """Returns the state to base the update on. Raises KeyNotFoundError or PreconditionError."""
         ...
 
-    async def write(self, obj: Any) -> Entry:
+    async def write(self, obj: Any) -> StoredObjectVersion:
         """Replaces the state that was read, unless the object is unchanged. Raises WriteConflictError."""
         ...
 
-    async def delete(self) -> Entry | None:
+    async def delete(self) -> StoredObjectVersion | None:
         """Deletes the object that was read. Returns None if another request already deleted it. Raises
         WriteConflictError.
         """
@@ -259,7 +260,7 @@ class Update(Protocol):
         ...
 
 
-async def update_with_retry(update: Update, change: Callable[[Any], Any]) -> Entry:
+async def update_with_retry(update: OptimisticKeyUpdate, change: Callable[[Any], Any]) -> StoredObjectVersion:
     """Stores ``change(obj)`` for an existing object, retrying on conflict. Errors from ``update`` and
     ``change`` propagate.
     """
@@ -273,7 +274,7 @@ async def update_with_retry(update: Update, change: Callable[[Any], Any]) -> Ent
                 raise
 
 
-class EmptinessTracker:
+class ResourceEmptinessTracker:
     """Tracks whether a resource has any objects, so that callers can skip work when it is empty."""
 
     __slots__ = ("is_empty", "readers")
@@ -308,15 +309,15 @@ class Storage(Protocol):
     """
 
     @property
-    def memo(self) -> dict[Any, Any]:
+    def memoized_results(self) -> dict[Any, Any]:
         """Memoized results that readers derived from the watch cache. It is cleared whenever the cache changes."""
         ...
 
     @property
-    def presence(self) -> EmptinessTracker: ...
+    def presence(self) -> ResourceEmptinessTracker: ...
 
     @property
-    def is_populated(self) -> bool:
+    def is_cache_populated(self) -> bool:
         """Whether the cache holds the current state, or the last state before an undecodable value stopped
         its updates.
         """
@@ -326,15 +327,17 @@ class Storage(Protocol):
         """Waits until the watch cache has synced. Raises ApiError (429, 503)."""
         ...
 
-    def peek(self, key: bytes) -> Entry | None:
+    def get_cached_entry(self, key: bytes) -> StoredObjectVersion | None:
         """Returns the watch cache's entry for a key, or None."""
         ...
 
-    def peek_all(self, namespace: str = "") -> Sequence[Entry]:
+    def peek_all(self, namespace: str = "") -> Sequence[StoredObjectVersion]:
         """Returns the cached entries of one namespace, or of all namespaces, sorted by key."""
         ...
 
-    async def create(self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False) -> Entry:
+    async def create(
+        self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False
+    ) -> StoredObjectVersion:
         """Store a new object for ``ttl`` seconds, or forever if that is 0. Raises KeyExistsError.
 
         In all methods, ``dry_run`` does everything except the write. The returned entry then has the revision
@@ -342,7 +345,7 @@ class Storage(Protocol):
         """
         ...
 
-    async def get(self, key: bytes, resource_version: str = "") -> Entry:
+    async def get(self, key: bytes, resource_version: str = "") -> StoredObjectVersion:
         """Returns the entry for a key. Raises KeyNotFoundError."""
         ...
 
@@ -356,11 +359,11 @@ class Storage(Protocol):
         preconditions: Preconditions | None = None,
         ttl: int = 0,
         dry_run: bool = False,
-    ) -> Update: ...
+    ) -> OptimisticKeyUpdate: ...
 
     async def delete(
         self, key: bytes, *, preconditions: Preconditions | None = None, dry_run: bool = False
-    ) -> Entry:
+    ) -> StoredObjectVersion:
         """Delete, and return the last state with the resourceVersion of the deletion.
 
         Raises KeyNotFoundError and PreconditionError.

@@ -14,7 +14,7 @@ import msgspec
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.store.errors import LeaseNotFoundError, StoreError
-from kube.store.kv import Leases
+from kube.store.kv import LeaseOperations
 
 log = get_logger(__name__)
 
@@ -40,7 +40,7 @@ class _GrantedLease(msgspec.Struct):
 class LeaseManager:
     """Assigns leases to objects, reusing the newest lease while its expiry time fits the requested TTL."""
 
-    def __init__(self, leases: Leases, clock: Clock, *, max_expiring: int = MAX_EXPIRING) -> None:
+    def __init__(self, leases: LeaseOperations, clock: Clock, *, max_expiring: int = MAX_EXPIRING) -> None:
         self._leases = leases
         self._clock = clock
         self._max_expiring = max_expiring
@@ -97,14 +97,14 @@ class LeaseManager:
             if self._objects <= self._max_expiring:
                 return
             if not lease.counted:
-                objects = await self._count_objects(lease.id)
+                objects = await self._count_keys_attached_to_lease(lease.id)
                 self._objects += objects - lease.objects
                 lease.objects, lease.counted = objects, True
         while len(held) > 2 and self._objects > self._max_expiring:
             await self._revoke(held[0].id)
             self._objects -= held.popleft().objects
 
-    async def _count_objects(self, lease: int) -> int:
+    async def _count_keys_attached_to_lease(self, lease: int) -> int:
         """Returns how many objects are still attached to the lease. Later writes may have moved some to
         another lease.
         """

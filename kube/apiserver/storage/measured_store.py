@@ -5,7 +5,7 @@ from collections.abc import Awaitable, Callable
 from typing import Any, Final, TypeVar, cast
 
 from kube.base.clock import Clock, get_stopwatch
-from kube.base.metrics import Counter, Family, Histogram, Metrics, Reading
+from kube.base.metrics import Counter, Histogram, MetricFamily, Metrics, Reading
 from kube.store.kv import OptimisticResult, RangeResult, Store
 
 _BUCKETS: Final = (
@@ -59,8 +59,8 @@ class _MeasuredStore:
         self,
         store: Store,
         stopwatch: Callable[[], float],
-        seconds: Family[Histogram],
-        errors: Family[Counter],
+        seconds: MetricFamily[Histogram],
+        errors: MetricFamily[Counter],
         resource: tuple[str, str],
         *,
         wrote: Callable[[int], None],
@@ -99,11 +99,11 @@ class _MeasuredStore:
         try:
             return await request
         except Exception:
-            self._errors.child(operation, *self._resource).inc()
+            self._errors.get_or_create_series(operation, *self._resource).inc()
             raise
         finally:
             observe = self._observers.get(operation)
             if observe is None:
-                observe = self._seconds.child(operation, *self._resource).observe
+                observe = self._seconds.get_or_create_series(operation, *self._resource).observe
                 self._observers[operation] = observe
             observe(self._stopwatch() - began)

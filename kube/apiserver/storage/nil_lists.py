@@ -46,7 +46,7 @@ _MEMBERS: Final = msgspec.json.Decoder(dict[str, Raw] | None).decode
 _ITEMS: Final = msgspec.json.Decoder(list[Raw] | None).decode
 
 
-class _FieldReplacer:
+class _JsonFieldValueReplacer:
     """Replaces the JSON value ``old`` with ``new`` in the field at ``path``."""
 
     def __init__(self, path: str, old: str, new: str) -> None:
@@ -80,11 +80,11 @@ class _FieldReplacer:
 
 
 _WRITTEN: Final = {
-    kind: [_FieldReplacer(path, "[]", "null") for path in paths] for kind, paths in _LISTS.items()
+    kind: [_JsonFieldValueReplacer(path, "[]", "null") for path in paths] for kind, paths in _LISTS.items()
 }
 _READ: Final = {
-    kind: [_FieldReplacer(path, "null", "[]") for path in _LISTS.get(kind, ())]
-    + [_FieldReplacer(path, "null", f'"{ZERO_TIME}"') for path in _TIMES.get(kind, ())]
+    kind: [_JsonFieldValueReplacer(path, "null", "[]") for path in _LISTS.get(kind, ())]
+    + [_JsonFieldValueReplacer(path, "null", f'"{ZERO_TIME}"') for path in _TIMES.get(kind, ())]
     for kind in (*_LISTS, *_TIMES)
 }
 

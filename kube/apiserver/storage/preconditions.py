@@ -2,16 +2,18 @@
 
 from kube.apimachinery.meta.v1 import Preconditions
 from kube.apiserver.storage.errors import PreconditionError
-from kube.apiserver.storage.interface import Entry
+from kube.apiserver.storage.interface import StoredObjectVersion
 
 
-def check_preconditions(key: bytes, preconditions: Preconditions | None, entry: Entry | None) -> None:
+def check_preconditions(
+    key: bytes, preconditions: Preconditions | None, entry: StoredObjectVersion | None
+) -> None:
     """Raises PreconditionError if the entry's uid or resourceVersion does not match the preconditions."""
     if preconditions is not None and (complaint := find_failed_precondition(preconditions, entry)):
         raise PreconditionError(key, complaint)
 
 
-def find_failed_precondition(preconditions: Preconditions, entry: Entry | None) -> str:
+def find_failed_precondition(preconditions: Preconditions, entry: StoredObjectVersion | None) -> str:
     """Returns a message for the failed precondition, or "". A missing object has an empty uid and resourceVersion."""
     meta = None if entry is None else entry.object.metadata
     uid = "" if meta is None else meta.uid

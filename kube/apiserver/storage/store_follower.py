@@ -8,14 +8,14 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
-from kube.apimachinery.errors import service_unavailable, too_large_resource_version, too_many_requests
+from kube.apimachinery.errors import resource_version_too_large_error, service_unavailable, too_many_requests
 from kube.apiserver.storage.errors import CorruptObjectError, format_key
 from kube.apiserver.storage.etcd3 import Etcd3Storage
-from kube.apiserver.storage.interface import EmptinessTracker, Entry
+from kube.apiserver.storage.interface import ResourceEmptinessTracker, StoredObjectVersion
 from kube.apiserver.storage.watch_cache import WatchCache
-from kube.apiserver.storage.watchers import Watchers
+from kube.apiserver.storage.watchers import CacheWatcherRegistry
 from kube.base.backoff import Backoff, BackoffState
-from kube.base.checkpoints import batches
+from kube.base.checkpoints import iter_batches_with_checkpoints
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
@@ -33,7 +33,7 @@ CORRUPT_SECONDS: Final = 1.0
 _RETRY: Final = Backoff(initial=0.1, cap=10.0)
 
 
-class StoreFollower:
+class WatchCacheFeeder:
     """Feeds a watch cache from the store. ``dispatch`` receives each batch of events, and ``tasks`` owns the
     background tasks that start and restart the watch.
     """
@@ -42,7 +42,7 @@ class StoreFollower:
         self,
         storage: Etcd3Storage,
         cache: WatchCache,
-        watchers: Watchers,
+        watchers: CacheWatcherRegistry,
         dispatch: Callable[[WatchBatch], None],
         *,
         clock: Clock,
@@ -67,7 +67,7 @@ class StoreFollower:
         self._waiting: dict[asyncio.Future[None], int] = {}
         self._retry = BackoffState(_RETRY)
         self._closed = False
-        self.presence = EmptinessTracker()
+        self.presence = ResourceEmptinessTracker()
 
     @property
     def is_following(self) -> bool:
@@ -85,7 +85,7 @@ class StoreFollower:
         return self._stream is not None or (self._corrupt is not None and self._cache.revision > 0)
 
     @property
-    def is_bypassed(self) -> bool:
+    def is_cache_bypassed(self) -> bool:
         """Whether reads bypass the cache because a corrupt value stopped it. The store can still serve the
         other objects.
         """
@@ -104,18 +104,18 @@ class StoreFollower:
         if self._corrupt is not None and not self._closed:
             raise too_many_requests("storage is (re)initializing", 1)
         if not self.is_closed:
-            task = self._ensure_start_task()
+            task = self._ensure_startup_task()
             try:
                 async with asyncio.timeout(self._wait_seconds):
                     # If the start task is cancelled, gather() keeps that from cancelling this caller too.
                     await asyncio.gather(asyncio.shield(task), return_exceptions=True)
             except TimeoutError:
                 raise too_many_requests("storage is (re)initializing", 1) from None
-        self.check_open()
+        self.raise_if_closed()
         if self._stream is None:  # the watch has already failed again
             raise too_many_requests("storage is (re)initializing", 1)
 
-    def check_open(self) -> None:
+    def raise_if_closed(self) -> None:
         """Raises ApiError (503) if the cache is closed."""
         if self.is_closed:
             raise service_unavailable("storage is shut down")
@@ -131,9 +131,9 @@ class StoreFollower:
     def start_in_background(self) -> None:
         """Starts the cache in the background, without waiting for it to sync."""
         if self._stream is None and self._corrupt is None and not self._closed:
-            self._ensure_start_task()
+            self._ensure_startup_task()
 
-    def _ensure_start_task(self) -> asyncio.Task[None]:
+    def _ensure_startup_task(self) -> asyncio.Task[None]:
         if self._starting is None or self._starting.done():
             self._starting = self._tasks.start(self._start_with_retries(), name=f"watch cache {self._prefix}")
         return self._starting
@@ -144,7 +144,7 @@ class StoreFollower:
             if isinstance(error, CorruptObjectError):
                 self._record_corruption(error)
                 self._tasks.start(
-                    self._restart_when_repaired(error.key), name=f"corrupt object {self._prefix}"
+                    self._restart_when_key_is_repaired(error.key), name=f"corrupt object {self._prefix}"
                 )
                 break
             if isinstance(error, CompactedError):
@@ -163,12 +163,12 @@ class StoreFollower:
             )
         self._corrupt = error
 
-    async def _restart_when_repaired(self, key: bytes) -> None:
+    async def _restart_when_key_is_repaired(self, key: bytes) -> None:
         """Restart the cache when the value under ``key`` can be read or is deleted."""
         while not self._closed and await self._is_corrupt(key):
             await self._clock.sleep(CORRUPT_SECONDS)
         if not self._closed:
-            self._ensure_start_task()
+            self._ensure_startup_task()
 
     async def _is_corrupt(self, key: bytes) -> bool:
         try:
@@ -195,7 +195,7 @@ class StoreFollower:
             stream.cancel()
             return self._errors[0] if self._errors else None
         self._stream = stream
-        self.update_emptiness()
+        self.update_cache_empty_flag()
         return None
 
     async def _relist(self) -> None:
@@ -206,7 +206,7 @@ class StoreFollower:
         """
         self._watchers.close()
         revision = 0
-        listed: list[Entry] = []
+        listed: list[StoredObjectVersion] = []
         async for entries, at in self._storage.iter_all_pages():
             revision = at
             listed += entries
@@ -214,15 +214,15 @@ class StoreFollower:
             log.warning("watch cache can read the stored objects again", prefix=self._prefix)
             self._corrupt = None
         self._cache.clear()
-        async for batch in batches(listed, cost=1):
+        async for batch in iter_batches_with_checkpoints(listed, cost=1):
             for entry in batch:
-                self._cache.load(entry)
+                self._cache.load_initial_entry(entry)
         self._cache.revision = self._cache.floor = revision
         self._cache.starts += 1
         self._cache.loaded += len(listed)
         self._stale = False
 
-    def update_emptiness(self) -> None:
+    def update_cache_empty_flag(self) -> None:
         self.presence.set(is_empty=self.is_populated and self._cache.is_empty)
 
     # -- watching the store
@@ -260,10 +260,10 @@ class StoreFollower:
         self._errors.append(error)
         self._stream = None
         self._cache.memo.clear()
-        self.update_emptiness()
+        self.update_cache_empty_flag()
         self._stale = self._stale or isinstance(error, CompactedError)
         if not self.is_closed:
-            self._ensure_start_task()
+            self._ensure_startup_task()
 
     # -- waiting for revisions
 
@@ -279,7 +279,7 @@ class StoreFollower:
                 while self._cache.revision < revision:
                     await self._wait_for_progress(revision)
         except TimeoutError:
-            raise too_large_resource_version(revision, self._cache.revision, 1) from None
+            raise resource_version_too_large_error(revision, self._cache.revision, 1) from None
 
     def request_progress(self) -> None:
         """Requests a progress notification, so that a remote store reports its latest revision."""

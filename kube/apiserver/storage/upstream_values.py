@@ -29,7 +29,7 @@ def convert_upstream_value(value: bytes) -> bytes:
         tree = msgspec.json.decode(value, type=dict[str, Any])
         match tree.get("apiVersion"):
             case "apiextensions.k8s.io/v1beta1":
-                _convert_crd_spec(tree["spec"])
+                _convert_v1beta1_crd_spec_to_v1(tree["spec"])
             case "apiregistration.k8s.io/v1beta1":
                 """This version has the same fields as v1."""
             case _:
@@ -39,7 +39,7 @@ def convert_upstream_value(value: bytes) -> bytes:
     return msgspec.json.encode(tree | {"apiVersion": tree["apiVersion"].removesuffix("beta1")})
 
 
-def _convert_crd_spec(spec: dict[str, Any]) -> None:
+def _convert_v1beta1_crd_spec_to_v1(spec: dict[str, Any]) -> None:
     shared: dict[str, Any] = {name: spec.pop(name) for name in _SHARED_VERSION_FIELDS if name in spec}
     if "validation" in spec:
         shared["schema"] = spec.pop("validation")

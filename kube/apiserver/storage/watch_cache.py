@@ -10,7 +10,12 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.apiserver.storage.interface import Entry, Selection, StoredEvent, with_resource_version
+from kube.apiserver.storage.interface import (
+    Selection,
+    StoredEvent,
+    StoredObjectVersion,
+    with_resource_version,
+)
 
 MIN_HISTORY: Final = 100
 MAX_HISTORY: Final = 10_000
@@ -27,17 +32,17 @@ FieldGetter = Callable[[Any], str]
 Filter = Callable[[Any], bool]
 
 
-class SortedEntries:
+class LazySortedEntryMap:
     """A map from key to entry that is sorted lazily, when it is listed."""
 
     __slots__ = ("_last", "_ordered", "by_key")
 
     def __init__(self) -> None:
-        self.by_key: dict[bytes, Entry] = {}
+        self.by_key: dict[bytes, StoredObjectVersion] = {}
         self._last = b""
         self._ordered = True
 
-    def put(self, entry: Entry) -> Entry | None:
+    def put(self, entry: StoredObjectVersion) -> StoredObjectVersion | None:
         """Stores ``entry`` and returns the entry that it replaced, if any."""
         key = entry.key
         replaced = self.by_key.get(key)
@@ -49,7 +54,7 @@ class SortedEntries:
                 self._ordered = False
         return replaced
 
-    def entries(self) -> list[Entry]:
+    def entries(self) -> list[StoredObjectVersion]:
         """All entries, sorted by key."""
         if not self._ordered:
             entries = self.by_key
@@ -70,13 +75,13 @@ class CacheEvent(Struct, eq=False):
     key: bytes
     namespace: bytes
     revision: int
-    entry: Entry | None
-    prev: Entry | None
+    entry: StoredObjectVersion | None
+    prev: StoredObjectVersion | None
     size: int = 0
     time: float = 0.0
 
 
-class ChangeEvents(Struct, eq=False):
+class SharedChangeWatchEvents(Struct, eq=False):
     """The watch events that different watchers receive for one change. Each event is built and encoded only
     once.
 
@@ -88,7 +93,7 @@ class ChangeEvents(Struct, eq=False):
     _modified: StoredEvent | None = None
     _deleted: StoredEvent | None = None
 
-    def get_event(self, was: bool, now: bool) -> StoredEvent | None:
+    def event_for_selector_match(self, was: bool, now: bool) -> StoredEvent | None:
         """Returns the event for a watcher, given whether the object matched before (``was``) and matches ``now``."""
         entry, prev = self.change.entry, self.change.prev
         if now and entry is not None:
@@ -105,14 +110,16 @@ class ChangeEvents(Struct, eq=False):
             key, revision = self.change.key, self.change.revision
             obj = with_resource_version(prev.object, revision)
             cause = None if entry is None else entry.cause
-            self._deleted = StoredEvent("DELETED", Entry(key, revision, obj, prev.value, cause), prev)
+            self._deleted = StoredEvent(
+                "DELETED", StoredObjectVersion(key, revision, obj, prev.value, cause), prev
+            )
         return self._deleted
 
     def get_filtered_event(self, filter_: Filter, was: bool, now: bool) -> StoredEvent | None:
         """Returns the event for a watcher whose selection also depends on ``filter_``."""
         entry, prev = self.change.entry, self.change.prev
         was = was and prev is not None and filter_(prev.object)
-        return self.get_event(was, now and entry is not None and filter_(entry.object))
+        return self.event_for_selector_match(was, now and entry is not None and filter_(entry.object))
 
 
 class WatchCache:
@@ -146,8 +153,8 @@ class WatchCache:
         """Counters for metrics: initializations, objects loaded by them, and changes applied."""
         self.fields = tuple(fields.items())
         """The indexed fields, each with the function that reads it."""
-        self._namespaces: dict[bytes, SortedEntries] = {}
-        self._indexes: dict[str, dict[str, SortedEntries]] = {field: {} for field, _ in self.fields}
+        self._namespaces: dict[bytes, LazySortedEntryMap] = {}
+        self._indexes: dict[str, dict[str, LazySortedEntryMap]] = {field: {} for field, _ in self.fields}
 
     @property
     def indexed_fields(self) -> Mapping[str, object]:
@@ -166,13 +173,13 @@ class WatchCache:
         at = key.find(b"/", start)
         return key[start:at] if at >= 0 else b""
 
-    def get(self, key: bytes) -> Entry | None:
+    def get(self, key: bytes) -> StoredObjectVersion | None:
         start = self._start
         at = key.find(b"/", start)  # `namespace_of`, inlined because this is a hot path
         shelf = self._namespaces.get(key[start:at] if at >= 0 else b"")
         return None if shelf is None else shelf.by_key.get(key)
 
-    def load(self, entry: Entry) -> None:
+    def load_initial_entry(self, entry: StoredObjectVersion) -> None:
         """Adds an object from the initial list without recording an event."""
         self.memo.clear()
         self._store_entry(entry, self.namespace_of(entry.key))
@@ -188,7 +195,7 @@ class WatchCache:
         for shelves in self._indexes.values():
             shelves.clear()
 
-    def put(self, entry: Entry, time: float) -> CacheEvent:
+    def put(self, entry: StoredObjectVersion, time: float) -> CacheEvent:
         key = entry.key
         namespace = self.namespace_of(key)
         prev = self._store_entry(entry, namespace)
@@ -208,10 +215,10 @@ class WatchCache:
             self._remove_from_index(field, getter(prev.object), key)
         return self._record_event(CacheEvent(key, namespace, revision, None, prev, prev.size, time))
 
-    def _store_entry(self, entry: Entry, namespace: bytes) -> Entry | None:
+    def _store_entry(self, entry: StoredObjectVersion, namespace: bytes) -> StoredObjectVersion | None:
         shelf = self._namespaces.get(namespace)
         if shelf is None:
-            shelf = self._namespaces[namespace] = SortedEntries()
+            shelf = self._namespaces[namespace] = LazySortedEntryMap()
             self._on_emptiness_change()
         prev = shelf.put(entry)
         for field, getter in self.fields:
@@ -221,7 +228,7 @@ class WatchCache:
             shelves = self._indexes[field]
             indexed = shelves.get(value)
             if indexed is None:
-                indexed = shelves[value] = SortedEntries()
+                indexed = shelves[value] = LazySortedEntryMap()
             indexed.put(entry)
         return prev
 
@@ -267,7 +274,7 @@ class WatchCache:
         found.reverse()
         return found
 
-    def find_candidates(self, selection: Selection) -> tuple[list[Entry], Filter | None]:
+    def find_candidates(self, selection: Selection) -> tuple[list[StoredObjectVersion], Filter | None]:
         """Returns the entries that an index lookup finds, sorted by key, and the filter that must still be applied."""
         namespace = selection.namespace.encode()
         if selection.name:
@@ -284,7 +291,7 @@ class WatchCache:
             return found, selection.residual
         return self.entries(namespace), selection.matches
 
-    def entries(self, namespace: bytes) -> list[Entry]:
+    def entries(self, namespace: bytes) -> list[StoredObjectVersion]:
         """Returns the entries of a namespace, or all entries if ``namespace`` is empty, sorted by key."""
         shelf = self._namespaces.get(namespace)
         if shelf is not None:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.storage.interface import EventSink, Selection, StoredEvent
-from kube.apiserver.storage.watch_cache import CacheEvent, ChangeEvents, WatchCache
+from kube.apiserver.storage.watch_cache import CacheEvent, SharedChangeWatchEvents, WatchCache
 from kube.base.logging import get_logger
 
 log = get_logger(__name__)
@@ -25,7 +25,7 @@ ANY: Final = ("", "")
 cannot collide with a namespace name that a client sends.
 """
 
-_Change = tuple[ChangeEvents, bool, bool]
+_Change = tuple[SharedChangeWatchEvents, bool, bool]
 """A change, and whether its object matched a ``Place`` before and after the change."""
 
 
@@ -50,7 +50,7 @@ class Watcher:
 
     def __init__(
         self,
-        watchers: "Watchers",
+        watchers: "CacheWatcherRegistry",
         sink: EventSink,
         place: Place,
         filter_: Filter | None,
@@ -114,7 +114,7 @@ class Watcher:
             self.close()
 
 
-class Watchers:
+class CacheWatcherRegistry:
     """All watchers of one cache."""
 
     def __init__(self, cache: WatchCache, make_bookmark: Callable[[], StoredEvent]) -> None:
@@ -147,7 +147,7 @@ class Watchers:
             key = self._cache.prefix + (namespace + b"/" if namespace else b"") + selection.name.encode()
             return key, selection.matches
         if selection.index is not None and selection.index[0] in self._cache.indexed_fields:
-            return selection.index, _restrict_to_namespace(selection.namespace, selection.residual)
+            return selection.index, _restrict_filter_to_namespace(selection.namespace, selection.residual)
         if namespace:
             return namespace, selection.matches
         return ANY, selection.matches
@@ -155,7 +155,11 @@ class Watchers:
     def dispatch(self, events: Sequence[CacheEvent]) -> None:
         """Deliver a batch of changes. Each watcher gets its part of the batch in one call."""
         for place, part in self._group_by_index_key(events).items():
-            plain = [seen for views, was, now in part if (seen := views.get_event(was, now)) is not None]
+            plain = [
+                seen
+                for views, was, now in part
+                if (seen := views.event_for_selector_match(was, now)) is not None
+            ]
             for watcher in tuple(self._places.get(place, ())):
                 batch, filter_ = plain, watcher.filter
                 if filter_ is not None:
@@ -170,7 +174,7 @@ class Watchers:
         parts: defaultdict[Place, list[_Change]] = defaultdict(list)
         everything = parts[ANY] if ANY in places else []
         for event in events:
-            entry, prev, views = event.entry, event.prev, ChangeEvents(event)
+            entry, prev, views = event.entry, event.prev, SharedChangeWatchEvents(event)
             change = views, prev is not None, entry is not None
             everything.append(change)
             if event.namespace in places:
@@ -186,13 +190,13 @@ class Watchers:
                     parts[after].append((views, False, True))
         return parts
 
-    def get_event_for_watcher(self, watcher: Watcher, event: CacheEvent) -> StoredEvent | None:
+    def past_event_for_watcher(self, watcher: Watcher, event: CacheEvent) -> StoredEvent | None:
         """Returns the event that a watcher should receive for a past change, or None."""
         for views, was, now in self._group_by_index_key((event,)).get(watcher.place, ()):
             return (
                 views.get_filtered_event(watcher.filter, was, now)
                 if watcher.filter
-                else views.get_event(was, now)
+                else views.event_for_selector_match(was, now)
             )
         return None
 
@@ -208,7 +212,7 @@ class Watchers:
             watcher.close(error)
 
 
-def _restrict_to_namespace(namespace: str, filter_: Filter | None) -> Filter | None:
+def _restrict_filter_to_namespace(namespace: str, filter_: Filter | None) -> Filter | None:
     """Returns the filter, restricted to ``namespace`` if that is not empty."""
     if not namespace:
         return filter_

@@ -8,12 +8,12 @@ from typing import Any, Self, TypeVar, Unpack, cast
 
 from kube.api.resources import ResourceTable
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.interception import InterceptedCall, Interceptor, OpenWatch
-from kube.apiserver.testbench.injection import DelayedWatch, Fault, inject
+from kube.apiserver.interception import ApiRequestInterceptor, InterceptedCall, InterceptedWatch
+from kube.apiserver.testbench.injection import DelayedWatch, InjectedRequestFault, send_with_injected_fault
 from kube.apiserver.testbench.rules import WATCH_ACTIONS, RuleSpec, Selection, parse_rule
 from kube.apiserver.testbench.spans import Span
 from kube.base.chance import SeededRandom
-from kube.base.clock import Clock, get_timeline
+from kube.base.clock import Clock, get_timer_scheduler
 from kube.client.interface import WatchSink
 
 T = TypeVar("T")
@@ -48,7 +48,7 @@ class Rule:
         self._removed(self.id)
         self._seconds = 0.0
         for late in tuple(self._delayed_watches):
-            late.flush(everything=True)
+            late.forward_due_events(everything=True)
 
     def takes(self, call: InterceptedCall) -> bool:
         """Counts the request and returns whether the rule applies to it."""
@@ -60,12 +60,12 @@ class Rule:
         self.hits += is_hit
         return is_hit
 
-    def hold(self, watch: OpenWatch, clock: Clock) -> None:
+    def hold(self, watch: InterceptedWatch, clock: Clock) -> None:
         """Starts delaying the watch's events."""
         late: DelayedWatch = DelayedWatch(
             cast("WatchSink", watch.sink),
             lambda: self._seconds,
-            timeline=get_timeline(clock),
+            timeline=get_timer_scheduler(clock),
             on_end=lambda: self._delayed_watches.pop(late, None),
         )
         late.handle, watch.sink = watch, late
@@ -81,7 +81,9 @@ class Faults:
     ``times`` requests, or a random fraction (``share``) that is determined by ``seed``.
     """
 
-    def __init__(self, interceptor: Interceptor, table: Callable[[], ResourceTable], clock: Clock) -> None:
+    def __init__(
+        self, interceptor: ApiRequestInterceptor, table: Callable[[], ResourceTable], clock: Clock
+    ) -> None:
         self._clock = clock
         self._interceptor = interceptor
         self._table = table
@@ -150,7 +152,7 @@ class Faults:
             self._interceptor.faults = None
 
     async def disturb(
-        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: OpenWatch | None
+        self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T:
         """Applies the rules to a request in order. Delays accumulate, and the first rule that injects an
         error stops the search.
@@ -166,10 +168,12 @@ class Faults:
                 rule.hold(watch, self._clock)
             else:
                 error, is_lost = partial(_build_error, spec, call), spec.action == "lose-answer"
-                return await inject(
-                    Fault(delay=delay, error=error, is_carried_out=is_lost), send, self._clock.sleep
+                return await send_with_injected_fault(
+                    InjectedRequestFault(delay=delay, error=error, is_carried_out=is_lost),
+                    send,
+                    self._clock.sleep,
                 )
-        return await inject(Fault(delay=delay), send, self._clock.sleep)
+        return await send_with_injected_fault(InjectedRequestFault(delay=delay), send, self._clock.sleep)
 
 
 async def _build_error(spec: RuleSpec, call: InterceptedCall) -> ApiError:

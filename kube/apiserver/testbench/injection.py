@@ -11,7 +11,7 @@ from typing import Any, Final, TypeVar
 from msgspec import Struct
 
 from kube.apimachinery.errors import ApiError
-from kube.base.clock import Cancellable, Timeline
+from kube.base.clock import Cancellable, TimerSource
 from kube.client.interface import WatchHandle, WatchSink
 
 T = TypeVar("T")
@@ -20,7 +20,7 @@ MAX_DELAYED_BATCHES: Final = 10_000
 """The maximum number of delayed batches. Beyond it the watch is closed, and the client must resume it."""
 
 
-class Fault(Struct, frozen=True, kw_only=True):
+class InjectedRequestFault(Struct, frozen=True, kw_only=True):
     """The fault to inject into one request. If ``error`` is set, the client gets the ApiError that this
     function returns instead of the response.
     """
@@ -30,8 +30,10 @@ class Fault(Struct, frozen=True, kw_only=True):
     is_carried_out: bool = True
 
 
-async def inject(
-    fault: Fault, send: Callable[[], Awaitable[T]], sleep: Callable[[float], Awaitable[None]] = asyncio.sleep
+async def send_with_injected_fault(
+    fault: InjectedRequestFault,
+    send: Callable[[], Awaitable[T]],
+    sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
 ) -> T:
     """Sends a request with an injected fault. If the server itself rejects the request, the server's error is
     raised instead of the injected error.
@@ -45,7 +47,7 @@ async def inject(
     raise await fault.error()
 
 
-class _EndOfStream(Struct, frozen=True):
+class _EndOfWatchMarker(Struct, frozen=True):
     """Marks the end of the server's stream in the event queue."""
 
     error: ApiError | None
@@ -59,7 +61,7 @@ class DelayedWatch:
         sink: WatchSink,
         lag: Callable[[], float],
         *,
-        timeline: Timeline | None = None,
+        timeline: TimerSource | None = None,
         is_cut: Callable[[], bool] = lambda: False,
         on_wait: Callable[[], object] = lambda: None,
         on_end: Callable[[], object] = lambda: None,
@@ -69,11 +71,11 @@ class DelayedWatch:
         """
         self._sink = sink
         self._lag = lag
-        self._timeline: Timeline = timeline or asyncio.get_running_loop()
+        self._timeline: TimerSource = timeline or asyncio.get_running_loop()
         self._is_cut = is_cut
         self._on_wait = on_wait
         self._on_end = on_end
-        self._queue: deque[tuple[float, Sequence[Any] | _EndOfStream]] = deque()
+        self._queue: deque[tuple[float, Sequence[Any] | _EndOfWatchMarker]] = deque()
         self._due = 0.0
         self._timer: Cancellable | None = None
         self.handle: WatchHandle | None = None
@@ -86,27 +88,27 @@ class DelayedWatch:
             return False
         lag = self._lag()
         if len(self._queue) >= MAX_DELAYED_BATCHES:
-            self._finish()
+            self._end_and_discard_queued_events()
             self._sink.closed(None)
         elif self._queue or lag or self._is_cut():
-            self._enqueue(events, lag)
+            self._enqueue_delayed_delivery(events, lag)
             return True
         elif not self._sink.deliver(events):
-            self._finish()
+            self._end_and_discard_queued_events()
         return not self.over
 
     def closed(self, error: ApiError | None) -> None:
         if not self.over:
-            self._enqueue(_EndOfStream(error), self._lag())
+            self._enqueue_delayed_delivery(_EndOfWatchMarker(error), self._lag())
 
-    def _enqueue(self, what: Sequence[Any] | _EndOfStream, lag: float) -> None:
+    def _enqueue_delayed_delivery(self, what: Sequence[Any] | _EndOfWatchMarker, lag: float) -> None:
         self._due = max(self._due, self._timeline.time() + lag)
         self._queue.append((self._due, what))
-        self.flush()
+        self.forward_due_events()
 
     # ---- receiver side
 
-    def flush(self, *, everything: bool = False) -> None:
+    def forward_due_events(self, *, everything: bool = False) -> None:
         """Forwards the events that are due, and sets a timer for the next one."""
         if everything:
             self._due = 0.0
@@ -114,19 +116,19 @@ class DelayedWatch:
             due, what = self._queue[0]
             if due > self._timeline.time() and not everything:
                 if self._timer is None and due < inf:
-                    self._timer = self._timeline.call_at(due, self._on_timer)
+                    self._timer = self._timeline.call_at(due, self._on_delay_elapsed)
                     self._on_wait()
                 return
             self._queue.popleft()
-            if isinstance(what, _EndOfStream):
-                self._finish()
+            if isinstance(what, _EndOfWatchMarker):
+                self._end_and_discard_queued_events()
                 self._sink.closed(what.error)
             elif not self._sink.deliver(what):
                 self.cancel()
 
-    def _on_timer(self) -> None:
+    def _on_delay_elapsed(self) -> None:
         self._timer = None
-        self.flush()
+        self.forward_due_events()
 
     def fail(self, error: ApiError | None) -> None:
         """Closes the stream with ``error`` and discards the queued events."""
@@ -134,11 +136,11 @@ class DelayedWatch:
         self._sink.closed(error)
 
     def cancel(self) -> None:
-        self._finish()
+        self._end_and_discard_queued_events()
         if self.handle is not None:
             self.handle.cancel()
 
-    def _finish(self) -> None:
+    def _end_and_discard_queued_events(self) -> None:
         self.over = True
         self._queue.clear()
         self._on_end()

@@ -18,16 +18,16 @@ from kube.apiserver.authorization.interface import (
 )
 from kube.apiserver.endpoints.filters import Inner, RequestState
 from kube.apiserver.http.messages import Answer, HttpResponse, first_query_value, text_response
-from kube.apiserver.interception import Interceptor, Route
+from kube.apiserver.interception import ApiRequestInterceptor, Route
 from kube.apiserver.request_log import LoggedRequest
 from kube.apiserver.testbench.faults import Faults, Rule
-from kube.apiserver.testbench.settling import wait_for_settling
+from kube.apiserver.testbench.settling import wait_until_requests_settle
 
 PREFIX: Final = "/testbench/"
 
 
 def build_routes(
-    interceptor: Interceptor,
+    interceptor: ApiRequestInterceptor,
     faults: Faults,
     advance: Callable[[str], Awaitable[datetime]],
     snapshot: Callable[[], Awaitable[bytes]],
@@ -82,7 +82,7 @@ def build_routes(
         # The parameter is called "within" because the API server itself consumes "timeout".
         quiet, within = parse_parameters(query, quiet="1s", within="30s")
         try:
-            await wait_for_settling(interceptor, quiet, within)
+            await wait_until_requests_settle(interceptor, quiet, within)
         except TimeoutError as error:
             raise ApiError(504, errors.TIMEOUT, str(error)) from None
         return {}
@@ -135,7 +135,7 @@ def _rule_to_dict(rule: Rule) -> dict[str, Any]:
     return {"id": rule.id, "hits": rule.hits, **msgspec.to_builtins(rule.spec)}
 
 
-async def serve(
+async def filter_testbench_requests(
     routes: Mapping[tuple[str, str], Route], authorizer: Authorizer, inner: Inner, exchange: RequestState
 ) -> Answer:
     """An HTTP filter that serves the test bench routes. The user must be allowed all verbs on all resources."""

@@ -5,14 +5,14 @@ from collections import Counter
 from typing import Final
 
 from kube.apiserver.authentication.interface import NODE_PREFIX
-from kube.apiserver.interception import Interceptor
+from kube.apiserver.interception import ApiRequestInterceptor
 from kube.apiserver.request_log import LIMIT, LoggedRequest
 from kube.apiserver.testbench.spans import Span, parse_positive_duration
 
 _MAX_REPORTED_WRITES: Final = 10
 
 
-async def wait_for_settling(interceptor: Interceptor, quiet: Span, limit: Span) -> None:
+async def wait_until_requests_settle(interceptor: ApiRequestInterceptor, quiet: Span, limit: Span) -> None:
     """Waits until no write has happened for the duration ``quiet``. See ``Cluster.settled``."""
     quiet, limit = parse_positive_duration(quiet, "quiet"), parse_positive_duration(limit, "timeout")
     if limit < quiet:

@@ -12,7 +12,7 @@ class ForbiddenAddressError(OSError):
     """A host name resolved to a forbidden address."""
 
 
-def is_local(address: str) -> bool:
+def is_local_or_unspecified(address: str) -> bool:
     """Returns whether an address is loopback, link-local or unspecified."""
     found: IPv4Address | IPv6Address = ip_address(address.partition("%")[0])
     if isinstance(found, IPv6Address) and found.ipv4_mapped is not None:

@@ -6,10 +6,10 @@ from collections.abc import Iterable
 
 from aiohttp.abc import AbstractResolver, ResolveResult
 
-from kube.apiserver.webhook.addresses import ForbiddenAddressError, is_local, is_localhost_name
+from kube.apiserver.webhook.addresses import ForbiddenAddressError, is_local_or_unspecified, is_localhost_name
 
 
-class Resolver(AbstractResolver):
+class CheckedAddressResolver(AbstractResolver):
     """Resolves a name once per connection, so that the connection uses an address that was checked."""
 
     async def resolve(
@@ -32,7 +32,7 @@ def require_allowed_addresses(host: str, found: Iterable[tuple[int, str, int]]) 
     """
     results: list[ResolveResult] = []
     for family, address, port in found:
-        if not is_localhost_name(host) and is_local(address):
+        if not is_localhost_name(host) and is_local_or_unspecified(address):
             raise ForbiddenAddressError(
                 0, f"{host} resolves to {address}, which is allowed only as a literal IP in the URL"
             )

@@ -13,14 +13,14 @@ from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.base.chance import SeededRandom
 
 
-class Address(NamedTuple):
+class WebhookServiceAddress(NamedTuple):
     host: str
     """An IP address, or the name of an ExternalName Service."""
     port: int
 
 
 class ObjectLookup(Protocol):
-    """Read access to the objects of one resource. `admission.plugins.lookup.Lookup` implements this."""
+    """Read access to the objects of one resource. `admission.plugins.lookup.CachedObjectReader` implements this."""
 
     async def get(self, namespace: str, name: str) -> Any: ...
 
@@ -30,7 +30,7 @@ class ObjectLookup(Protocol):
 class PodPortResolver(Protocol):
     """Resolves a pod's port to an address that the API server can connect to."""
 
-    async def resolve_port(self, namespace: str, pod: str, port: int) -> Address | None:
+    async def resolve_port(self, namespace: str, pod: str, port: int) -> WebhookServiceAddress | None:
         """Returns the forwarding address for a pod's port, or None if the pod's own IP and port are
         reachable.
 
@@ -43,7 +43,7 @@ class PodPortResolver(Protocol):
 class SimulatedPodPortResolver:
     """Implements PodPortResolver for clusters whose pods run no real programs. It rejects every port."""
 
-    async def resolve_port(self, namespace: str, pod: str, port: int) -> Address | None:
+    async def resolve_port(self, namespace: str, pod: str, port: int) -> WebhookServiceAddress | None:
         raise OutgoingRequestError(
             f"pod {namespace}/{pod} is simulated, so no program answers at its port {port}"
         )
@@ -64,7 +64,7 @@ class ServiceResolver:
         self._slices = slices
         self._rng = chance
 
-    async def resolve(self, namespace: str, name: str, port: int) -> Address:
+    async def resolve(self, namespace: str, name: str, port: int) -> WebhookServiceAddress:
         """Returns the address of a ready endpoint for a Service port. Raises ApiError (404, 503) or
         OutgoingRequestError.
         """
@@ -72,7 +72,7 @@ class ServiceResolver:
         if service is None:
             raise not_found("service", name)
         if service.spec.type == "ExternalName":
-            return Address(service.spec.external_name, port)
+            return WebhookServiceAddress(service.spec.external_name, port)
         wanted = find_service_port(service, port)
         of_service = await list_service_slices(self._slices, namespace, name)
         found = ready_endpoints(of_service, wanted.name, (*service.spec.ip_families, "")[0])
@@ -84,7 +84,7 @@ class ServiceResolver:
             forwarded = await self._pods.resolve_port(pod.namespace or namespace, pod.name, target_port)
             if forwarded is not None:
                 return forwarded
-        return Address(endpoint.addresses[0], target_port)
+        return WebhookServiceAddress(endpoint.addresses[0], target_port)
 
 
 async def list_service_slices(slices: ObjectLookup, namespace: str, service: str) -> list[EndpointSlice]:

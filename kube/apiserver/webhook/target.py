@@ -78,14 +78,14 @@ def filter_forwarded_headers(headers: Headers) -> list[tuple[str, str]]:
 def target_from_config(config: "WebhookClientConfig | ConversionConfig") -> Target:
     trust = TlsConfig(ca=config.ca_bundle)
     if config.service is None:
-        return Target(url=clean_url(config.url or ""), trust=trust)
+        return Target(url=normalize_url(config.url or ""), trust=trust)
     service = config.service
     path = _clean_path(service.path or "")
     port = HTTPS_PORT if service.port is None else service.port
     return Target(service=ServiceReference(service.namespace, service.name, port), path=path, trust=trust)
 
 
-def clean_url(url: str) -> str:
+def normalize_url(url: str) -> str:
     """Normalizes a URL as client-go does, removing empty segments, dot segments and a trailing slash from the path."""
     try:
         parts = urlsplit(url)

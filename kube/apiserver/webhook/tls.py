@@ -51,9 +51,9 @@ class TlsContextCache:
 def create_context(trust: TlsConfig) -> ssl.SSLContext:
     """Creates a client TLS context. Raises TrustError for unusable certificates."""
     try:
-        made = pem.client_context(b"" if trust.insecure else trust.ca, insecure=trust.insecure)
+        made = pem.create_client_tls_context(b"" if trust.insecure else trust.ca, insecure=trust.insecure)
         if trust.certificate:
-            pem.load_chain(made, trust.certificate, trust.key)
+            pem.load_cert_chain_from_pem(made, trust.certificate, trust.key)
     except pem.PEMError:
         raise TrustError("unable to load root certificates: unable to parse bytes as PEM block") from None
     except ssl.SSLError as error:

@@ -11,10 +11,10 @@ import yarl
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.webhook.addresses import ForbiddenAddressError
 from kube.apiserver.webhook.errors import OutgoingRequestError
-from kube.apiserver.webhook.resolver import Resolver
+from kube.apiserver.webhook.resolver import CheckedAddressResolver
 from kube.apiserver.webhook.target import Headers
 from kube.base.outgoing import connections
-from kube.base.outgoing.proxy import from_environment
+from kube.base.outgoing.proxy import proxy_url_from_environment
 from kube.base.version import KUBERNETES_GIT_VERSION
 
 _LARGE_BODY: Final = 1 << 20
@@ -39,7 +39,7 @@ class Transport:
     def __init__(self) -> None:
         # Use two pools, so that a request to a user-chosen address never reuses a connection whose IP address
         # was not checked.
-        self._guarded, self._others = _create_pool(resolver=Resolver()), _create_pool()
+        self._guarded, self._others = _create_pool(resolver=CheckedAddressResolver()), _create_pool()
 
     async def send(
         self,
@@ -64,7 +64,7 @@ class Transport:
             headers=headers,
             ssl=tls,
             server_hostname=server_name if url.startswith("https:") else None,
-            proxy="" if is_guarded else from_environment(url, os.environ),
+            proxy="" if is_guarded else proxy_url_from_environment(url, os.environ),
         )
 
     async def aclose(self) -> None:

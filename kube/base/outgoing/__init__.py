@@ -2,6 +2,6 @@
 registries.
 
 This package has proxy selection, connection pools and error messages. The TLS context comes from
-``kube.base.wire.pem.client_context``. Redirects, retries and credentials differ by protocol and are left to
-the callers.
+``kube.base.wire.pem.create_client_tls_context``. Redirects, retries and credentials differ by protocol and
+are left to the callers.
 """

@@ -4,13 +4,13 @@ from asyncio import IncompleteReadError
 from typing import Protocol
 
 
-class Stream(Protocol):
+class ByteStreamReader(Protocol):
     """A StreamReader of asyncio or of aiohttp."""
 
     async def readexactly(self, size: int, /) -> bytes: ...
 
 
-async def read_at_most(stream: Stream, size: int) -> bytes:
+async def read_at_most(stream: ByteStreamReader, size: int) -> bytes:
     """Returns ``size`` bytes, or fewer if the stream ends first."""
     try:
         return await stream.readexactly(size)

@@ -18,7 +18,7 @@ class ProxyError(ValueError):
     """A proxy URL is invalid."""
 
 
-def from_environment(url: str, environ: Mapping[str, str]) -> str:
+def proxy_url_from_environment(url: str, environ: Mapping[str, str]) -> str:
     """Returns the proxy URL for requests to ``url``, or "" for a direct connection. Raises ProxyError if the
     URL is invalid.
 

@@ -23,7 +23,7 @@ class CertificateRequest(Struct, frozen=True, kw_only=True):
     names: Any = None
 
 
-def parse(pem: bytes) -> CertificateRequest:
+def parse_certificate_request(pem: bytes) -> CertificateRequest:
     """Parses a PEM-encoded CSR. Raises ValueError if it is malformed or its signature does not match its key."""
     if not pem.strip().startswith(_BEGIN):
         raise ValueError("PEM block type must be CERTIFICATE REQUEST")

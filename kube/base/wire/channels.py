@@ -12,7 +12,16 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, Protocol
 
 from kube.base.streams import write_and_drain
-from kube.base.wire.spdy import Data, GoAway, Parser, Ping, Reset, StreamAccepted, StreamOpened, Writer
+from kube.base.wire.spdy import (
+    DataFrameChunk,
+    GoAway,
+    Ping,
+    RstStreamFrame,
+    SpdyFrameParser,
+    SpdyFrameWriter,
+    StreamAccepted,
+    StreamOpened,
+)
 
 if TYPE_CHECKING:
     from aiohttp import web
@@ -66,7 +75,7 @@ class Channel:
             self._is_closed = True
             await self._send(b"", True)
 
-    async def feed(self, data: bytes) -> None:
+    async def feed_received_data(self, data: bytes) -> None:
         """Buffers a chunk from the peer, and blocks while the buffer is full."""
         if data and not self._is_ended:
             self._chunks.append(data)
@@ -83,7 +92,7 @@ class Channel:
         self._taken.set()
 
 
-class Pipe(Protocol):
+class SpdyTransport(Protocol):
     """The transport under SPDY: a TCP connection or a WebSocket."""
 
     async def read(self) -> bytes:
@@ -110,11 +119,11 @@ class SpdyChannels:
     returns False to reject it.
     """
 
-    def __init__(self, pipe: Pipe, opened: Callable[[Channel], bool] = lambda _: False) -> None:
+    def __init__(self, pipe: SpdyTransport, opened: Callable[[Channel], bool] = lambda _: False) -> None:
         self._pipe = pipe
         self._opened = opened
-        self._parser = Parser()
-        self._writer = Writer()
+        self._parser = SpdyFrameParser()
+        self._writer = SpdyFrameWriter()
         self._channels: dict[int, Channel] = {}
         self._last = 0
         self._opening: dict[int, asyncio.Future[None]] = {}
@@ -133,7 +142,7 @@ class SpdyChannels:
             for number in tuple(self._opening):
                 self._resolve_pending_open(number, ConnectionResetError("the connection was closed"))
 
-    async def open(self, headers: Mapping[str, str]) -> Channel:
+    async def open_channel(self, headers: Mapping[str, str]) -> Channel:
         """Opens a channel as the client and waits for the server to accept it. `run` must be running. Raises
         ConnectionError.
         """
@@ -153,19 +162,21 @@ class SpdyChannels:
         else:
             answer.set_exception(error)
 
-    async def _handle_event(self, event: StreamOpened | StreamAccepted | Data | Reset | Ping) -> None:
+    async def _handle_event(
+        self, event: StreamOpened | StreamAccepted | DataFrameChunk | RstStreamFrame | Ping
+    ) -> None:
         match event:
             case StreamOpened(number, headers):
                 await self._accept_channel(number, headers)
             case StreamAccepted(number):
                 self._resolve_pending_open(number)
-            case Data(number, data, last):
+            case DataFrameChunk(number, data, last):
                 channel = self._channels.get(number)
                 if channel is not None:
-                    await channel.feed(data)
+                    await channel.feed_received_data(data)
                     if last:
                         channel.feed_eof()
-            case Reset(number):
+            case RstStreamFrame(number):
                 channel = self._channels.pop(number, None)
                 if channel is not None:
                     channel.feed_eof()
@@ -174,11 +185,11 @@ class SpdyChannels:
                 await self._pipe.write(self._writer.ping_frame(number))
 
     def _create_channel(self, number: int, headers: Mapping[str, str]) -> Channel:
-        async def send(data: bytes, last: bool) -> None:  # matches the Send signature
+        async def send_data_frame(data: bytes, last: bool) -> None:  # matches the Send signature
             if number in self._channels:
                 await self._pipe.write(self._writer.data_frame(number, data, last=last))
 
-        return Channel(number, send, headers)
+        return Channel(number, send_data_frame, headers)
 
     async def _accept_channel(self, number: int, headers: Mapping[str, str]) -> None:
         channel = self._create_channel(number, headers)
@@ -236,7 +247,7 @@ class WebSocketChannels:
                     continue
                 channel = self.channels.get(data[0] if self._is_binary else data[0] - ord("0"))
                 if channel is not None:
-                    await channel.feed(data[1:] if self._is_binary else b64decode(data[1:]))
+                    await channel.feed_received_data(data[1:] if self._is_binary else b64decode(data[1:]))
         except ValueError:  # invalid base64
             return
         finally:

@@ -16,25 +16,25 @@ TIMEOUT: Final = 10.0
 _MAX_HEAD: Final = 16_384
 
 
-class Page(NamedTuple):
+class HttpPageResponse(NamedTuple):
     status: HTTPStatus
     content_type: str
     body: bytes
     headers: tuple[tuple[str, str], ...] = ()
 
 
-Reply = Callable[[Page], None]
+Reply = Callable[[HttpPageResponse], None]
 Handler = Callable[[str, str, Reply], None]
 """A handler receives the method, the path with its query, and a reply callback. It must reply once,
 immediately or later.
 """
 
 
-def error_page(status: HTTPStatus) -> Page:
-    return Page(status, TEXT, f"{status.value} {status.phrase}\n".encode())
+def error_page(status: HTTPStatus) -> HttpPageResponse:
+    return HttpPageResponse(status, TEXT, f"{status.value} {status.phrase}\n".encode())
 
 
-class PageProtocol(asyncio.Protocol):
+class SingleRequestHTTPProtocol(asyncio.Protocol):
     """Serves one HTTP request on one connection."""
 
     _transport: asyncio.Transport
@@ -65,14 +65,14 @@ class PageProtocol(asyncio.Protocol):
         self._timeout.cancel()
         words = head.split(b"\r\n", 1)[0].decode("latin-1").split(" ")
         if not is_complete:
-            self._reply(error_page(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE))
+            self._send_response_and_close(error_page(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE))
         elif len(words) != 3 or not words[2].startswith("HTTP/1."):
-            self._reply(error_page(HTTPStatus.BAD_REQUEST))
+            self._send_response_and_close(error_page(HTTPStatus.BAD_REQUEST))
         else:
             self._method, target = words[:2]
-            self._handler(self._method, target, self._reply)
+            self._handler(self._method, target, self._send_response_and_close)
 
-    def _reply(self, page: Page) -> None:
+    def _send_response_and_close(self, page: HttpPageResponse) -> None:
         if self._transport.is_closing():
             return
         headers = (

@@ -42,14 +42,14 @@ def normalize_private_key(data: bytes) -> bytes:
     return _extract_blocks(data, "PRIVATE KEY")
 
 
-def normalize_blocks(data: bytes) -> bytes:
+def normalize_pem_blocks(data: bytes) -> bytes:
     """Returns all PEM blocks in a file, of any type, or b"" if there are no blocks. Raises PEMError."""
     return _extract_blocks(data, "")
 
 
 def _extract_blocks(data: bytes, kind: str) -> bytes:
     try:
-        content = text.decode(data)
+        content = text.decode_and_normalize_text(data)
     except text.EncodingError:
         content = data.decode("latin-1")  # the blocks are ASCII, so the comments' encoding doesn't matter
     found = [block for block in _BLOCK.finditer(content) if block[1].endswith(kind)]
@@ -78,7 +78,7 @@ def _format_block(label: str, body: str) -> str:
     return f"-----BEGIN {label}-----\n{lines}\n-----END {label}-----\n"
 
 
-def relax_verification(context: ssl.SSLContext) -> ssl.SSLContext:
+def allow_go_compatible_cert_chains(context: ssl.SSLContext) -> ssl.SSLContext:
     """Makes a context accept the same certificate chains as Go. Any trusted certificate, even an
     intermediate, can be the root of a chain. CAs may lack the RFC 5280 extensions that Python requires since
     3.13.
@@ -88,7 +88,7 @@ def relax_verification(context: ssl.SSLContext) -> ssl.SSLContext:
     return context
 
 
-def client_context(authorities: bytes = b"", *, insecure: bool = False) -> ssl.SSLContext:
+def create_client_tls_context(authorities: bytes = b"", *, insecure: bool = False) -> ssl.SSLContext:
     """Returns a TLS context for outgoing connections. Raises PEMError or ssl.SSLError.
 
     If the CA bundle ``authorities`` is empty, it trusts the system CAs, or those in ``SSL_CERT_FILE`` and
@@ -103,10 +103,10 @@ def client_context(authorities: bytes = b"", *, insecure: bool = False) -> ssl.S
     if insecure:
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
-    return relax_verification(context)
+    return allow_go_compatible_cert_chains(context)
 
 
-def load_chain(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
+def load_cert_chain_from_pem(context: ssl.SSLContext, certificate: bytes, key: bytes) -> None:
     """Loads a certificate chain and its private key into a context. Raises PEMError."""
     chain = normalize_certificates(certificate) + normalize_private_key(key)
     # The ssl module can only load from a file, so write a temporary one that only its owner can read.

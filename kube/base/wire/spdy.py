@@ -104,7 +104,7 @@ _CONTROL: Final = 0x80030000
 """The first word of a control frame (control bit and version 3), without the frame type."""
 
 
-class _Type(IntEnum):
+class _ControlFrameType(IntEnum):
     SYN_STREAM = 1
     SYN_REPLY = 2
     RST_STREAM = 3
@@ -128,7 +128,7 @@ class StreamAccepted(NamedTuple):
     stream: int
 
 
-class Data(NamedTuple):
+class DataFrameChunk(NamedTuple):
     """A chunk of a data frame. ``last`` is true if the peer will send no more data on this stream."""
 
     stream: int
@@ -136,7 +136,7 @@ class Data(NamedTuple):
     last: bool
 
 
-class Reset(NamedTuple):
+class RstStreamFrame(NamedTuple):
     stream: int
 
 
@@ -148,11 +148,11 @@ class GoAway(NamedTuple):
     """The peer is closing the connection."""
 
 
-Event = StreamOpened | StreamAccepted | Data | Reset | Ping | GoAway
+Event = StreamOpened | StreamAccepted | DataFrameChunk | RstStreamFrame | Ping | GoAway
 
 
-class Parser:
-    """Parses the peer's bytes into events. A large data frame produces several ``Data`` events."""
+class SpdyFrameParser:
+    """Parses the peer's bytes into events. A large data frame produces several ``DataFrameChunk`` events."""
 
     def __init__(self) -> None:
         self._buffer = bytearray()
@@ -187,28 +187,28 @@ class Parser:
 
     def _read_data_chunk(
         self, stream: int, left: int, last: bool
-    ) -> Data:  # the arguments are the fields of _data
+    ) -> DataFrameChunk:  # the arguments are the fields of _data
         part = bytes(self._buffer[:left])
         del self._buffer[:left]
         left -= len(part)
         self._data = (stream, left, last) if left else None
-        return Data(stream, part, last and not left)
+        return DataFrameChunk(stream, part, last and not left)
 
     def _parse_control_frame(self, type_: int, body: bytes, *, is_last: bool) -> Iterator[Event]:
         number = int.from_bytes(body[:4], "big")
         match type_:
-            case _Type.SYN_STREAM:
+            case _ControlFrameType.SYN_STREAM:
                 yield StreamOpened(number, self._decode_headers(body[10:]))
                 if is_last:
-                    yield Data(number, b"", last=True)
-            case _Type.SYN_REPLY:
+                    yield DataFrameChunk(number, b"", last=True)
+            case _ControlFrameType.SYN_REPLY:
                 self._decode_headers(body[4:])  # keep the decompressor's state in sync
                 yield StreamAccepted(number)
-            case _Type.RST_STREAM:
-                yield Reset(number)
-            case _Type.PING:
+            case _ControlFrameType.RST_STREAM:
+                yield RstStreamFrame(number)
+            case _ControlFrameType.PING:
                 yield Ping(number)
-            case _Type.GOAWAY:
+            case _ControlFrameType.GOAWAY:
                 yield GoAway()
 
     def _decode_headers(self, packed: bytes) -> Mapping[str, str]:
@@ -226,7 +226,7 @@ class Parser:
         return dict(zip(texts[::2], texts[1::2], strict=False))
 
 
-class Writer:
+class SpdyFrameWriter:
     """Builds SPDY frames. Frames with headers must be sent in the order in which they were built."""
 
     def __init__(self) -> None:
@@ -234,12 +234,14 @@ class Writer:
 
     def syn_stream_frame(self, stream: int, headers: Mapping[str, str]) -> bytes:
         """Builds the frame that opens a stream. Clients use odd stream IDs, and header names must be in lower case."""
-        return _control_frame(
-            _Type.SYN_STREAM, stream.to_bytes(4, "big") + bytes(6) + self._encode_headers(headers)
+        return _encode_control_frame(
+            _ControlFrameType.SYN_STREAM, stream.to_bytes(4, "big") + bytes(6) + self._encode_headers(headers)
         )
 
     def syn_reply_frame(self, stream: int, headers: Mapping[str, str] = MappingProxyType({})) -> bytes:
-        return _control_frame(_Type.SYN_REPLY, stream.to_bytes(4, "big") + self._encode_headers(headers))
+        return _encode_control_frame(
+            _ControlFrameType.SYN_REPLY, stream.to_bytes(4, "big") + self._encode_headers(headers)
+        )
 
     def _encode_headers(self, headers: Mapping[str, str]) -> bytes:
         texts = [_encode_string(part) for header in headers.items() for part in header]
@@ -252,16 +254,18 @@ class Writer:
 
     @staticmethod
     def rst_stream_frame(stream: int, status: int = 5) -> bytes:
-        return _control_frame(_Type.RST_STREAM, stream.to_bytes(4, "big") + status.to_bytes(4, "big"))
+        return _encode_control_frame(
+            _ControlFrameType.RST_STREAM, stream.to_bytes(4, "big") + status.to_bytes(4, "big")
+        )
 
     @staticmethod
     def ping_frame(number: int) -> bytes:
-        return _control_frame(_Type.PING, number.to_bytes(4, "big"))
+        return _encode_control_frame(_ControlFrameType.PING, number.to_bytes(4, "big"))
 
     @staticmethod
     def goaway_frame(last_stream: int) -> bytes:
-        return _control_frame(_Type.GOAWAY, last_stream.to_bytes(4, "big") + bytes(4))
+        return _encode_control_frame(_ControlFrameType.GOAWAY, last_stream.to_bytes(4, "big") + bytes(4))
 
 
-def _control_frame(type_: int, body: bytes) -> bytes:
+def _encode_control_frame(type_: int, body: bytes) -> bytes:
     return (_CONTROL | type_).to_bytes(4, "big") + len(body).to_bytes(4, "big") + body

@@ -5,8 +5,8 @@ from typing import Any, Final
 
 from kube.cel.errors import EvaluationError
 from kube.cel.interpreter.steps import Frame, Run
-from kube.cel.standard import contains_key
-from kube.cel.values import NONE, DefaultMap, Optional, type_of
+from kube.cel.standard import map_contains_key
+from kube.cel.values import NONE, MapWithDefaultValue, Optional, type_of
 
 _ABSENT: Final = object()
 
@@ -14,7 +14,7 @@ _ABSENT: Final = object()
 def build_field_access(run: Run, key: str, *, is_object: bool = False) -> Run:
     """Builds a closure that reads a field. In an object that a schema declares, a null field counts as absent."""
 
-    def select(frame: Frame) -> Any:
+    def select_field(frame: Frame) -> Any:
         try:
             value = run(frame)
         except EvaluationError:
@@ -25,9 +25,9 @@ def build_field_access(run: Run, key: str, *, is_object: bool = False) -> Run:
             return found
         if is_object and type(value) is dict:
             raise EvaluationError(f"no such key: {key}")
-        return _refund_if_absent(frame, get_item(value, key))
+        return _refund_cost_if_empty_optional(frame, get_item(value, key))
 
-    return select
+    return select_field
 
 
 def build_presence_test(run: Run, key: str, *, is_object: bool = False) -> Run:
@@ -49,15 +49,15 @@ def build_optional_field_access(run: Run, key: str, *, is_object: bool = False) 
     if not is_object:
         return get_field
 
-    def select(frame: Frame) -> Optional:
+    def select_optional_field(frame: Frame) -> Optional:
         found = get_field(frame)
         return NONE if found.value is None else found
 
-    return select
+    return select_optional_field
 
 
 def build_index_access(run: Run, position: Run) -> Run:
-    def index(frame: Frame) -> Any:
+    def evaluate_index(frame: Frame) -> Any:
         try:
             value = run(frame)
         except EvaluationError:
@@ -68,12 +68,12 @@ def build_index_access(run: Run, position: Run) -> Run:
             return value[key]
         if type(value) is dict and type(key) is str and key in value:
             return value[key]
-        return _refund_if_absent(frame, get_item(value, key))
+        return _refund_cost_if_empty_optional(frame, get_item(value, key))
 
-    return index
+    return evaluate_index
 
 
-def _refund_if_absent(frame: Frame, found: Any) -> Any:
+def _refund_cost_if_empty_optional(frame: Frame, found: Any) -> Any:
     """Returns ``found``, and refunds the access cost if it is an empty optional."""
     if found is NONE:
         frame[0] += 1
@@ -83,20 +83,20 @@ def _refund_if_absent(frame: Frame, found: Any) -> Any:
 def build_optional_index_access(run: Run, position: Run) -> Run:
     """Builds a closure for `value[?key]`, which costs 1 only if the key is present."""
 
-    def index(frame: Frame) -> Optional:
+    def evaluate_optional_index(frame: Frame) -> Optional:
         found = get_optional(run(frame), position(frame))
         if found is not NONE:
             frame[0] -= 1
         return found
 
-    return index
+    return evaluate_optional_index
 
 
 def get_item(value: Any, key: Any) -> Any:
     """Evaluates `value[key]`. If ``value`` is an optional, so is the result."""
     if type(value) is Optional:
         return get_optional(value, key)
-    found = _lookup_item(value, key)
+    found = _lookup_index_or_key(value, key)
     if found is not _ABSENT:
         return found
     if _is_list(value):
@@ -110,23 +110,23 @@ def get_optional(value: Any, key: Any) -> Optional:
         if value is NONE:
             return NONE
         value = value.value
-    found = _lookup_item(value, key)
+    found = _lookup_index_or_key(value, key)
     return NONE if found is _ABSENT else Optional(found)
 
 
 def has_key(value: Any, key: str) -> bool:
     if type(value) is Optional:
         return value is not NONE and has_key(value.value, key)
-    return _lookup_item(value, key) is not _ABSENT
+    return _lookup_index_or_key(value, key) is not _ABSENT
 
 
-def _lookup_item(value: Any, key: Any) -> Any:
+def _lookup_index_or_key(value: Any, key: Any) -> Any:
     if type(value) is dict and type(key) is str:
         return value.get(key, _ABSENT)
     if isinstance(value, Mapping):
-        if contains_key(value, key):
+        if map_contains_key(value, key):
             return value[key]
-        return value.default if type(value) is DefaultMap else _ABSENT
+        return value.default if type(value) is MapWithDefaultValue else _ABSENT
     if not _is_list(value):
         return _ABSENT
     if type(key) is float and key.is_integer():
@@ -142,7 +142,7 @@ def _is_list(value: Any) -> bool:
     return isinstance(value, Sequence) and not isinstance(value, (str, bytes))
 
 
-def iteration_range(value: Any, *, pairs: bool) -> Any:
+def iterable_for_comprehension(value: Any, *, pairs: bool) -> Any:
     """Returns the elements or keys to iterate over. With `pairs`, returns (index, element) or (key, value) pairs."""
     if type(value) is list or _is_list(value):
         return list(enumerate(value)) if pairs else value

@@ -5,14 +5,21 @@ from typing import Any, Final
 
 from kube.cel.errors import EvaluationError
 from kube.cel.interpreter.dispatch import build_dispatcher
-from kube.cel.interpreter.steps import Frame, Run, Step, charge_cost, charge_work, constant_step
+from kube.cel.interpreter.steps import (
+    CompiledEvalStep,
+    Frame,
+    Run,
+    build_constant_evaluator,
+    charge_cost,
+    deduct_from_cost_budget,
+)
 from kube.cel.patterns import compile_pattern, regex_match_cost
 from kube.cel.standard import traversal_cost
 from kube.cel.syntax.tree import Call, Node
-from kube.cel.values import Uint, VisitedPairs, equal, size
+from kube.cel.values import EqualityVisitTracker, Uint, cel_size, equal
 
 
-def plan_call(node: Call, arguments: list[Node], steps: list[Step]) -> Step:
+def plan_call(node: Call, arguments: list[Node], steps: list[CompiledEvalStep]) -> CompiledEvalStep:
     """Plans a call. `steps` evaluate the arguments, receiver first. Raises EvaluationError if constant
     folding fails.
     """
@@ -20,18 +27,18 @@ def plan_call(node: Call, arguments: list[Node], steps: list[Step]) -> Step:
     return (special and special(node, steps)) or _plan_generic_call(node, arguments, steps)
 
 
-def _plan_generic_call(node: Call, arguments: list[Node], steps: list[Step]) -> Step:
+def _plan_generic_call(node: Call, arguments: list[Node], steps: list[CompiledEvalStep]) -> CompiledEvalStep:
     call, cost = build_dispatcher(node.function, node.overloads, [argument.type for argument in arguments])
     if node.function in _CONVERSIONS and steps[0].is_constant:
-        return constant_step(call(steps[0].constant))
+        return build_constant_evaluator(call(steps[0].constant))
     fixed = sum(step.cost for step in steps)
     runs = [step.run for step in steps]
     if callable(cost):
-        return Step(_build_metered_call(call, cost, runs), fixed)
-    return Step(_build_call(call, runs), fixed + cost)
+        return CompiledEvalStep(_build_metered_call(call, cost, runs), fixed)
+    return CompiledEvalStep(_build_call_evaluator(call, runs), fixed + cost)
 
 
-def _build_call(call: Callable[..., Any], runs: list[Run]) -> Run:
+def _build_call_evaluator(call: Callable[..., Any], runs: list[Run]) -> Run:
     if len(runs) == 1:
         (only,) = runs
         return lambda frame: call(only(frame))
@@ -53,32 +60,32 @@ def _build_metered_call(call: Callable[..., Any], cost: Callable[..., int], runs
         result = call(*arguments)
         charge_cost(frame, cost(*arguments, result))
         if type(result) is list:
-            charge_work(frame, 100 * len(result))
+            deduct_from_cost_budget(frame, 100 * len(result))
         return result
 
     return run
 
 
-def _plan_membership(_: Call, steps: list[Step]) -> Step | None:
+def _plan_in_constant_list(_: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
     """Plans `x in [1, 2]`. A constant list costs nothing and can be searched as a set."""
     value, over = steps
     if not over.is_constant or not isinstance(over.constant, list):
         return None
     elements = over.constant
     if not elements:
-        return constant_step(False)
+        return build_constant_evaluator(False)
     run = value.run
     for kind, equals in _HASHED.items():
         if all(type(element) is kind for element in elements):
             known = frozenset(elements)
-            return Step(_build_set_lookup(run, known, equals), value.cost)
+            return CompiledEvalStep(_build_set_lookup(run, known, equals), value.cost)
 
-    def search(frame: Frame) -> bool:
+    def evaluate_membership(frame: Frame) -> bool:
         found = run(frame)
-        charge_work(frame, 20 * len(elements))
+        deduct_from_cost_budget(frame, 20 * len(elements))
         return any(equal(element, found) for element in elements)
 
-    return Step(search, value.cost)
+    return CompiledEvalStep(evaluate_membership, value.cost)
 
 
 def _build_set_lookup(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) -> Run:
@@ -89,7 +96,7 @@ _HASHED: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, fl
 """Maps each element type that supports set lookup to the types of values that can equal it."""
 
 
-def _plan_matches(node: Call, steps: list[Step]) -> Step:
+def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
     """Plans `matches`. A literal pattern is compiled only once."""
     subject, pattern = steps
     known = compile_pattern(pattern.constant) if type(pattern.constant) is str else None
@@ -105,17 +112,17 @@ def _plan_matches(node: Call, steps: list[Step]) -> Step:
             raise EvaluationError("no such overload")
         charge_cost(frame, regex_match_cost(text, source) if member else 1)
         expression = known or compile_pattern(source)
-        charge_work(frame, expression.size * (len(text) if known else 100 + len(text)))
+        deduct_from_cost_budget(frame, expression.size * (len(text) if known else 100 + len(text)))
         return expression.matches(text)
 
-    return Step(run, subject.cost + pattern.cost)
+    return CompiledEvalStep(run, subject.cost + pattern.cost)
 
 
-def _plan_equality(node: Call, steps: list[Step]) -> Step:
+def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
     """Plans `==` or `!=`, with a fast path for strings and integers."""
     left, right = (step.run for step in steps)
     expected = node.function == "_==_"
-    price = 0 if any(step.is_constant and size(step.constant) == 0 for step in steps) else 1
+    price = 0 if any(step.is_constant and cel_size(step.constant) == 0 for step in steps) else 1
 
     def run(frame: Frame) -> bool:
         try:
@@ -127,16 +134,16 @@ def _plan_equality(node: Call, steps: list[Step]) -> Step:
         if kind is type(other) and (kind is str or kind is int):
             frame[0] -= 1 if kind is int else traversal_cost(min(len(one), len(other)))
             return (one == other) is expected
-        frame[0] -= traversal_cost(min(size(one), size(other)))
-        seen = VisitedPairs()
+        frame[0] -= traversal_cost(min(cel_size(one), cel_size(other)))
+        seen = EqualityVisitTracker()
         result = equal(one, other, seen) is expected
-        charge_work(frame, 50 * seen.elements)
+        deduct_from_cost_budget(frame, 50 * seen.elements)
         return result
 
-    return Step(run, sum(step.cost for step in steps))
+    return CompiledEvalStep(run, sum(step.cost for step in steps))
 
 
-def _plan_addition(node: Call, steps: list[Step]) -> Step | None:
+def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
     """Plans `+` for lists and dynamic types. The CEL cost is always 1, even for long lists, so the result's
     length is charged to the separate work limit.
     """
@@ -148,13 +155,13 @@ def _plan_addition(node: Call, steps: list[Step]) -> Step | None:
     def run(frame: Frame) -> Any:
         result = call(left(frame), right(frame))
         if type(result) in (str, bytes, list):
-            charge_work(frame, 20 * len(result))
+            deduct_from_cost_budget(frame, 20 * len(result))
         return result
 
-    return Step(run, sum(step.cost for step in steps) + 1)
+    return CompiledEvalStep(run, sum(step.cost for step in steps) + 1)
 
 
-def _plan_regex_find(node: Call, steps: list[Step]) -> Step | None:
+def _plan_regex_find(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
     """Plans `find` or `findAll`. A literal pattern is compiled now, and the step references the compiled
     pattern to keep it cached.
     """
@@ -162,17 +169,17 @@ def _plan_regex_find(node: Call, steps: list[Step]) -> Step | None:
         return None
     held = compile_pattern(steps[1].constant)
     step = _plan_generic_call(node, [*([] if node.target is None else [node.target]), *node.arguments], steps)
-    return Step(lambda frame, _=held: step.run(frame), step.cost)  # type: ignore[misc]
+    return CompiledEvalStep(lambda frame, _=held: step.run(frame), step.cost)  # type: ignore[misc]
 
 
-_SPECIAL: Final[dict[str, Callable[[Call, list[Step]], Step | None]]] = {
+_SPECIAL: Final[dict[str, Callable[[Call, list[CompiledEvalStep]], CompiledEvalStep | None]]] = {
     "_==_": _plan_equality,
     "_!=_": _plan_equality,
-    "_+_": _plan_addition,
-    "@in": _plan_membership,
+    "_+_": _plan_list_or_dynamic_addition,
+    "@in": _plan_in_constant_list,
     "find": _plan_regex_find,
     "findAll": _plan_regex_find,
-    "matches": _plan_matches,
+    "matches": _plan_regex_matches_call,
 }
 _CONVERSIONS: Final = frozenset(
     ("bool", "bytes", "double", "duration", "dyn", "int", "string", "timestamp", "type", "uint")

@@ -37,21 +37,21 @@ def build_dispatcher(
     only = overloads[0]
     costs = {overload.cost for overload in overloads}
     cost = only.cost if len(costs) == 1 else 1
-    if len(overloads) == 1 and all(map(_matches_statically, given, only.arguments)):
+    if len(overloads) == 1 and all(map(_is_static_type_match, given, only.arguments)):
         return only.implementation, cost
     chosen: dict[tuple[type, ...], Callable[..., Any]] = {}
 
-    def call(*values: Any) -> Any:
+    def call_matching_overload(*values: Any) -> Any:
         key = tuple(map(type, values))
         implementation = chosen.get(key)
         if implementation is None:
             implementation = chosen[key] = _choose_overload(name, overloads, values)
         return implementation(*values)
 
-    return call, cost
+    return call_matching_overload, cost
 
 
-def _matches_statically(given: Type, wanted: Type) -> bool:
+def _is_static_type_match(given: Type, wanted: Type) -> bool:
     return wanted.kind in _ANY or given.kind is wanted.kind
 
 

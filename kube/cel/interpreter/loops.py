@@ -1,22 +1,22 @@
 """Closures for comprehension macros.
 
-Iterations are charged as in cel-go's general comprehension form (`tree.Fold`), but run as plain Python loops
-for speed.
+Iterations are charged as in cel-go's general comprehension form (`tree.ComprehensionFold`), but run as plain
+Python loops for speed.
 """
 
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, Protocol
 
 from kube.cel.errors import CostExceeded, EvaluationError
-from kube.cel.interpreter.access import iteration_range
+from kube.cel.interpreter.access import iterable_for_comprehension
 from kube.cel.interpreter.steps import (
     IGNORED_ERROR_WORK,
+    CompiledEvalStep,
     Frame,
     Run,
-    Step,
     charge_cost,
-    charge_work,
-    require_bool,
+    deduct_from_cost_budget,
+    wrap_with_bool_check,
 )
 from kube.cel.syntax.tree import Comprehension, Node
 
@@ -27,40 +27,40 @@ _KEEP: Final = {"entries": 2, "exists_one": 2, "list": 12, "map": 3}
 """The cost of adding an element to the result, by macro. Appending a literal to a list costs 10 less."""
 
 
-class Planner(Protocol):
-    """The part of `planner.Planner` that loops use."""
+class LoopExpressionPlanner(Protocol):
+    """The part of `planner.EvaluationPlanner` that loops use."""
 
-    names: dict[str, Step]
+    names: dict[str, CompiledEvalStep]
 
-    def plan(self, node: Node) -> Step: ...
+    def plan_node(self, node: Node) -> CompiledEvalStep: ...
 
     def allocate_slot(self) -> int: ...
 
 
-def plan_loop(planner: Planner, node: Comprehension) -> Step:
+def plan_comprehension(planner: LoopExpressionPlanner, node: Comprehension) -> CompiledEvalStep:
     if node.macro == "bind":
-        return _plan_bind(planner, node)
-    over = planner.plan(node.over)
+        return _plan_variable_binding(planner, node)
+    over = planner.plan_node(node.over)
     slot = planner.allocate_slot()
     first, second = node.variables
     outer = planner.names
     if second:
         pair = {
-            first: Step(lambda frame: frame[slot][0]),
-            second: Step(lambda frame: frame[slot][1]),
+            first: CompiledEvalStep(lambda frame: frame[slot][0]),
+            second: CompiledEvalStep(lambda frame: frame[slot][1]),
         }
         planner.names = outer | pair
     else:
-        planner.names = outer | {first: Step(lambda frame: frame[slot])}
-    test = planner.plan(node.test) if node.test else None
-    body = planner.plan(node.body)
+        planner.names = outer | {first: CompiledEvalStep(lambda frame: frame[slot])}
+    test = planner.plan_node(node.test) if node.test else None
+    body = planner.plan_node(node.body)
     planner.names = outer
     values = _build_range_evaluator(over.run, node)
     if node.macro in _CHECK:
-        return Step(_build_quantifier(values, slot, node, body), over.cost)
+        return CompiledEvalStep(_build_all_or_exists_evaluator(values, slot, node, body), over.cost)
     cheaper = 10 if node.macro == "list" and body.is_constant else 0
     rounds = _build_filtered_loop(values, slot, node, test, _KEEP[node.macro] + body.cost - cheaper)
-    return Step(_COLLECTORS[node.macro](rounds, slot, body.run), over.cost)
+    return CompiledEvalStep(_COLLECTORS[node.macro](rounds, slot, body.run), over.cost)
 
 
 def _build_range_evaluator(run: Run, node: Comprehension) -> Run:
@@ -71,20 +71,22 @@ def _build_range_evaluator(run: Run, node: Comprehension) -> Run:
     def evaluate_range(frame: Frame) -> Any:
         found = run(frame)
         if pairs or type(found) is not list:
-            found = iteration_range(found, pairs=pairs)
+            found = iterable_for_comprehension(found, pairs=pairs)
         frame[0] -= cost
-        charge_work(frame, 50 * len(found))
+        deduct_from_cost_budget(frame, 50 * len(found))
         return found
 
     return evaluate_range
 
 
-def _build_quantifier(values: Run, slot: int, node: Comprehension, body: Step) -> Run:
+def _build_all_or_exists_evaluator(
+    values: Run, slot: int, node: Comprehension, body: CompiledEvalStep
+) -> Run:
     """Plans `all` or `exists`. An error for one element is ignored if another element decides the result."""
     decisive = node.macro == "exists"
     check = _CHECK[node.macro]
     cost = check + 1 + body.cost
-    test = require_bool(body.run, node.body.type)
+    test = wrap_with_bool_check(body.run, node.body.type)
 
     def run(frame: Frame) -> Any:
         failure: EvaluationError | None = None
@@ -101,7 +103,7 @@ def _build_quantifier(values: Run, slot: int, node: Comprehension, body: Step) -
                 raise
             except EvaluationError as error:
                 failure = failure or error
-                charge_work(frame, IGNORED_ERROR_WORK)
+                deduct_from_cost_budget(frame, IGNORED_ERROR_WORK)
         if failure:
             raise failure
         return not decisive
@@ -110,14 +112,14 @@ def _build_quantifier(values: Run, slot: int, node: Comprehension, body: Step) -
 
 
 def _build_filtered_loop(
-    values: Run, slot: int, node: Comprehension, test: Step | None, cost: int
+    values: Run, slot: int, node: Comprehension, test: CompiledEvalStep | None, cost: int
 ) -> Callable[[Frame], Iterator[bool]]:
     """Builds a closure that binds the loop variable to each element that passes the filter, and charges
     ``cost`` for it.
 
     If the filter raises for several elements, the last error is reported.
     """
-    passes = require_bool(test.run, node.test.type) if test and node.test else None
+    passes = wrap_with_bool_check(test.run, node.test.type) if test and node.test else None
     price = test.cost if test else 0
 
     def run(frame: Frame) -> Iterator[bool]:
@@ -131,7 +133,7 @@ def _build_filtered_loop(
                 raise
             except EvaluationError as error:
                 failure = error
-                charge_work(frame, IGNORED_ERROR_WORK)
+                deduct_from_cost_budget(frame, IGNORED_ERROR_WORK)
                 continue
             if kept:
                 charge_cost(frame, cost)
@@ -164,17 +166,17 @@ _COLLECTORS: Final[dict[str, Callable[[_Rounds, int, Run], Run]]] = {
 }
 
 
-def _plan_bind(planner: Planner, node: Comprehension) -> Step:
+def _plan_variable_binding(planner: LoopExpressionPlanner, node: Comprehension) -> CompiledEvalStep:
     """Plans the zero-iteration comprehension that `optMap` expands to, which only binds a value to a name."""
-    value = planner.plan(node.fold.initial)
+    value = planner.plan_node(node.fold.initial)
     slot = planner.allocate_slot()
     outer = planner.names
-    planner.names = outer | {node.fold.accumulator: Step(lambda frame: frame[slot])}
-    body = planner.plan(node.body)
+    planner.names = outer | {node.fold.accumulator: CompiledEvalStep(lambda frame: frame[slot])}
+    body = planner.plan_node(node.body)
     planner.names = outer
 
     def run(frame: Frame) -> Any:
         frame[slot] = value.run(frame)
         return body.run(frame)
 
-    return Step(run, value.cost + body.cost)
+    return CompiledEvalStep(run, value.cost + body.cost)

@@ -9,19 +9,19 @@ import operator
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from kube.cel.checker import is_optional
+from kube.cel.checker import is_optional_type
 from kube.cel.errors import CostExceeded, EvaluationError
 from kube.cel.interpreter import access
 from kube.cel.interpreter.calls import plan_call
-from kube.cel.interpreter.loops import plan_loop
+from kube.cel.interpreter.loops import plan_comprehension
 from kube.cel.interpreter.steps import (
     IGNORED_ERROR_WORK,
+    CompiledEvalStep,
     Frame,
     Run,
-    Step,
-    charge_work,
-    constant_step,
-    require_bool,
+    build_constant_evaluator,
+    deduct_from_cost_budget,
+    wrap_with_bool_check,
 )
 from kube.cel.syntax import tree as syntax
 from kube.cel.types import Kind, Type
@@ -30,11 +30,14 @@ from kube.cel.values import NONE, Optional, type_of
 _INDEXING: Final = ("_[_]", "_[?_]", "_?._")
 
 
-class Planner:
+class EvaluationPlanner:
     """Plans one expression. `names` maps variable and type names to steps, and `size` is the number of frame slots."""
 
-    def __init__(self, variables: Mapping[str, Type], types: Mapping[str, Step]) -> None:
-        inputs = {name: Step(operator.itemgetter(slot), raw=True) for slot, name in enumerate(variables, 2)}
+    def __init__(self, variables: Mapping[str, Type], types: Mapping[str, CompiledEvalStep]) -> None:
+        inputs = {
+            name: CompiledEvalStep(operator.itemgetter(slot), raw=True)
+            for slot, name in enumerate(variables, 2)
+        }
         self.names = {**types, **inputs}
         self.size = len(variables) + 2
 
@@ -43,21 +46,21 @@ class Planner:
         self.size += 1
         return self.size - 1
 
-    def plan(self, node: syntax.Node) -> Step:
+    def plan_node(self, node: syntax.Node) -> CompiledEvalStep:
         """Returns the step that evaluates a node to a CEL value."""
         step = self.plan_reference(node)
         if step is None:
-            planned: Step = _PLANS[type(node)](self, node)
+            planned: CompiledEvalStep = _PLANS[type(node)](self, node)
             return planned
         if not (step.is_constant or _is_conditional(node) or (isinstance(node, syntax.Select) and node.test)):
             step = step._replace(cost=step.cost + 1)
         return step.with_conversion(node.type)
 
-    def plan_operand(self, node: syntax.Node) -> Step:
+    def compile_operand(self, node: syntax.Node) -> CompiledEvalStep:
         """Returns the step for the operand of a selection or a branch of `?:`, where a variable costs nothing."""
-        return self.plan_reference(node) or self.plan(node)
+        return self.plan_reference(node) or self.plan_node(node)
 
-    def plan_reference(self, node: syntax.Node) -> Step | None:
+    def plan_reference(self, node: syntax.Node) -> CompiledEvalStep | None:
         """Returns the step for a variable, field access, index or `?:` node, or None for any other node."""
         if isinstance(node, syntax.Identifier):
             return self.names[node.name.removeprefix(".")]
@@ -69,80 +72,88 @@ class Planner:
             return self.plan_conditional(node)
         return None
 
-    def plan_select(self, node: syntax.Select) -> Step:
-        step = self.plan_operand(node.operand)
+    def plan_select(self, node: syntax.Select) -> CompiledEvalStep:
+        step = self.compile_operand(node.operand)
         declared = _unwrap_optional_type(node.operand.type)
-        key, is_object = field_key(declared, node.field), declared.kind is Kind.OBJECT
+        key, is_object = json_key_for_cel_field(declared, node.field), declared.kind is Kind.OBJECT
         if node.test:
             cost = step.cost + (not _is_conditional(node.operand))
-            return Step(access.build_presence_test(step.run, key, is_object=is_object), cost)
-        if is_optional(node.operand.type):
-            return Step(access.build_optional_field_access(step.run, key, is_object=is_object), step.cost)
-        return Step(
+            return CompiledEvalStep(access.build_presence_test(step.run, key, is_object=is_object), cost)
+        if is_optional_type(node.operand.type):
+            return CompiledEvalStep(
+                access.build_optional_field_access(step.run, key, is_object=is_object), step.cost
+            )
+        return CompiledEvalStep(
             access.build_field_access(step.run, key, is_object=is_object), step.cost + 1, raw=step.raw
         )
 
-    def plan_index(self, node: syntax.Call) -> Step:
+    def plan_index(self, node: syntax.Call) -> CompiledEvalStep:
         target, position = node.arguments
         declared = _unwrap_optional_type(target.type)
         if node.function == "_?._" and declared.kind is Kind.OBJECT and isinstance(position, syntax.Literal):
-            step = self.plan_operand(target).with_conversion(target.type)
-            name = field_key(declared, position.value)
-            return Step(access.build_optional_field_access(step.run, name, is_object=True), step.cost)
-        step = self.plan_operand(target).with_conversion(target.type)
-        key = self.plan_operand(position).with_conversion(position.type)
-        if node.function != "_[_]" or is_optional(target.type):
-            return Step(access.build_optional_index_access(step.run, key.run), step.cost + key.cost)
-        return Step(access.build_index_access(step.run, key.run), step.cost + key.cost + 1)
+            step = self.compile_operand(target).with_conversion(target.type)
+            name = json_key_for_cel_field(declared, position.value)
+            return CompiledEvalStep(
+                access.build_optional_field_access(step.run, name, is_object=True), step.cost
+            )
+        step = self.compile_operand(target).with_conversion(target.type)
+        key = self.compile_operand(position).with_conversion(position.type)
+        if node.function != "_[_]" or is_optional_type(target.type):
+            return CompiledEvalStep(
+                access.build_optional_index_access(step.run, key.run), step.cost + key.cost
+            )
+        return CompiledEvalStep(access.build_index_access(step.run, key.run), step.cost + key.cost + 1)
 
-    def plan_conditional(self, node: syntax.Call) -> Step:
+    def plan_conditional(self, node: syntax.Call) -> CompiledEvalStep:
         condition, *branches = node.arguments
-        decided = self.plan(condition)
-        then, otherwise = (self.plan_operand(branch).with_conversion(branch.type) for branch in branches)
-        test = require_bool(decided.run, condition.type)
+        decided = self.plan_node(condition)
+        then, otherwise = (self.compile_operand(branch).with_conversion(branch.type) for branch in branches)
+        test = wrap_with_bool_check(decided.run, condition.type)
 
         def run(frame: Frame) -> Any:
             chosen = then if test(frame) else otherwise
             frame[0] -= chosen.cost
             return chosen.run(frame)
 
-        return Step(run, decided.cost)
+        return CompiledEvalStep(run, decided.cost)
 
-    def plan_list_literal(self, node: syntax.ListLiteral) -> Step:
-        steps = [self.plan(element) for element in node.elements]
+    def plan_list_literal(self, node: syntax.ListLiteral) -> CompiledEvalStep:
+        steps = [self.plan_node(element) for element in node.elements]
         runs = [step.run for step in steps]
         if node.optional:
             rows = [(run, index in node.optional) for index, run in enumerate(runs)]
-            return _build_literal_step(lambda frame: _build_list(frame, rows), steps, 10)
+            return _build_literal_step(lambda frame: _evaluate_list_literal(frame, rows), steps, 10)
         return _build_literal_step(lambda frame: [run(frame) for run in runs], steps, 10)
 
-    def plan_map_literal(self, node: syntax.MapLiteral) -> Step:
-        steps = [self.plan(part) for entry in node.entries for part in (entry.key, entry.value)]
+    def plan_map_literal(self, node: syntax.MapLiteral) -> CompiledEvalStep:
+        steps = [self.plan_node(part) for entry in node.entries for part in (entry.key, entry.value)]
         runs = [step.run for step in steps]
         optional = [entry.optional for entry in node.entries]
         rows = list(zip(runs[::2], runs[1::2], optional, strict=True))
-        return _build_literal_step(lambda frame: _build_map(frame, rows), steps, 30)
+        return _build_literal_step(lambda frame: _evaluate_map_literal(frame, rows), steps, 30)
 
-    def plan_object_literal(self, node: syntax.ObjectLiteral) -> Step:
-        steps = [self.plan(entry.value) for entry in node.entries]
+    def plan_object_literal(self, node: syntax.ObjectLiteral) -> CompiledEvalStep:
+        steps = [self.plan_node(entry.value) for entry in node.entries]
         keys = [
-            field_key(node.type, entry.key.value)
+            json_key_for_cel_field(node.type, entry.key.value)
             for entry in node.entries
             if isinstance(entry.key, syntax.Literal)
         ]
         rows = [
-            (constant_step(key).run, step.run, entry.optional)
+            (build_constant_evaluator(key).run, step.run, entry.optional)
             for key, step, entry in zip(keys, steps, node.entries, strict=True)
         ]
-        return Step(lambda frame: _build_map(frame, rows), 40 + sum(step.cost for step in steps))
+        return CompiledEvalStep(
+            lambda frame: _evaluate_map_literal(frame, rows), 40 + sum(step.cost for step in steps)
+        )
 
-    def plan_logical_operator(self, node: syntax.Call) -> Step:
+    def plan_logical_operator(self, node: syntax.Call) -> CompiledEvalStep:
         """Plans `&&` or `||`. An error in one operand is ignored if another operand decides the result."""
         decisive = node.function == "_||_"
-        steps = [self.plan(argument) for argument in node.arguments]
+        steps = [self.plan_node(argument) for argument in node.arguments]
         costs = [0, *(step.cost for step in steps[1:])]
         tests = [
-            require_bool(step.run, argument.type)
+            wrap_with_bool_check(step.run, argument.type)
             for step, argument in zip(steps, node.arguments, strict=True)
         ]
         terms = tuple(zip(tests, costs, strict=True))
@@ -158,28 +169,28 @@ class Planner:
                     raise
                 except EvaluationError as error:
                     failure = failure or error
-                    charge_work(frame, IGNORED_ERROR_WORK)
+                    deduct_from_cost_budget(frame, IGNORED_ERROR_WORK)
             if failure:
                 raise failure
             return not decisive
 
-        return Step(run, steps[0].cost)
+        return CompiledEvalStep(run, steps[0].cost)
 
-    def plan_call_node(self, node: syntax.Call) -> Step:
+    def plan_call_node(self, node: syntax.Call) -> CompiledEvalStep:
         if node.function in ("_&&_", "_||_"):
             return self.plan_logical_operator(node)
         if node.function in ("or", "orValue"):
             return self.plan_optional_or(node)
         arguments = node.arguments if node.target is None else [node.target, *node.arguments]
-        steps = [self.plan(argument) for argument in arguments]
+        steps = [self.plan_node(argument) for argument in arguments]
         return plan_call(node, arguments, steps)
 
-    def plan_optional_or(self, node: syntax.Call) -> Step:
+    def plan_optional_or(self, node: syntax.Call) -> CompiledEvalStep:
         """Plans `a.or(b)` or `a.orValue(b)`. The call itself costs nothing, and `b` is evaluated only if `a`
         is empty.
         """
         assert node.target is not None
-        first, second = self.plan(node.target), self.plan(node.arguments[0])
+        first, second = self.plan_node(node.target), self.plan_node(node.arguments[0])
         unwrap = node.function == "orValue"
 
         def run(frame: Frame) -> Any:
@@ -189,7 +200,7 @@ class Planner:
                 return second.run(frame)
             return value.value if unwrap and type(value) is Optional else value
 
-        return Step(run, first.cost)
+        return CompiledEvalStep(run, first.cost)
 
 
 def _is_conditional(node: syntax.Node) -> bool:
@@ -205,22 +216,22 @@ def _is_conditional(node: syntax.Node) -> bool:
 
 def _unwrap_optional_type(declared: Type) -> Type:
     """Returns the type inside an optional type. Other types are returned as they are."""
-    return declared.parameters[0] if is_optional(declared) else declared
+    return declared.parameters[0] if is_optional_type(declared) else declared
 
 
-def field_key(declared: Type, field: str) -> str:
+def json_key_for_cel_field(declared: Type, field: str) -> str:
     """Returns the JSON key for a field name, which may be escaped in expressions."""
     known = declared.fields.get(field) if declared.kind is Kind.OBJECT else None
     return known.key if known else field
 
 
-def _build_literal_step(build: Run, steps: list[Step], cost: int) -> Step:
+def _build_literal_step(build: Run, steps: list[CompiledEvalStep], cost: int) -> CompiledEvalStep:
     if all(step.is_constant for step in steps):
-        return constant_step(build([]))
-    return Step(build, cost + sum(step.cost for step in steps))
+        return build_constant_evaluator(build([]))
+    return CompiledEvalStep(build, cost + sum(step.cost for step in steps))
 
 
-def _build_list(frame: Frame, rows: list[tuple[Run, bool]]) -> list[Any]:
+def _evaluate_list_literal(frame: Frame, rows: list[tuple[Run, bool]]) -> list[Any]:
     built = []
     for run, optional in rows:
         value = run(frame)
@@ -236,7 +247,7 @@ def _build_list(frame: Frame, rows: list[tuple[Run, bool]]) -> list[Any]:
     return built
 
 
-def _build_map(frame: Frame, rows: list[tuple[Run, Run, bool]]) -> dict[Any, Any]:
+def _evaluate_map_literal(frame: Frame, rows: list[tuple[Run, Run, bool]]) -> dict[Any, Any]:
     built: dict[Any, Any] = {}
     for get_key, get_value, optional in rows:
         key, value = get_key(frame), get_value(frame)
@@ -256,11 +267,11 @@ def _build_map(frame: Frame, rows: list[tuple[Run, Run, bool]]) -> dict[Any, Any
     return built
 
 
-_PLANS: Final[dict[type[syntax.Node], Callable[..., Step]]] = {
-    syntax.Call: Planner.plan_call_node,
-    syntax.Comprehension: plan_loop,
-    syntax.ListLiteral: Planner.plan_list_literal,
-    syntax.Literal: lambda _, node: constant_step(node.value),
-    syntax.MapLiteral: Planner.plan_map_literal,
-    syntax.ObjectLiteral: Planner.plan_object_literal,
+_PLANS: Final[dict[type[syntax.Node], Callable[..., CompiledEvalStep]]] = {
+    syntax.Call: EvaluationPlanner.plan_call_node,
+    syntax.Comprehension: plan_comprehension,
+    syntax.ListLiteral: EvaluationPlanner.plan_list_literal,
+    syntax.Literal: lambda _, node: build_constant_evaluator(node.value),
+    syntax.MapLiteral: EvaluationPlanner.plan_map_literal,
+    syntax.ObjectLiteral: EvaluationPlanner.plan_object_literal,
 }

@@ -17,7 +17,7 @@ Run = Callable[[Frame], Any]
 _VARIABLE: Final = object()
 
 
-class Step(NamedTuple):
+class CompiledEvalStep(NamedTuple):
     """A closure that computes a value, and the fixed part of its cost.
 
     `constant` is the value if it is known at compile time. `raw` is true if the value is still JSON and must
@@ -33,7 +33,7 @@ class Step(NamedTuple):
     def is_constant(self) -> bool:
         return self.constant is not _VARIABLE
 
-    def with_conversion(self, declared: Type) -> "Step":
+    def with_conversion(self, declared: Type) -> "CompiledEvalStep":
         """Returns a step that converts this step's raw JSON result to a CEL value."""
         if not self.raw:
             return self
@@ -41,11 +41,11 @@ class Step(NamedTuple):
         if convert is None:
             return self._replace(raw=False)
         run = self.run
-        return Step(lambda frame: convert(run(frame)), self.cost)
+        return CompiledEvalStep(lambda frame: convert(run(frame)), self.cost)
 
 
-def constant_step(value: Any) -> Step:
-    return Step(lambda _: value, 0, value)
+def build_constant_evaluator(value: Any) -> CompiledEvalStep:
+    return CompiledEvalStep(lambda _: value, 0, value)
 
 
 def charge_cost(frame: Frame, cost: int) -> None:
@@ -62,21 +62,21 @@ WORK_PER_COST: Final = 10
 """The number of work units that take about as long as one unit of CEL cost."""
 
 
-def charge_work(frame: Frame, steps: int) -> None:
+def deduct_from_cost_budget(frame: Frame, steps: int) -> None:
     frame[1] -= steps
     if frame[1] < 0:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")
 
 
-def require_bool(run: Run, declared: Type) -> Run:
+def wrap_with_bool_check(run: Run, declared: Type) -> Run:
     """Wraps a closure to reject non-bool results at run time, unless its static type is already bool."""
     if declared == BOOL:
         return run
 
-    def run_checked(frame: Frame) -> bool:
+    def evaluate_and_require_bool(frame: Frame) -> bool:
         value = run(frame)
         if value is True or value is False:
             return value
         raise EvaluationError("no such overload")
 
-    return run_checked
+    return evaluate_and_require_bool

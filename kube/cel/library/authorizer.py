@@ -24,7 +24,7 @@ DECISION: Final = opaque_type("kubernetes.authorization.Decision")
 
 
 @dataclass(frozen=True, slots=True)
-class Decision:
+class AuthorizationDecision:
     cel_type: ClassVar[Type] = DECISION
     allowed: bool
     reason: str = ""
@@ -52,46 +52,46 @@ class AuthorizationQuery:
     label_selector: str = ""
 
 
-Decide = Callable[[AuthorizationQuery], Decision]
+Decide = Callable[[AuthorizationQuery], AuthorizationDecision]
 
 
 @dataclass(frozen=True, slots=True)
-class _Check:
+class _AuthorizationCheck:
     decide: Decide
     question: AuthorizationQuery = AuthorizationQuery()
 
 
-class Authorizer(_Check):
+class Authorizer(_AuthorizationCheck):
     __slots__ = ()
     cel_type: ClassVar[Type] = AUTHORIZER
 
 
-class _PathCheck(_Check):
+class _NonResourcePathCheck(_AuthorizationCheck):
     __slots__ = ()
     cel_type: ClassVar[Type] = PATH_CHECK
 
 
-class _GroupCheck(_Check):
+class _GroupCheck(_AuthorizationCheck):
     __slots__ = ()
     cel_type: ClassVar[Type] = GROUP_CHECK
 
 
-class ResourceCheck(_Check):
+class ResourceCheck(_AuthorizationCheck):
     __slots__ = ()
     cel_type: ClassVar[Type] = RESOURCE_CHECK
 
 
-def _build_path_check(authorizer: Authorizer, path: str) -> _PathCheck:
+def _build_path_check(authorizer: Authorizer, path: str) -> _NonResourcePathCheck:
     if not path.strip():
         raise EvaluationError("path must not be empty")
-    return _PathCheck(authorizer.decide, replace(authorizer.question, path=path))
+    return _NonResourcePathCheck(authorizer.decide, replace(authorizer.question, path=path))
 
 
 def _build_group_check(authorizer: Authorizer, group: str) -> _GroupCheck:
     return _GroupCheck(authorizer.decide, replace(authorizer.question, group=group))
 
 
-def _for_service_account(authorizer: Authorizer, namespace: str, name: str) -> Authorizer:
+def _authorizer_for_service_account(authorizer: Authorizer, namespace: str, name: str) -> Authorizer:
     if names.name_is_dns_subdomain(name):
         raise EvaluationError("Invalid service account name")
     if names.name_is_dns_label(namespace):
@@ -105,7 +105,7 @@ def _build_resource_check(check: _GroupCheck, resource: str) -> ResourceCheck:
     return ResourceCheck(check.decide, replace(check.question, resource=resource))
 
 
-def _authorize(check: _Check, verb: str) -> Decision:
+def _run_authorization_check(check: _AuthorizationCheck, verb: str) -> AuthorizationDecision:
     return check.decide(replace(check.question, verb=verb))
 
 
@@ -131,7 +131,7 @@ FUNCTIONS: Final = (
         "authorizer_serviceaccount",
         (AUTHORIZER, STRING, STRING),
         AUTHORIZER,
-        _for_service_account,
+        _authorizer_for_service_account,
         member=True,
     ),
     Overload(
@@ -152,7 +152,7 @@ FUNCTIONS: Final = (
         "pathcheck_check",
         (PATH_CHECK, STRING),
         DECISION,
-        _authorize,
+        _run_authorization_check,
         member=True,
         **costs.AUTHORIZATION,
     ),
@@ -161,7 +161,7 @@ FUNCTIONS: Final = (
         "resourcecheck_check",
         (RESOURCE_CHECK, STRING),
         DECISION,
-        _authorize,
+        _run_authorization_check,
         member=True,
         **costs.AUTHORIZATION,
     ),

@@ -12,49 +12,51 @@ from typing import Any, Final
 
 from kube.cel.costs import CostEstimator
 from kube.cel.patterns import regex_match_cost as matching_cost
-from kube.cel.ranges import ONE, PATTERN, TRAVERSAL, UNLIMITED, Estimate, Range, exact_range
+from kube.cel.ranges import ONE, PATTERN, TRAVERSAL, UNLIMITED, Estimate, EstimateRange, exact_range
 from kube.cel.standard import traversal_cost
 from kube.cel.standard_costs import estimate_regex_match
 from kube.cel.syntax.tree import Literal, Node
 from kube.cel.types import Kind
-from kube.cel.values import size
+from kube.cel.values import cel_size
 
 Rule = Mapping[str, Any]
 _NEW_LIST: Final = 10
 
 
-def _cost_rule(cost: Callable[..., int] | int, estimate: Callable[..., Estimate]) -> Rule:
+def _build_cost_rule(cost: Callable[..., int] | int, estimate: Callable[..., Estimate]) -> Rule:
     return {"cost": cost, "estimate": estimate}
 
 
-def _traversal_cost_rule(times: int, keeps_length: bool = False) -> Rule:
+def _build_traversal_cost_rule(times: int, keeps_length: bool = False) -> Rule:
     """Returns the cost rule for a function that traverses its first argument ``times`` times."""
 
     def estimate(sizes: CostEstimator, text: Node, *_: Node) -> Estimate:
         length = sizes.estimate_size(text)
         return length.scaled(times * TRAVERSAL), length if keeps_length else None
 
-    return _cost_rule(lambda text, *_: traversal_cost(times * size(text)), estimate)
+    return _build_cost_rule(lambda text, *_: traversal_cost(times * cel_size(text)), estimate)
 
 
-READS_TEXT: Final = _traversal_cost_rule(1)
-READS_TEXT_TWICE: Final = _traversal_cost_rule(2)
-KEEPS_LENGTH: Final = _traversal_cost_rule(1, keeps_length=True)
+READS_TEXT: Final = _build_traversal_cost_rule(1)
+READS_TEXT_TWICE: Final = _build_traversal_cost_rule(2)
+KEEPS_LENGTH: Final = _build_traversal_cost_rule(1, keeps_length=True)
 
 
 def _estimate_quote(sizes: CostEstimator, text: Node) -> Estimate:
     length = sizes.estimate_size(text)
-    return length.scaled(TRAVERSAL), Range(length.least + 2, (length.most * 2 + 2) & UNLIMITED)
+    return length.scaled(TRAVERSAL), EstimateRange(length.least + 2, (length.most * 2 + 2) & UNLIMITED)
 
 
-QUOTE: Final = _cost_rule(lambda text, _: traversal_cost(len(text)), _estimate_quote)
+QUOTE: Final = _build_cost_rule(lambda text, _: traversal_cost(len(text)), _estimate_quote)
 
 
 def _estimate_replace(sizes: CostEstimator, text: Node, old: Node, new: Node, *_: Node) -> Estimate:
     length, found, put = sizes.estimate_size(text), sizes.estimate_size(old), sizes.estimate_size(new)
     fewest, kept_least = _count_replacements(length.least, found.most, found.most <= put.least)
     most, kept_most = _count_replacements(length.most, found.least, put.most <= found.least)
-    return length.scaled(2 * TRAVERSAL), Range(fewest, most).times(put).plus(Range(kept_least, kept_most))
+    return length.scaled(2 * TRAVERSAL), EstimateRange(fewest, most).times(put).plus(
+        EstimateRange(kept_least, kept_most)
+    )
 
 
 def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
@@ -66,7 +68,7 @@ def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]
     return (0, length) if keeps else (math.ceil(length / found), 0)
 
 
-REPLACE: Final = _cost_rule(lambda text, *_: traversal_cost(2 * size(text)), _estimate_replace)
+REPLACE: Final = _build_cost_rule(lambda text, *_: traversal_cost(2 * cel_size(text)), _estimate_replace)
 
 
 def _estimate_split(sizes: CostEstimator, text: Node, _: Node, limit: Node | None = None) -> Estimate:
@@ -74,29 +76,31 @@ def _estimate_split(sizes: CostEstimator, text: Node, _: Node, limit: Node | Non
     most = length.most
     if isinstance(limit, Literal) and isinstance(limit.value, int):
         most = limit.value & UNLIMITED
-    return length.scaled(2 * TRAVERSAL), Range(0, most)
+    return length.scaled(2 * TRAVERSAL), EstimateRange(0, most)
 
 
-SPLIT: Final = _cost_rule(lambda text, *_: traversal_cost(2 * size(text)), _estimate_split)
+SPLIT: Final = _build_cost_rule(lambda text, *_: traversal_cost(2 * cel_size(text)), _estimate_split)
 
 
 def _estimate_join(sizes: CostEstimator, texts: Node, separator: Node | None = None) -> Estimate:
     count = sizes.estimate_size(texts)
     length = count.times(sizes.element_size(texts))
     if separator:
-        gaps = Range(max(count.least - 1, 0), max(count.most - 1, 0))
+        gaps = EstimateRange(max(count.least - 1, 0), max(count.most - 1, 0))
         length = length.plus(sizes.estimate_size(separator).times(gaps))
     return length.scaled(TRAVERSAL), length
 
 
-JOIN: Final = _cost_rule(lambda *values: traversal_cost(2 * size(values[-1])), _estimate_join)
+JOIN: Final = _build_cost_rule(lambda *values: traversal_cost(2 * cel_size(values[-1])), _estimate_join)
 
 
 def _estimate_regex_search(sizes: CostEstimator, text: Node, pattern: Node, *_: Node) -> Estimate:
-    return estimate_regex_match(sizes, text, pattern)[0], Range(0, sizes.estimate_size(text).most)
+    return estimate_regex_match(sizes, text, pattern)[0], EstimateRange(0, sizes.estimate_size(text).most)
 
 
-SEARCH: Final = _cost_rule(lambda text, pattern, *_: matching_cost(text, pattern), _estimate_regex_search)
+SEARCH: Final = _build_cost_rule(
+    lambda text, pattern, *_: matching_cost(text, pattern), _estimate_regex_search
+)
 
 
 def _value_traversal_cost(value: Any) -> int:
@@ -119,19 +123,21 @@ def _estimate_value_traversal(sizes: CostEstimator, value: Node, *_: Node) -> Es
     return sizes.estimate_size(value).times(each), None
 
 
-READS_CONTENT: Final = _cost_rule(lambda value, *_: _value_traversal_cost(value), _estimate_value_traversal)
+READS_CONTENT: Final = _build_cost_rule(
+    lambda value, *_: _value_traversal_cost(value), _estimate_value_traversal
+)
 
 
-def set_operation_rule(passes: int) -> Rule:
+def build_set_operation_cost_rule(passes: int) -> Rule:
     """Returns the cost rule for a function that compares every element of one list with every element of another."""
 
-    def estimate(sizes: CostEstimator, left: Node, right: Node) -> Estimate:
+    def estimate_cost(sizes: CostEstimator, left: Node, right: Node) -> Estimate:
         return sizes.estimate_size(left).times(sizes.estimate_size(right)).scaled(passes).plus(ONE), None
 
-    return _cost_rule(lambda left, right, _: 1 + len(left) * len(right) * passes, estimate)
+    return _build_cost_rule(lambda left, right, _: 1 + len(left) * len(right) * passes, estimate_cost)
 
 
-def _estimate_list_creation(size: Range, factor: float = 1) -> Estimate:
+def _estimate_list_creation(size: EstimateRange, factor: float = 1) -> Estimate:
     return size.scaled(factor).plus(ONE).plus(exact_range(_NEW_LIST)), size
 
 
@@ -148,15 +154,15 @@ def _estimate_slice(sizes: CostEstimator, elements: Node, start: Node, end: Node
     return _estimate_list_creation(exact_range(length & UNLIMITED))
 
 
-def _list_creation_rule(estimate: Callable[..., Estimate]) -> Rule:
-    return _cost_rule(lambda *values: len(values[-1]) + 1 + _NEW_LIST, estimate)
+def _build_list_creation_cost_rule(estimate: Callable[..., Estimate]) -> Rule:
+    return _build_cost_rule(lambda *values: len(values[-1]) + 1 + _NEW_LIST, estimate)
 
 
-SLICE: Final = _list_creation_rule(_estimate_slice)
-REVERSE: Final = _list_creation_rule(
+SLICE: Final = _build_list_creation_cost_rule(_estimate_slice)
+REVERSE: Final = _build_list_creation_cost_rule(
     lambda sizes, elements: _estimate_list_creation(sizes.estimate_size(elements))
 )
-COUNT_UP: Final = _list_creation_rule(
+COUNT_UP: Final = _build_list_creation_cost_rule(
     lambda _, count: _estimate_list_creation(exact_range(_int_literal_or_default(count, UNLIMITED)))
 )
 
@@ -171,43 +177,43 @@ def _estimate_flatten(sizes: CostEstimator, elements: Node, depth: Node | None =
     )
 
 
-FLATTEN: Final = _cost_rule(_flatten_cost, _estimate_flatten)
+FLATTEN: Final = _build_cost_rule(_flatten_cost, _estimate_flatten)
 
 
-def _pairwise_comparison_rule(argument: int, texts: bool = False) -> Rule:
+def _build_pairwise_cost_rule(argument: int, texts: bool = False) -> Rule:
     """Returns the cost rule for a function that compares all pairs of elements in a list."""
 
-    def cost(*values: Any) -> int:
+    def compute_actual_cost(*values: Any) -> int:
         keys = values[argument]
         factor = 2 + TRAVERSAL if keys and isinstance(keys[0], (str, bytes)) else 2
         return int(len(keys) ** 2 * factor) + 1 + _NEW_LIST
 
-    def estimate(sizes: CostEstimator, *arguments: Node) -> Estimate:
+    def estimate_comparison_cost(sizes: CostEstimator, *arguments: Node) -> Estimate:
         length = sizes.estimate_size(arguments[argument])
         return _estimate_list_creation(length.times(length), 2 + TRAVERSAL if texts else 2)
 
-    return _cost_rule(cost, estimate)
+    return _build_cost_rule(compute_actual_cost, estimate_comparison_cost)
 
 
-DISTINCT: Final = _pairwise_comparison_rule(0)
+DISTINCT: Final = _build_pairwise_cost_rule(0)
 
 
-def sort_cost_rule(kind: Kind, by_keys: bool = False) -> Rule:
-    return _pairwise_comparison_rule(1 if by_keys else 0, texts=kind in (Kind.STRING, Kind.BYTES))
+def build_sort_cost_rule(kind: Kind, by_keys: bool = False) -> Rule:
+    return _build_pairwise_cost_rule(1 if by_keys else 0, texts=kind in (Kind.STRING, Kind.BYTES))
 
 
-def _ip_address_cost_rule(passes: int, base: int) -> Rule:
+def _build_ip_address_cost_rule(passes: int, base: int) -> Rule:
     """Returns the cost rule for a function that reads an address ``passes`` times, and parses its second
     argument if that is a string.
     """
 
-    def cost(cidr: Any, other: Any, _: Any) -> int:
+    def compute_cost(cidr: Any, other: Any, _: Any) -> int:
         octets = -(-cidr.prefix.bits // 8)
         reads = traversal_cost(2 * octets) + (traversal_cost(octets) if passes == 3 else 0)
         return reads + base + (traversal_cost(len(other)) if type(other) is str else 0)
 
     def estimate(sizes: CostEstimator, _: Node, other: Node) -> Estimate:
-        octets = Range(4, 16)
+        octets = EstimateRange(4, 16)
         total = octets.plus(octets).scaled(TRAVERSAL)
         if passes == 3:
             total = total.plus(octets.scaled(TRAVERSAL))
@@ -215,11 +221,11 @@ def _ip_address_cost_rule(passes: int, base: int) -> Rule:
             total = total.plus(sizes.estimate_size(other).scaled(TRAVERSAL))
         return total.plus(exact_range(base)), None
 
-    return _cost_rule(cost, estimate)
+    return _build_cost_rule(compute_cost, estimate)
 
 
-CONTAINS_IP: Final = _ip_address_cost_rule(2, 0)
-CONTAINS_CIDR: Final = _ip_address_cost_rule(3, 1)
+CONTAINS_IP: Final = _build_ip_address_cost_rule(2, 0)
+CONTAINS_CIDR: Final = _build_ip_address_cost_rule(3, 1)
 
 _LONGEST_PATTERN: Final = 128
 
@@ -228,13 +234,13 @@ def _estimate_format_validation(sizes: CostEstimator, _: Node, text: Node) -> Es
     return sizes.estimate_size(text).scaled(TRAVERSAL).scaled(_LONGEST_PATTERN * PATTERN), None
 
 
-VALIDATE: Final = _cost_rule(
+VALIDATE: Final = _build_cost_rule(
     lambda subject, text, _: traversal_cost(len(text) + 1) * -(-subject.pattern_length // 4),
     _estimate_format_validation,
 )
 
 
-def _selector_cost(length: Range) -> Range:
+def _estimate_selector_parse_cost(length: EstimateRange) -> EstimateRange:
     """Estimates the cost of parsing a selector, assuming up to one requirement (a list and an object) per two
     characters.
     """
@@ -242,9 +248,9 @@ def _selector_cost(length: Range) -> Range:
     return exact_range(_NEW_LIST).plus(length.scaled(TRAVERSAL)).plus(requirements)
 
 
-SELECTOR: Final = _cost_rule(
-    lambda _, selector, __: _selector_cost(exact_range(len(selector))).most,
-    lambda sizes, _, selector: (_selector_cost(sizes.estimate_size(selector)), None),
+SELECTOR: Final = _build_cost_rule(
+    lambda _, selector, __: _estimate_selector_parse_cost(exact_range(len(selector))).most,
+    lambda sizes, _, selector: (_estimate_selector_parse_cost(sizes.estimate_size(selector)), None),
 )
-AUTHORIZATION: Final = _cost_rule(350_000, lambda *_: (exact_range(350_000), None))
+AUTHORIZATION: Final = _build_cost_rule(350_000, lambda *_: (exact_range(350_000), None))
 """The cost of an authorization check. It is so high that an expression can make at most two checks."""

@@ -20,7 +20,7 @@ FORMAT: Final = opaque_type("kubernetes.NamedFormat")
 
 
 @dataclass(frozen=True, slots=True, eq=False)
-class Format:
+class NamedStringFormat:
     cel_type: ClassVar[Type] = FORMAT
     name: str
     check: Callable[[str], Sequence[str]]
@@ -28,7 +28,7 @@ class Format:
     """Validating a string costs as much as matching it against a regular expression of this length."""
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Format) and self.name == other.name
+        return isinstance(other, NamedStringFormat) and self.name == other.name
 
     def __hash__(self) -> int:
         return hash(self.name)
@@ -47,28 +47,30 @@ def _check_uri(text: str) -> Sequence[str]:
     return ()
 
 
-_NAMED: Final[Mapping[str, Format]] = {
-    "dns1123Label": Format("DNS1123Label", names.name_is_dns_label, 30),
-    "dns1123Subdomain": Format("DNS1123Subdomain", names.name_is_dns_subdomain, 60),
-    "dns1035Label": Format("DNS1035Label", names.check_dns1035_label, 30),
-    "qualifiedName": Format("QualifiedName", names.check_label_key, 60),
-    "dns1123LabelPrefix": Format("DNS1123LabelPrefix", lambda text: names.name_is_dns_label(text, True), 30),
-    "dns1123SubdomainPrefix": Format(
+_NAMED: Final[Mapping[str, NamedStringFormat]] = {
+    "dns1123Label": NamedStringFormat("DNS1123Label", names.name_is_dns_label, 30),
+    "dns1123Subdomain": NamedStringFormat("DNS1123Subdomain", names.name_is_dns_subdomain, 60),
+    "dns1035Label": NamedStringFormat("DNS1035Label", names.check_dns1035_label, 30),
+    "qualifiedName": NamedStringFormat("QualifiedName", names.check_label_key, 60),
+    "dns1123LabelPrefix": NamedStringFormat(
+        "DNS1123LabelPrefix", lambda text: names.name_is_dns_label(text, True), 30
+    ),
+    "dns1123SubdomainPrefix": NamedStringFormat(
         "DNS1123SubdomainPrefix", lambda text: names.name_is_dns_subdomain(text, True), 60
     ),
-    "dns1035LabelPrefix": Format(
+    "dns1035LabelPrefix": NamedStringFormat(
         "DNS1035LabelPrefix", lambda text: names.name_is_dns1035_label(text, True), 30
     ),
-    "labelValue": Format("LabelValue", names.check_label_value, 40),
-    "uri": Format("URI", _check_uri, 1103),
-    "uuid": Format("uuid", _build_format_validator("uuid", "does not match the UUID format"), 70),
-    "byte": Format("byte", _build_format_validator("byte", "invalid base64"), 84),
-    "date": Format("date", _build_format_validator("date", "invalid date"), 71),
-    "datetime": Format("datetime", _build_format_validator("datetime", "invalid datetime"), 71),
+    "labelValue": NamedStringFormat("LabelValue", names.check_label_value, 40),
+    "uri": NamedStringFormat("URI", _check_uri, 1103),
+    "uuid": NamedStringFormat("uuid", _build_format_validator("uuid", "does not match the UUID format"), 70),
+    "byte": NamedStringFormat("byte", _build_format_validator("byte", "invalid base64"), 84),
+    "date": NamedStringFormat("date", _build_format_validator("date", "invalid date"), 71),
+    "datetime": NamedStringFormat("datetime", _build_format_validator("datetime", "invalid datetime"), 71),
 }
 
 
-def _validate(subject: Format, text: str) -> Optional:
+def _validate_named_format(subject: NamedStringFormat, text: str) -> Optional:
     complaints = subject.check(text)
     return Optional([*complaints]) if complaints else NONE
 
@@ -88,7 +90,7 @@ FUNCTIONS: Final = (
         "format-validate",
         (FORMAT, STRING),
         optional_of(list_of(STRING)),
-        _validate,
+        _validate_named_format,
         member=True,
         **costs.VALIDATE,
     ),

@@ -12,7 +12,7 @@ from typing import Any, Final
 from kube.apimachinery.gofmt import quote
 from kube.cel import arithmetic, times
 from kube.cel.errors import EvaluationError
-from kube.cel.growth import check_step_limit, count_nested_elements
+from kube.cel.growth import count_nested_elements, enforce_work_limit
 from kube.cel.types import Kind, Type
 from kube.cel.values import Duration, Timestamp, Uint, type_of
 
@@ -59,7 +59,7 @@ def unsupported_type_error(verb: str, found: Type) -> EvaluationError:
     return EvaluationError(f"error during formatting: {ACCEPTED[verb.lower()][1]}, was given {found.name}")
 
 
-def interpolate(text: str, count: int, render: Callable[[int, str, int | None], str]) -> str:
+def interpolate_format_string(text: str, count: int, render: Callable[[int, str, int | None], str]) -> str:
     """Replaces each format clause with the result of `render(argument index, verb, precision)`."""
     parts = text.split("%")
     built, index = [parts[0]], 0
@@ -104,7 +104,7 @@ def _clause_parse_error(reason: str) -> EvaluationError:
     return EvaluationError(f"could not parse formatting clause: {reason}")
 
 
-def format_text(text: str, values: Sequence[Any]) -> str:
+def format_cel_string(text: str, values: Sequence[Any]) -> str:
     def render(index: int, verb: str, precision: int | None) -> str:
         value = values[index]
         found = type_of(value)
@@ -114,7 +114,7 @@ def format_text(text: str, values: Sequence[Any]) -> str:
             raise unsupported_type_error(verb, found)
         return _RENDER[verb](value, precision)
 
-    return interpolate(text, len(values), render)
+    return interpolate_format_string(text, len(values), render)
 
 
 def _format_fixed_point(value: Any, precision: int | None) -> str:
@@ -156,7 +156,7 @@ def _format_as_string(value: Any, _: Any = None) -> str:
     kind = type(value)
     if kind in _TEXTS:
         return _TEXTS[kind](value)
-    check_step_limit(10 * count_nested_elements(value))
+    enforce_work_limit(10 * count_nested_elements(value))
     if isinstance(value, Mapping):
         entries = sorted((_format_map_key(key), _format_element(found)) for key, found in value.items())
         return f"{{{', '.join(f'{key}:{found}' for key, found in entries)}}}"

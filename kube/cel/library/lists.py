@@ -11,7 +11,7 @@ from typing import Any, Final
 from kube.cel import arithmetic, times
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
-from kube.cel.growth import check_step_limit, count_nested_elements
+from kube.cel.growth import count_nested_elements, enforce_work_limit
 from kube.cel.library import costs
 from kube.cel.types import (
     BOOL,
@@ -114,7 +114,7 @@ def _slice(elements: Sequence[Any], start: int, end: int) -> list[Any]:
 def _flatten(elements: Sequence[Any], depth: int = 1) -> list[Any]:
     if depth < 0:
         raise EvaluationError("level must be non-negative")
-    check_step_limit(10 * count_nested_elements(elements))
+    enforce_work_limit(10 * count_nested_elements(elements))
     return _flatten_recursively(elements, depth)
 
 
@@ -145,7 +145,7 @@ def _sort_by(elements: Sequence[Any], keys: Sequence[Any]) -> list[Any]:
 def _distinct(elements: Sequence[Any]) -> list[Any]:
     if _all_strings_or_all_ints(elements):
         return list(dict.fromkeys(elements))
-    check_step_limit(10 * len(elements) ** 2)
+    enforce_work_limit(10 * len(elements) ** 2)
     found: list[Any] = []
     for element in elements:
         if _index_of(found, element) < 0:
@@ -156,7 +156,7 @@ def _distinct(elements: Sequence[Any]) -> list[Any]:
 def _contains_all(elements: Sequence[Any], wanted: Sequence[Any]) -> bool:
     if _all_strings_or_all_ints(elements, wanted):
         return set(wanted) <= set(elements)
-    check_step_limit(10 * len(elements) * len(wanted))
+    enforce_work_limit(10 * len(elements) * len(wanted))
     return all(_index_of(elements, element) >= 0 for element in wanted)
 
 
@@ -167,12 +167,12 @@ def _equivalent(left: Sequence[Any], right: Sequence[Any]) -> bool:
 def _intersects(left: Sequence[Any], right: Sequence[Any]) -> bool:
     if _all_strings_or_all_ints(left, right):
         return not set(left).isdisjoint(right)
-    check_step_limit(10 * len(left) * len(right))
+    enforce_work_limit(10 * len(left) * len(right))
     return any(_index_of(right, element) >= 0 for element in left)
 
 
 def _build_range(count: int) -> list[int]:
-    check_step_limit(10 * count)
+    enforce_work_limit(10 * count)
     return [*range(count)]
 
 
@@ -182,7 +182,7 @@ _LIST: Final = list_of(_T)
 _TWO: Final = (_LIST, _LIST)
 
 
-def _per_type_overloads() -> list[Overload]:
+def _build_per_element_type_overloads() -> list[Overload]:
     """Returns the overloads of the functions that are declared once per element type."""
     rows = []
     for name, kind in _COMPARABLE.items():
@@ -210,7 +210,7 @@ def _per_type_overloads() -> list[Overload]:
                 elements,
                 _sort,
                 member=True,
-                **costs.sort_cost_rule(kind.kind),
+                **costs.build_sort_cost_rule(kind.kind),
             ),
             Overload(
                 "@sortByAssociatedKeys",
@@ -219,7 +219,7 @@ def _per_type_overloads() -> list[Overload]:
                 _LIST,
                 _sort_by,
                 member=True,
-                **costs.sort_cost_rule(kind.kind, by_keys=True),
+                **costs.build_sort_cost_rule(kind.kind, by_keys=True),
             ),
         ]
         if name in _SUMS:
@@ -238,7 +238,7 @@ def _per_type_overloads() -> list[Overload]:
 
 
 FUNCTIONS: Final = (
-    *_per_type_overloads(),
+    *_build_per_element_type_overloads(),
     Overload(
         "indexOf",
         "list_a_index_of_int",
@@ -280,12 +280,27 @@ FUNCTIONS: Final = (
     Overload("distinct", "list_distinct", (_LIST,), _LIST, _distinct, member=True, **costs.DISTINCT),
     Overload("lists.range", "lists_range", (INT,), list_of(INT), _build_range, **costs.COUNT_UP),
     Overload(
-        "sets.contains", "list_sets_contains_list", _TWO, BOOL, _contains_all, **costs.set_operation_rule(1)
+        "sets.contains",
+        "list_sets_contains_list",
+        _TWO,
+        BOOL,
+        _contains_all,
+        **costs.build_set_operation_cost_rule(1),
     ),
     Overload(
-        "sets.equivalent", "list_sets_equivalent_list", _TWO, BOOL, _equivalent, **costs.set_operation_rule(2)
+        "sets.equivalent",
+        "list_sets_equivalent_list",
+        _TWO,
+        BOOL,
+        _equivalent,
+        **costs.build_set_operation_cost_rule(2),
     ),
     Overload(
-        "sets.intersects", "list_sets_intersects_list", _TWO, BOOL, _intersects, **costs.set_operation_rule(1)
+        "sets.intersects",
+        "list_sets_intersects_list",
+        _TWO,
+        BOOL,
+        _intersects,
+        **costs.build_set_operation_cost_rule(1),
     ),
 )

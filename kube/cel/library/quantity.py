@@ -43,7 +43,7 @@ def _power_of_ten(exponent: int) -> int:
     return int(10**exponent)
 
 
-def parse(text: str) -> Quantity:
+def parse_quantity_value(text: str) -> Quantity:
     try:
         nano = parse_quantity(text)
     except QuantityError as error:
@@ -72,11 +72,11 @@ def _add(left: Quantity, right: Quantity) -> Quantity:
     return Quantity(number, scale, small=left.small and right.small and number in _INT64)
 
 
-def _sub(left: Quantity, right: Quantity) -> Quantity:
+def _subtract_quantities(left: Quantity, right: Quantity) -> Quantity:
     return _add(left, Quantity(-right.number, right.scale, right.small))
 
 
-def _from_int(number: int) -> Quantity:
+def _quantity_from_int(number: int) -> Quantity:
     return Quantity(number, 0, small=True)
 
 
@@ -97,7 +97,7 @@ def _as_float(quantity: Quantity) -> float:
         return float("inf") if quantity.number > 0 else float("-inf")
 
 
-def _compare(left: Quantity, right: Quantity) -> int:
+def _compare_quantities(left: Quantity, right: Quantity) -> int:
     return (left.nano > right.nano) - (left.nano < right.nano)
 
 
@@ -109,19 +109,33 @@ _PAIR: Final = (QUANTITY, QUANTITY)
 _WITH_INT: Final = (QUANTITY, INT)
 
 FUNCTIONS: Final = (
-    Overload("quantity", "string_to_quantity", (STRING,), QUANTITY, parse, **costs.READS_TEXT),
+    Overload("quantity", "string_to_quantity", (STRING,), QUANTITY, parse_quantity_value, **costs.READS_TEXT),
     Overload("isQuantity", "is_quantity_string", (STRING,), BOOL, _is_quantity, **costs.READS_TEXT),
     Overload("sign", "quantity_sign", (QUANTITY,), INT, _sign),
     Overload(
         "isGreaterThan", "quantity_is_greater_than", _PAIR, BOOL, lambda a, b: a.nano > b.nano, member=True
     ),
     Overload("isLessThan", "quantity_is_less_than", _PAIR, BOOL, lambda a, b: a.nano < b.nano, member=True),
-    Overload("compareTo", "quantity_compare_to", _PAIR, INT, _compare, member=True),
+    Overload("compareTo", "quantity_compare_to", _PAIR, INT, _compare_quantities, member=True),
     Overload("asApproximateFloat", "quantity_get_float", (QUANTITY,), DOUBLE, _as_float, member=True),
     Overload("asInteger", "quantity_get_int", (QUANTITY,), INT, _as_integer, member=True),
     Overload("isInteger", "quantity_is_integer", (QUANTITY,), BOOL, _is_integer, member=True),
     Overload("add", "quantity_add", _PAIR, QUANTITY, _add, member=True),
-    Overload("add", "quantity_add_int", _WITH_INT, QUANTITY, lambda a, b: _add(a, _from_int(b)), member=True),
-    Overload("sub", "quantity_sub", _PAIR, QUANTITY, _sub, member=True),
-    Overload("sub", "quantity_sub_int", _WITH_INT, QUANTITY, lambda a, b: _sub(a, _from_int(b)), member=True),
+    Overload(
+        "add",
+        "quantity_add_int",
+        _WITH_INT,
+        QUANTITY,
+        lambda a, b: _add(a, _quantity_from_int(b)),
+        member=True,
+    ),
+    Overload("sub", "quantity_sub", _PAIR, QUANTITY, _subtract_quantities, member=True),
+    Overload(
+        "sub",
+        "quantity_sub_int",
+        _WITH_INT,
+        QUANTITY,
+        lambda a, b: _subtract_quantities(a, _quantity_from_int(b)),
+        member=True,
+    ),
 )

@@ -21,7 +21,7 @@ def _iter_matches(text: str, pattern: str) -> Iterator[str]:
         raise EvaluationError(f"Illegal regex: {error}") from None
 
 
-def _find(text: str, pattern: str) -> str:
+def _find_first_match(text: str, pattern: str) -> str:
     return next(_iter_matches(text, pattern), "")
 
 
@@ -33,7 +33,7 @@ _TWO: Final = (STRING, STRING)
 _TEXTS: Final = list_of(STRING)
 
 FUNCTIONS: Final = (
-    Overload("find", "string_find_string", _TWO, STRING, _find, member=True, **costs.SEARCH),
+    Overload("find", "string_find_string", _TWO, STRING, _find_first_match, member=True, **costs.SEARCH),
     Overload("findAll", "string_find_all_string", _TWO, _TEXTS, _find_all, member=True, **costs.SEARCH),
     Overload(
         "findAll", "string_find_all_string_int", (*_TWO, INT), _TEXTS, _find_all, member=True, **costs.SEARCH

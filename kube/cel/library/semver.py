@@ -28,7 +28,7 @@ class Semver:
     order: tuple[object, ...]
 
 
-def parse(text: str, normalize: bool = False) -> Semver:
+def parse_semver(text: str, normalize: bool = False) -> Semver:
     if normalize:
         text = _normalize_version(text)
     if not text:
@@ -97,17 +97,17 @@ def _strip_leading_zeros(part: str) -> str:
 
 def _is_semver(text: str, normalize: bool = False) -> bool:
     try:
-        parse(text, normalize)
+        parse_semver(text, normalize)
     except EvaluationError:
         return False
     return True
 
 
-def _compare(left: Semver, right: Semver) -> int:
+def _compare_versions(left: Semver, right: Semver) -> int:
     return (left.order > right.order) - (left.order < right.order)
 
 
-def _build_getter_overload(index: int) -> Overload:
+def _build_version_part_overload(index: int) -> Overload:
     name = _PARTS[index]
     return Overload(
         name, f"semver_{name}", (SEMVER,), INT, lambda version: version.numbers[index], member=True
@@ -117,14 +117,14 @@ def _build_getter_overload(index: int) -> Overload:
 _PAIR: Final = (SEMVER, SEMVER)
 
 FUNCTIONS: Final = (
-    Overload("semver", "string_to_semver", (STRING,), SEMVER, parse, **costs.READS_TEXT),
-    Overload("semver", "string_bool_to_semver", (STRING, BOOL), SEMVER, parse, **costs.READS_TEXT),
+    Overload("semver", "string_to_semver", (STRING,), SEMVER, parse_semver, **costs.READS_TEXT),
+    Overload("semver", "string_bool_to_semver", (STRING, BOOL), SEMVER, parse_semver, **costs.READS_TEXT),
     Overload("isSemver", "is_semver_string", (STRING,), BOOL, _is_semver, **costs.READS_TEXT),
     Overload("isSemver", "is_semver_string_bool", (STRING, BOOL), BOOL, _is_semver, **costs.READS_TEXT),
     Overload(
         "isGreaterThan", "semver_is_greater_than", _PAIR, BOOL, lambda a, b: a.order > b.order, member=True
     ),
     Overload("isLessThan", "semver_is_less_than", _PAIR, BOOL, lambda a, b: a.order < b.order, member=True),
-    Overload("compareTo", "semver_compare_to", _PAIR, INT, _compare, member=True),
-    *map(_build_getter_overload, range(3)),
+    Overload("compareTo", "semver_compare_to", _PAIR, INT, _compare_versions, member=True),
+    *map(_build_version_part_overload, range(3)),
 )

@@ -8,9 +8,9 @@ from typing import Any, Final
 
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
-from kube.cel.growth import check_step_limit
+from kube.cel.growth import enforce_work_limit
 from kube.cel.library import costs
-from kube.cel.library.formatting import format_text
+from kube.cel.library.formatting import format_cel_string
 from kube.cel.types import DYN, INT, STRING, list_of
 
 _SPACE: Final = "\t\n\v\f\r \x85\xa0\u1680\u2000\u2001\u2002\u2003\u2004\u2005\u2006\u2007\u2008\u2009\u200a\u2028\u2029\u202f\u205f\u3000"
@@ -82,14 +82,14 @@ def _substring(text: str, start: int, end: int | None = None) -> str:
 def _join(texts: Any, separator: str = "") -> str:
     for text in texts:
         if type(text) is not str:
-            raise EvaluationError(f"join: invalid input: {format_text('%s', [text])}")
-    check_step_limit(sum(map(len, texts)) + len(separator) * len(texts))
+            raise EvaluationError(f"join: invalid input: {format_cel_string('%s', [text])}")
+    enforce_work_limit(sum(map(len, texts)) + len(separator) * len(texts))
     return separator.join(texts)
 
 
 def _replace(text: str, old: str, new: str, most: int = -1) -> str:
     count = text.count(old)
-    check_step_limit(len(text) + len(new) * (count if most < 0 else min(count, most)))
+    enforce_work_limit(len(text) + len(new) * (count if most < 0 else min(count, most)))
     return text.replace(old, new, most)
 
 
@@ -199,7 +199,7 @@ FUNCTIONS: Final = (
         "string_format",
         (STRING, list_of(DYN)),
         STRING,
-        format_text,
+        format_cel_string,
         member=True,
         **costs.READS_TEXT,
     ),

@@ -30,10 +30,12 @@ class Url:
         return hash(str(self.parsed))
 
 
-def _parse(text: str) -> Url:
+def _parse_url(text: str) -> Url:
     try:
         url.parse_request_uri(text)
-        return Url(url.parse(text))  # Parse again, because parse_request_uri does not split off the fragment.
+        return Url(
+            url.parse_url(text)
+        )  # Parse again, because parse_request_uri does not split off the fragment.
     except url.UrlError as error:
         raise EvaluationError(f"URL parse error during conversion from string: {error}") from None
 
@@ -52,7 +54,7 @@ def _build_getter_overload(name: str, part: str) -> Overload:
 
 
 FUNCTIONS: Final = (
-    Overload("url", "string_to_url", (STRING,), URL, _parse, **costs.KEEPS_LENGTH),
+    Overload("url", "string_to_url", (STRING,), URL, _parse_url, **costs.KEEPS_LENGTH),
     Overload("isURL", "is_url_string", (STRING,), BOOL, _is_url),
     _build_getter_overload("Scheme", "scheme"),
     _build_getter_overload("Host", "host"),

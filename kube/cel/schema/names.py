@@ -13,7 +13,7 @@ _ESCAPED: Final = re.compile("__|[-./]")
 _NAME: Final = re.compile("[a-zA-Z_./-][a-zA-Z0-9_./-]*")
 
 
-def escape(name: str) -> str | None:
+def escape_property_name(name: str) -> str | None:
     """Returns the escaped name, or None if the property is not accessible from CEL."""
     if name in WORDS:
         return f"__{name}__"

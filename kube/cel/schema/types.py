@@ -10,7 +10,7 @@ import msgspec
 
 from kube.apimachinery.meta.struct import NO_RAW
 from kube.cel.schema import values
-from kube.cel.schema.names import escape
+from kube.cel.schema.names import escape_property_name
 from kube.cel.syntax.words import WORDS
 from kube.cel.types import Field, Kind, Type
 
@@ -66,7 +66,7 @@ _TEXT: Final = Type(Kind.STRING, "string", min_size=2, max_elements=_LONGEST_TEX
 _LONGEST_NAMES: Final = {"name": 253, "generateName": 252}
 
 
-def declared_type(schema: Schema, name: str, *, is_resource: bool = False) -> Type | None:
+def cel_type_for_schema(schema: Schema, name: str, *, is_resource: bool = False) -> Type | None:
     """Returns the type of a schema's values, or None if expressions can't use them.
 
     `name` is used in error messages. A resource (top-level or embedded) always has `kind`, `apiVersion` and
@@ -85,7 +85,7 @@ def declared_type(schema: Schema, name: str, *, is_resource: bool = False) -> Ty
         case "array":
             return _list_type(schema, name) if _is_schema(schema.items) else None
         case "string":
-            return _string_type(schema)
+            return _cel_type_for_string_schema(schema)
         case kind:
             return _SCALARS.get(kind)
 
@@ -98,20 +98,20 @@ def _is_schema(value: Any) -> bool:
 
 
 def _nested_type(schema: Schema, name: str) -> Type | None:
-    return declared_type(schema, name, is_resource=schema.x_kubernetes_embedded_resource)
+    return cel_type_for_schema(schema, name, is_resource=schema.x_kubernetes_embedded_resource)
 
 
 def _max_utf8_bytes(characters: int) -> int:
     return max(characters, 0) * 4
 
 
-def _string_type(schema: Schema) -> Type:
+def _cel_type_for_string_schema(schema: Schema) -> Type:
     known = _FORMATS.get(schema.format)
     if known is not None:
         return known
     if schema.format == "byte":
         length = _LONGEST_TEXT if schema.max_length is None else max(schema.max_length, 0)
-        return Type(Kind.BYTES, "bytes", convert=values.to_bytes, min_size=2, max_elements=length)
+        return Type(Kind.BYTES, "bytes", convert=values.decode_bytes_value, min_size=2, max_elements=length)
     if schema.max_length is not None:
         return Type(Kind.STRING, "string", min_size=2, max_elements=_max_utf8_bytes(schema.max_length))
     if schema.enum:
@@ -123,7 +123,7 @@ def _string_type(schema: Schema) -> Type:
 
 _FORMATS: Final = {
     "date": Type(
-        Kind.TIMESTAMP, "google.protobuf.Timestamp", convert=values.to_date, min_size=12, max_elements=12
+        Kind.TIMESTAMP, "google.protobuf.Timestamp", convert=values.parse_date, min_size=12, max_elements=12
     ),
     "date-time": Type(
         Kind.TIMESTAMP,
@@ -150,11 +150,13 @@ def _list_type(schema: Schema, name: str) -> Type | None:
         (MAX_REQUEST - 2) // (element.min_size + 1) if schema.max_items is None else max(schema.max_items, 0)
     )
     convert = _element_converter(schema.items, element)
-    whole = values.list_converter(convert) if convert else None
+    whole = values.make_list_converter(convert) if convert else None
     if schema.x_kubernetes_list_type in ("map", "set"):
         keys = schema.x_kubernetes_list_map_keys
         special = (
-            values.build_map_list_class(keys) if schema.x_kubernetes_list_type == "map" else values.SetList
+            values.build_map_list_class(keys)
+            if schema.x_kubernetes_list_type == "map"
+            else values.SetTypeList
         )
         inner = whole
         whole = special if inner is None else lambda value: special(inner(value))
@@ -171,13 +173,13 @@ def _map_type(schema: Schema, name: str) -> Type | None:
         else max(schema.max_properties, 0)
     )
     convert = _element_converter(schema.additional_properties, value)
-    whole = values.map_converter(convert) if convert else None
+    whole = values.make_map_converter(convert) if convert else None
     return Type(Kind.MAP, "map", (_KEY, value), convert=whole, min_size=2, max_elements=most)
 
 
 def _element_converter(schema: Schema, declared: Type) -> values.Convert | None:
     return (
-        values.nullable_converter(declared.convert)
+        values.make_nullable_converter(declared.convert)
         if declared.convert and schema.nullable
         else declared.convert
     )
@@ -185,10 +187,10 @@ def _element_converter(schema: Schema, declared: Type) -> values.Convert | None:
 
 def _object_type(schema: Schema, name: str, is_resource: bool) -> Type:
     parts = {
-        key: (_nested_type(part, f"{name}.{escape(key)}"), part.default)
+        key: (_nested_type(part, f"{name}.{escape_property_name(key)}"), part.default)
         for key, part in schema.properties.items()
     }
-    if is_resource and not _has_metadata(schema):
+    if is_resource and not _declares_type_and_object_meta(schema):
         metadata = Type(Kind.OBJECT, f"{name}.metadata", fields=_metadata_name_fields(schema), min_size=2)
         parts |= {"kind": (_TEXT, NO_RAW), "apiVersion": (_TEXT, NO_RAW), "metadata": (metadata, NO_RAW)}
     fields: dict[str, Field] = {}
@@ -197,15 +199,15 @@ def _object_type(schema: Schema, name: str, is_resource: bool) -> Type:
     for key, (declared, default) in parts.items():
         if declared is None:
             continue
-        if escaped := escape(key):
+        if escaped := escape_property_name(key):
             fields[escaped] = Field(declared, key)
             if key in WORDS:
                 fields[key] = fields[escaped]  # After a dot, a reserved word needs no escaping.
         if declared.convert:
-            conversions[key] = values.nullable_converter(declared.convert)
+            conversions[key] = values.make_nullable_converter(declared.convert)
         if key in schema.required and default == NO_RAW:
             size += len(key.encode()) + declared.min_size + 4
-    convert = values.object_converter(conversions) if conversions else None
+    convert = values.build_object_converter(conversions) if conversions else None
     return Type(Kind.OBJECT, name, fields=fields, convert=convert, min_size=size)
 
 
@@ -222,7 +224,7 @@ def _metadata_name_fields(schema: Schema) -> dict[str, Field]:
     return fields
 
 
-def _has_metadata(schema: Schema) -> bool:
+def _declares_type_and_object_meta(schema: Schema) -> bool:
     """Returns whether the schema itself declares `kind`, `apiVersion` and the metadata name fields."""
     declared = schema.properties
     metadata = declared.get("metadata")

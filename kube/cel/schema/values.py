@@ -26,7 +26,7 @@ def to_timestamp(text: str) -> Timestamp:
     return moment
 
 
-def to_date(text: str) -> Timestamp:
+def parse_date(text: str) -> Timestamp:
     moment = times.parse_timestamp(f"{text}T00:00:00Z")
     if moment is None:
         raise EvaluationError(f"Invalid date formatted string {text}")
@@ -40,7 +40,7 @@ def to_duration(text: str) -> Duration:
         raise EvaluationError(f"Invalid duration {text}: {error}") from None
 
 
-def to_bytes(text: str) -> bytes:
+def decode_bytes_value(text: str) -> bytes:
     """Decodes URL-safe base64 (with `-` and `_` instead of `+` and `/`), as upstream does."""
     valid = _BASE64.match(text)
     try:
@@ -54,11 +54,11 @@ def to_bytes(text: str) -> bytes:
     )
 
 
-def nullable_converter(convert: Convert) -> Convert:
+def make_nullable_converter(convert: Convert) -> Convert:
     return lambda value: None if value is None else convert(value)
 
 
-def object_converter(fields: Mapping[str, Convert]) -> Convert:
+def build_object_converter(fields: Mapping[str, Convert]) -> Convert:
 
     def convert_object(value: dict[str, Any]) -> dict[str, Any]:
         return value | {key: convert(value[key]) for key, convert in fields.items() if key in value}
@@ -66,15 +66,15 @@ def object_converter(fields: Mapping[str, Convert]) -> Convert:
     return convert_object
 
 
-def map_converter(convert: Convert) -> Convert:
+def make_map_converter(convert: Convert) -> Convert:
     return lambda value: {key: convert(found) for key, found in value.items()}
 
 
-def list_converter(convert: Convert) -> Convert:
+def make_list_converter(convert: Convert) -> Convert:
     return lambda value: [convert(element) for element in value]
 
 
-class SetList(list[Any]):
+class SetTypeList(list[Any]):
     """A list with `x-kubernetes-list-type: set`. Equality ignores order, and `+` appends only new elements."""
 
     def __eq__(self, other: object) -> bool:

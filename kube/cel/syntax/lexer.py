@@ -3,7 +3,7 @@
 import re
 from typing import NamedTuple
 
-from kube.cel.errors import Issue
+from kube.cel.errors import CompileIssue
 
 
 class Token(NamedTuple):
@@ -46,17 +46,17 @@ _BROKEN = re.compile(
 _WORDS = {"true", "false", "null", "in"}
 
 
-def tokenize(source: str) -> tuple[list[Token], list[Issue]]:
+def tokenize(source: str) -> tuple[list[Token], list[CompileIssue]]:
     """Returns the tokens, ending with EOF, and an issue for each piece of unrecognized input."""
     tokens: list[Token] = []
-    issues: list[Issue] = []
+    issues: list[CompileIssue] = []
     position = 0
     while position < len(source):
         match = _TOKEN.match(source, position)
         if match is None:
             broken = _BROKEN.match(source, position)
             text = source[position] if broken is None or not broken[0] else broken[0]
-            issues.append(Issue(position, f"Syntax error: token recognition error at: '{text}'"))
+            issues.append(CompileIssue(position, f"Syntax error: token recognition error at: '{text}'"))
             position += len(text)
             continue
         kind = match.lastgroup or ""

@@ -7,7 +7,7 @@ import copy
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-from kube.cel.errors import Issue
+from kube.cel.errors import CompileIssue
 from kube.cel.syntax import tree as syntax
 
 ACCUMULATOR: Final = "@result"
@@ -18,10 +18,10 @@ class MacroError(Exception):
 
     def __init__(self, position: int, message: str) -> None:
         super().__init__(message)
-        self.issue = Issue(position, message)
+        self.issue = CompileIssue(position, message)
 
 
-def expand(
+def expand_macro(
     position: int, function: str, target: syntax.Node | None, arguments: list[syntax.Node]
 ) -> syntax.Node | None:
     """Returns the expansion of a macro call, or None if the call is not a macro."""
@@ -49,7 +49,7 @@ def expand_binding(
     variable, value, body = arguments
     if not isinstance(variable, syntax.Identifier):
         raise MacroError(variable.position, "cel.bind() variable names must be simple identifiers")
-    return _build_binding(_NodeFactory(position), variable.name, value, body)
+    return _build_binding(_AstNodeFactory(position), variable.name, value, body)
 
 
 def _expand_comprehension(
@@ -59,9 +59,11 @@ def _expand_comprehension(
     *tests, body = arguments[loop.variables :]
     if loop.filters:
         tests, body = [body], arguments[0]
-    make = _NodeFactory(position)
+    make = _AstNodeFactory(position)
     parts = _FOLDS[loop.macro](make, tests, body, arguments[0])
-    node = syntax.Comprehension(position, loop.macro, target, variables, syntax.Fold(ACCUMULATOR, *parts))
+    node = syntax.Comprehension(
+        position, loop.macro, target, variables, syntax.ComprehensionFold(ACCUMULATOR, *parts)
+    )
     if loop.macro == "exists_one":
         tests, body = [body], make.build_literal(True)
     node.test = tests[0] if tests else None
@@ -89,7 +91,7 @@ def _iteration_variable_names(arguments: list[syntax.Node], complaint: str) -> t
     return names[0], names[1] if len(names) == 2 else ""
 
 
-class _NodeFactory:
+class _AstNodeFactory:
     """Builds the nodes of a macro expansion. All of them get the macro's source position."""
 
     def __init__(self, position: int) -> None:
@@ -104,7 +106,7 @@ class _NodeFactory:
     def build_call(self, function: str, *arguments: syntax.Node) -> syntax.Node:
         return syntax.Call(self.position, function, list(arguments))
 
-    def build_filtered_step(self, tests: list[syntax.Node], step: syntax.Node) -> syntax.Node:
+    def build_conditional_loop_step(self, tests: list[syntax.Node], step: syntax.Node) -> syntax.Node:
         return self.build_call("_?_:_", tests[0], step, self.build_accumulator()) if tests else step
 
 
@@ -112,7 +114,9 @@ _Parts = tuple[syntax.Node, syntax.Node, syntax.Node, syntax.Node]
 """Initial value, condition, step and result of a loop."""
 
 
-def _build_all_fold(make: _NodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node) -> _Parts:
+def _build_all_macro_comprehension(
+    make: _AstNodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node
+) -> _Parts:
     condition = make.build_call("@not_strictly_false", make.build_accumulator())
     return (
         make.build_literal(True),
@@ -122,8 +126,8 @@ def _build_all_fold(make: _NodeFactory, _: list[syntax.Node], body: syntax.Node,
     )
 
 
-def _build_exists_fold(
-    make: _NodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node
+def _expand_exists_macro(
+    make: _AstNodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node
 ) -> _Parts:
     condition = make.build_call("@not_strictly_false", make.build_call("!_", make.build_accumulator()))
     return (
@@ -135,9 +139,9 @@ def _build_exists_fold(
 
 
 def _build_exists_one_fold(
-    make: _NodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node
+    make: _AstNodeFactory, _: list[syntax.Node], body: syntax.Node, __: syntax.Node
 ) -> _Parts:
-    step = make.build_filtered_step(
+    step = make.build_conditional_loop_step(
         [body], make.build_call("_+_", make.build_accumulator(), make.build_literal(1))
     )
     return (
@@ -149,48 +153,48 @@ def _build_exists_one_fold(
 
 
 def _build_list_fold(
-    make: _NodeFactory, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node
+    make: _AstNodeFactory, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node
 ) -> _Parts:
     step = make.build_call("_+_", make.build_accumulator(), syntax.ListLiteral(make.position, [body]))
     return (
         syntax.ListLiteral(make.position, []),
         make.build_literal(True),
-        make.build_filtered_step(tests, step),
+        make.build_conditional_loop_step(tests, step),
         make.build_accumulator(),
     )
 
 
-def _build_map_fold(
-    make: _NodeFactory, tests: list[syntax.Node], body: syntax.Node, key: syntax.Node
+def _build_transform_map_comprehension(
+    make: _AstNodeFactory, tests: list[syntax.Node], body: syntax.Node, key: syntax.Node
 ) -> _Parts:
     step = make.build_call("cel.@mapInsert", make.build_accumulator(), copy.copy(key), body)
     return (
         syntax.MapLiteral(make.position, []),
         make.build_literal(True),
-        make.build_filtered_step(tests, step),
+        make.build_conditional_loop_step(tests, step),
         make.build_accumulator(),
     )
 
 
-def _build_entries_fold(
-    make: _NodeFactory, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node
+def _build_map_entries_fold(
+    make: _AstNodeFactory, tests: list[syntax.Node], body: syntax.Node, _: syntax.Node
 ) -> _Parts:
     step = make.build_call("cel.@mapInsert", make.build_accumulator(), body)
     return (
         syntax.MapLiteral(make.position, []),
         make.build_literal(True),
-        make.build_filtered_step(tests, step),
+        make.build_conditional_loop_step(tests, step),
         make.build_accumulator(),
     )
 
 
-_FOLDS: Final[dict[str, Callable[[_NodeFactory, list[syntax.Node], syntax.Node, syntax.Node], _Parts]]] = {
-    "all": _build_all_fold,
-    "exists": _build_exists_fold,
+_FOLDS: Final[dict[str, Callable[[_AstNodeFactory, list[syntax.Node], syntax.Node, syntax.Node], _Parts]]] = {
+    "all": _build_all_macro_comprehension,
+    "exists": _expand_exists_macro,
     "exists_one": _build_exists_one_fold,
     "list": _build_list_fold,
-    "map": _build_map_fold,
-    "entries": _build_entries_fold,
+    "map": _build_transform_map_comprehension,
+    "entries": _build_map_entries_fold,
 }
 
 
@@ -232,7 +236,7 @@ def _expand_optional_map(
     if not isinstance(variable, syntax.Identifier):
         message = f"{function}() variable name must be a simple identifier"
         raise MacroError(variable.position, message)
-    make = _NodeFactory(position)
+    make = _AstNodeFactory(position)
     value = syntax.Call(position, "value", [], copy.deepcopy(target))
     bound = _build_binding(make, variable.name, value, body)
     if function == "optMap":
@@ -250,11 +254,13 @@ def _expand_sort_by(position: int, target: syntax.Node, arguments: list[syntax.N
     name = "@__sortBy_input__"
     keys = _expand_comprehension(position, _LOOPS["map", 2], syntax.Identifier(position, name), arguments)
     body = syntax.Call(position, "@sortByAssociatedKeys", [keys], syntax.Identifier(position, name))
-    return _build_binding(_NodeFactory(position), name, target, body)
+    return _build_binding(_AstNodeFactory(position), name, target, body)
 
 
-def _build_binding(make: _NodeFactory, name: str, value: syntax.Node, body: syntax.Node) -> syntax.Node:
+def _build_binding(make: _AstNodeFactory, name: str, value: syntax.Node, body: syntax.Node) -> syntax.Node:
     """Builds a comprehension with no iterations, which only binds a value to a name."""
     nothing = syntax.ListLiteral(make.position, [])
-    fold = syntax.Fold(name, value, make.build_literal(False), syntax.Identifier(make.position, name), body)
+    fold = syntax.ComprehensionFold(
+        name, value, make.build_literal(False), syntax.Identifier(make.position, name), body
+    )
     return syntax.Comprehension(make.position, "bind", nothing, ("#unused", ""), fold)

@@ -6,11 +6,11 @@ Binary operators are kept on an explicit stack, so that only brackets, arguments
 from collections.abc import Callable
 from typing import Any, Final
 
-from kube.cel.errors import Issue, build_compile_error
+from kube.cel.errors import CompileIssue, build_compile_error
 from kube.cel.syntax import literals
 from kube.cel.syntax import tree as syntax
 from kube.cel.syntax.lexer import tokenize
-from kube.cel.syntax.macros import MacroError, expand, expand_binding
+from kube.cel.syntax.macros import MacroError, expand_binding, expand_macro
 from kube.cel.syntax.stream import ParseAborted, TokenStream, format_expected_tokens
 from kube.cel.syntax.words import RESERVED
 
@@ -37,7 +37,7 @@ def parse(source: str, *, binds: bool = False) -> syntax.Node:
     """Parses an expression. Raises CompileError for a syntax error. `binds` enables the `cel.bind` macro."""
     if len(source) > _MAX_SOURCE_LENGTH:
         message = f"expression code point size exceeds limit: size: {len(source)}, limit {_MAX_SOURCE_LENGTH}"
-        raise build_compile_error(source, [Issue(-1, message)])
+        raise build_compile_error(source, [CompileIssue(-1, message)])
     tokens, issues = tokenize(source)
     parser = _Parser(tokens, issues)
     parser.binds = binds
@@ -48,7 +48,7 @@ def parse(source: str, *, binds: bool = False) -> syntax.Node:
     except ParseAborted:
         pass
     except RecursionError:
-        issues.append(Issue(-1, f"expression recursion limit exceeded: {_MAX_DEPTH}"))
+        issues.append(CompileIssue(-1, f"expression recursion limit exceeded: {_MAX_DEPTH}"))
     if issues:
         raise build_compile_error(source, issues)
     return tree
@@ -64,7 +64,7 @@ class _Parser(TokenStream):
             raise RecursionError
         condition = self.parse_binary(*more)
         position = self.token.position
-        if self.accept("?"):
+        if self.consume_if_kind("?"):
             then = self.parse_binary()
             self.expect_colon()
             branches = [condition, then, self.parse_expression()]
@@ -78,14 +78,14 @@ class _Parser(TokenStream):
         while self.token.kind in _BINARY:
             strength, function = _BINARY[self.token.kind]
             while operators and operators[-1][0] >= strength:
-                self.reduce_operator(operands, operators)
+                self.reduce_top_operator(operands, operators)
             operators.append((strength, function, self.advance().position))
             operands.append(self.parse_unary())
         while operators:
-            self.reduce_operator(operands, operators)
+            self.reduce_top_operator(operands, operators)
         return operands[0]
 
-    def reduce_operator(self, operands: list[syntax.Node], operators: list[tuple[int, str, int]]) -> None:
+    def reduce_top_operator(self, operands: list[syntax.Node], operators: list[tuple[int, str, int]]) -> None:
         """Apply the last operator to the last two operands. Chains of `&&` and of `||` become one call."""
         _, function, position = operators.pop()
         right = operands.pop()
@@ -104,7 +104,7 @@ class _Parser(TokenStream):
         """Sets the node's height from that of its children, and returns the node."""
         node.height = max([part.height for part in below], default=0) + levels
         if node.height > _MAX_DEPTH:
-            self.issues.append(Issue(-1, "max recursion depth exceeded"))
+            self.issues.append(CompileIssue(-1, "max recursion depth exceeded"))
             raise ParseAborted
         return node
 
@@ -124,10 +124,10 @@ class _Parser(TokenStream):
             )
             self.tokens[self.index] = self.token = number
         elif self.token.kind == "!":
-            raise self.report_fatal_error(f"no viable alternative at input '{'-' * count}!'")
+            raise self.report_and_abort_parse(f"no viable alternative at input '{'-' * count}!'")
         elif self.token.kind == "-":
             self.advance()
-            raise self.report_fatal_error(f"no viable alternative at input '-{self.token.text}'")
+            raise self.report_and_abort_parse(f"no viable alternative at input '-{self.token.text}'")
         node = self.parse_member()
         return (
             self.set_node_height([node], syntax.Call(sign.position, f"{sign.kind}_", [node]), 0)
@@ -139,10 +139,10 @@ class _Parser(TokenStream):
         node = self.parse_primary(*more)
         while True:
             position = self.token.position
-            if self.accept("."):
+            if self.consume_if_kind("."):
                 node = self.parse_selection(position, node)
-            elif self.accept("["):
-                function = "_[?_]" if self.accept("?") else "_[_]"
+            elif self.consume_if_kind("["):
+                function = "_[?_]" if self.consume_if_kind("?") else "_[_]"
                 index = self.parse_expression("?" if function == "_[_]" else "")
                 self.expect_closing_bracket("]")
                 node = self.set_node_height([node, index], syntax.Call(position, function, [node, index]))
@@ -153,33 +153,33 @@ class _Parser(TokenStream):
                 return node
 
     def parse_selection(self, position: int, operand: syntax.Node) -> syntax.Node:
-        optional = self.accept("?")
+        optional = self.consume_if_kind("?")
         name = self.token
         if name.kind not in ("NAME", "QUOTED"):
             following = "" if name.kind == "EOF" else name.text
-            raise self.report_fatal_error(f"no viable alternative at input '.{following}'")
+            raise self.report_and_abort_parse(f"no viable alternative at input '.{following}'")
         self.advance()
         field = name.text
         if name.kind == "QUOTED":
-            self.issues.append(Issue(name.position, "unsupported syntax: '`'"))
+            self.issues.append(CompileIssue(name.position, "unsupported syntax: '`'"))
         if optional:
             return self.set_node_height(
                 [operand], syntax.Call(position, "_?._", [operand, syntax.Literal(name.position, field)])
             )
         opening = self.token.position
-        if name.kind == "NAME" and self.accept("("):
+        if name.kind == "NAME" and self.consume_if_kind("("):
             return self.parse_call(opening, name.text, operand)
         return self.set_node_height([operand], syntax.Select(position, operand, field))
 
     def parse_call(self, position: int, function: str, target: syntax.Node | None = None) -> syntax.Node:
         arguments: list[syntax.Node] = []
-        if not self.accept(")"):
+        if not self.consume_if_kind(")"):
             arguments.append(self.parse_expression(")"))
-            while self.accept(","):
+            while self.consume_if_kind(","):
                 arguments.append(self.parse_expression())
             self.expect_closing_bracket(")")
         try:
-            expanded = expand(position, function, target, arguments)
+            expanded = expand_macro(position, function, target, arguments)
             if expanded is None and self.binds:
                 expanded = expand_binding(position, function, target, arguments)
         except MacroError as error:
@@ -215,12 +215,12 @@ class _Parser(TokenStream):
 
     def parse_identifier_or_call(self) -> syntax.Node:
         start = self.token.position
-        dot = "." if self.accept(".") else ""
+        dot = "." if self.consume_if_kind(".") else ""
         name = self.advance()
         if name.text in RESERVED:
-            self.issues.append(Issue(start, f"reserved identifier: {name.text}"))
+            self.issues.append(CompileIssue(start, f"reserved identifier: {name.text}"))
         opening = self.token.position
-        if self.accept("("):
+        if self.consume_if_kind("("):
             return self.parse_call(opening, dot + name.text)
         return syntax.Identifier(name.position, dot + name.text)
 
@@ -229,7 +229,7 @@ class _Parser(TokenStream):
         value, complaint = _LITERALS[token.kind]
         decoded = value(token.text)
         if decoded is None:
-            self.issues.append(Issue(token.position, complaint))
+            self.issues.append(CompileIssue(token.position, complaint))
         return syntax.Literal(token.position, decoded)
 
     def parse_list_literal(self, position: int) -> syntax.Node:
@@ -237,7 +237,7 @@ class _Parser(TokenStream):
         optional = set()
         more: tuple[str, ...] = ("]", ",", "?")
         while self.token.kind not in ("]", ","):
-            if self.accept("?"):
+            if self.consume_if_kind("?"):
                 optional.add(len(elements))
                 more = ()
             elements.append(self.parse_expression(*more))
@@ -247,16 +247,16 @@ class _Parser(TokenStream):
         self.expect_list_end("]")
         return self.set_node_height(elements, syntax.ListLiteral(position, elements, frozenset(optional)), 0)
 
-    def parse_entries(self, *, fields: bool) -> list[syntax.Entry]:
+    def parse_entries(self, *, fields: bool) -> list[syntax.LiteralKeyValue]:
         entries = []
         more: tuple[str, ...] = ("}", ",", "?")
         while self.token.kind not in ("}", ","):
-            optional = self.accept("?")
+            optional = self.consume_if_kind("?")
             more = () if optional else more
             key = self.parse_field_name(*more) if fields else self.parse_expression(*more)
             more = ()
             colon = self.expect_colon()
-            entries.append(syntax.Entry(colon, key, self.parse_expression(), optional=optional))
+            entries.append(syntax.LiteralKeyValue(colon, key, self.parse_expression(), optional=optional))
             if not self.accept_separator("}"):
                 break
         self.expect_list_end("}")
@@ -266,10 +266,10 @@ class _Parser(TokenStream):
         name = self.token
         if name.kind not in ("NAME", "QUOTED"):
             names = format_expected_tokens(*more, start=("IDENTIFIER", "ESC_IDENTIFIER"))
-            raise self.report_fatal_error(f"mismatched input '{name.text}' expecting {names}")
+            raise self.report_and_abort_parse(f"mismatched input '{name.text}' expecting {names}")
         self.advance()
         if name.kind == "QUOTED":
-            self.issues.append(Issue(name.position, "unsupported syntax: '`'"))
+            self.issues.append(CompileIssue(name.position, "unsupported syntax: '`'"))
         return syntax.Literal(name.position, name.text)
 
 

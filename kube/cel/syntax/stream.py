@@ -7,7 +7,7 @@ continue, so that one error doesn't hide the next.
 from collections.abc import Collection
 from typing import Final
 
-from kube.cel.errors import Issue
+from kube.cel.errors import CompileIssue
 from kube.cel.syntax.lexer import Token
 
 _TOKENS: Final = (
@@ -46,7 +46,7 @@ class ParseAborted(Exception):  # noqa: N818 - the issue has already been report
 
 
 class TokenStream:
-    def __init__(self, tokens: list[Token], issues: list[Issue]) -> None:
+    def __init__(self, tokens: list[Token], issues: list[CompileIssue]) -> None:
         self.tokens = tokens
         self.issues = issues
         self.index = 0
@@ -63,16 +63,16 @@ class TokenStream:
         """Returns the kind of the token after the current one."""
         return "EOF" if self.token.kind == "EOF" else self.tokens[self.index + 1].kind
 
-    def accept(self, kind: str) -> bool:
+    def consume_if_kind(self, kind: str) -> bool:
         if self.token.kind != kind:
             return False
         self.advance()
         return True
 
     def report_error(self, message: str) -> None:
-        self.issues.append(Issue(self.token.position, f"Syntax error: {message}"))
+        self.issues.append(CompileIssue(self.token.position, f"Syntax error: {message}"))
 
-    def report_fatal_error(self, message: str) -> ParseAborted:
+    def report_and_abort_parse(self, message: str) -> ParseAborted:
         self.report_error(message)
         return ParseAborted()
 
@@ -81,20 +81,20 @@ class TokenStream:
         otherwise raises ParseAborted.
         """
         if self.token.kind == "EOF" or self.peek_next_kind() not in kinds:
-            raise self.report_fatal_error(f"mismatched input '{self.token.text}' expecting {expected}")
+            raise self.report_and_abort_parse(f"mismatched input '{self.token.text}' expecting {expected}")
         self.report_error(f"extraneous input '{self.token.text}' expecting {expected}")
         self.advance()
 
     def expect_colon(self) -> int:
         """Consumes a colon and returns its position."""
         position = self.token.position
-        if not self.accept(":"):
-            raise self.report_fatal_error(f"mismatched input '{self.token.text}' expecting ':'")
+        if not self.consume_if_kind(":"):
+            raise self.report_and_abort_parse(f"mismatched input '{self.token.text}' expecting ':'")
         return position
 
     def expect_closing_bracket(self, kind: str) -> None:
         """Consumes the closing bracket, or reports that it is missing and continues."""
-        if self.accept(kind):
+        if self.consume_if_kind(kind):
             return
         if self.token.kind in _FOLLOWING and self.peek_next_kind() != kind:
             self.report_error(f"missing '{kind}' at '{self.token.text}'")
@@ -111,8 +111,8 @@ class TokenStream:
 
     def expect_list_end(self, kind: str) -> None:
         """Consumes an optional trailing comma and the closing bracket of a list of elements."""
-        if self.accept(","):
+        if self.consume_if_kind(","):
             self.expect_closing_bracket(kind)
-        elif not self.accept(kind):
+        elif not self.consume_if_kind(kind):
             self.skip_unexpected_token(f"{{'{kind}', ','}}", (kind,))
             self.advance()

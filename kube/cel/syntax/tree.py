@@ -80,7 +80,7 @@ class ListLiteral(Node):
         self.optional = optional
 
 
-class Entry:
+class LiteralKeyValue:
     """A key and a value in a map literal. In an object literal the key is a field's name."""
 
     __slots__ = ("key", "optional", "position", "value")
@@ -95,7 +95,7 @@ class Entry:
 class MapLiteral(Node):
     __slots__ = ("entries",)
 
-    def __init__(self, position: int, entries: list[Entry]) -> None:
+    def __init__(self, position: int, entries: list[LiteralKeyValue]) -> None:
         super().__init__(position)
         self.entries = entries
 
@@ -105,13 +105,13 @@ class ObjectLiteral(Node):
 
     __slots__ = ("entries", "name")
 
-    def __init__(self, position: int, name: str, entries: list[Entry]) -> None:
+    def __init__(self, position: int, name: str, entries: list[LiteralKeyValue]) -> None:
         super().__init__(position)
         self.name = name
         self.entries = entries
 
 
-class Fold(NamedTuple):
+class ComprehensionFold(NamedTuple):
     """The general form of a comprehension. The accumulator starts as `initial` and is updated to `step` while
     `condition` holds.
 
@@ -137,7 +137,9 @@ class Comprehension(Node):
 
     __slots__ = ("body", "fold", "macro", "over", "test", "variables")
 
-    def __init__(self, position: int, macro: str, over: Node, variables: tuple[str, str], fold: Fold) -> None:
+    def __init__(
+        self, position: int, macro: str, over: Node, variables: tuple[str, str], fold: ComprehensionFold
+    ) -> None:
         super().__init__(position)
         self.macro = macro
         self.over = over

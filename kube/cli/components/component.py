@@ -19,7 +19,7 @@ from kube.base.clock import Clock, SystemClock
 from kube.base.metrics import Metrics
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.options import SERVER, log_level_option
-from kube.cli.flags.tracing import load_tracing_options, tracing_options
+from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
 from kube.cli.runner import exit_on_ctrl_c, install_stop_handlers, run, run_until_stopped
 from kube.client import errors
 from kube.client.http.transport import HTTPTransport
@@ -40,7 +40,7 @@ CONNECT_SECONDS: Final = 10.0
 """The timeout for the API server's first response, as in upstream's WaitForAPIServer."""
 
 
-def component_options(function: Callable[..., None]) -> Callable[..., None]:
+def add_component_cli_options(function: Callable[..., None]) -> Callable[..., None]:
     """Adds the ``kubeconfig`` and ``log_level`` options, and the tracing flags that ``run_component`` applies."""
 
     @wraps(function)
@@ -55,17 +55,21 @@ def component_options(function: Callable[..., None]) -> Callable[..., None]:
         type=click.Path(path_type=Path, dir_okay=False),
         help="The kubeconfig to reach the API server with. Inside a pod, its service account is the default.",
     )
-    return log_level_option(tracing_options(kubeconfig(command)))
+    return log_level_option(add_tracing_cli_options(kubeconfig(command)))
 
 
 def run_component(what: str, path: Path | None, log_level: str, start: Start) -> None:
     """Run a component until the process is asked to stop. Raises CommandError, click.UsageError."""
     logging.configure(level=log_level.upper())
     context = click.get_current_context()
-    run(_serve_component(what, load_connection(path), start, context.obj, context.meta.get(SERVER)))
+    run(
+        _run_component_until_stopped(
+            what, load_connection(path), start, context.obj, context.meta.get(SERVER)
+        )
+    )
 
 
-async def _serve_component(
+async def _run_component_until_stopped(
     what: str, connection: Connection, start: Start, traces: TracingOptions | None, serve: Any
 ) -> None:
     def print_status(does: str) -> None:
@@ -114,8 +118,8 @@ def create_cause_factory(options: TracingOptions | None, clock: Clock, stack: As
     """
     if options is None:
         return CauseFactory()
-    from kube.tracing.tracing import Tracing  # noqa: PLC0415  # tracing is rarely enabled
+    from kube.tracing.tracing import ClusterTracing  # noqa: PLC0415  # tracing is rarely enabled
 
-    traces = Tracing(options, clock, SeededRandom.system(), Metrics())
+    traces = ClusterTracing(options, clock, SeededRandom.system(), Metrics())
     stack.push_async_callback(traces.aclose)
     return traces.causes

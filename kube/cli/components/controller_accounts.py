@@ -11,7 +11,7 @@ from typing import Any, Final
 from kube.api.types.authentication_v1 import SelfSubjectReview, TokenRequest, TokenRequestSpec
 from kube.api.types.core_v1 import ServiceAccount
 from kube.api.types.rbac_v1 import ClusterRoleBinding, RoleBinding
-from kube.apimachinery.errors import ignoring, is_already_exists
+from kube.apimachinery.errors import ignoring_errors, is_already_exists
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authentication.interface import CONTROLLER_MANAGER
 from kube.base.clock import Clock
@@ -49,7 +49,7 @@ async def find_unbound_controllers(client: TypedClient, controllers: Sequence[st
     return {name: account for name, account in accounts.items() if account and account not in bound}
 
 
-class AccountTransport(HTTPTransport):
+class ServiceAccountTransport(HTTPTransport):
     """A transport that authenticates each request as the service account named in the request. Other requests
     are sent as the kubeconfig's user.
     """
@@ -67,7 +67,7 @@ class AccountTransport(HTTPTransport):
             self._accounts[name] = HTTPTransport(
                 _without_credentials(self.connection),
                 clock=self._clock,
-                credentials=_AccountToken(TypedClient(self), name, self._clock),
+                credentials=_ServiceAccountCredentials(TypedClient(self), name, self._clock),
                 tracer=self.tracer,
                 metrics=self._registry,
             )
@@ -90,7 +90,7 @@ def _without_credentials(connection: Connection) -> Connection:
     )
 
 
-class _AccountToken:
+class _ServiceAccountCredentials:
     """``Credentials`` for a service account. The account is created if it does not exist."""
 
     def __init__(self, client: TypedClient, name: str, clock: Clock) -> None:
@@ -101,11 +101,11 @@ class _AccountToken:
         self._renew_at = 0.0
         self._lock = asyncio.Lock()
 
-    async def credential(self) -> Credential:
+    async def get_credential(self) -> Credential:
         """Returns the service account's token as a credential. Raises ApiError."""
         async with self._lock:
             if self._current is None or self._clock.now() >= self._renew_at:
-                with ignoring(is_already_exists):
+                with ignoring_errors(is_already_exists):
                     meta = ObjectMeta(name=self._name, namespace=NAMESPACE)
                     await self._client.create(ServiceAccount(metadata=meta))
                 asked = TokenRequest(spec=TokenRequestSpec(expiration_seconds=TOKEN_SECONDS))

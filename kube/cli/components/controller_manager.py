@@ -19,18 +19,22 @@ from kube.apiserver.authentication.legacy_tokens import sign_legacy_token
 from kube.apiserver.pki import CertificateAuthority, KeyPair
 from kube.base.chance import SeededRandom
 from kube.base.wire import pem
-from kube.cli.components.component import Say, component_options, load_connection, run_component
+from kube.cli.components.component import Say, add_component_cli_options, load_connection, run_component
 from kube.cli.components.controller_accounts import (
     NAMESPACE,
-    AccountTransport,
+    ServiceAccountTransport,
     find_unbound_controllers,
     is_controller_manager,
 )
 from kube.cli.components.election import with_leader_election
 from kube.cli.errors import CommandError, warn
-from kube.cli.flags.leader_election import build_election_config, election_options, lease_options
+from kube.cli.flags.leader_election import (
+    add_leader_election_options,
+    build_election_config,
+    make_lease_options_decorator,
+)
 from kube.cli.flags.options import controllers_option
-from kube.cli.flags.serving import serving_options
+from kube.cli.flags.serving import make_serving_options_decorator
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Transport
 from kube.client.typed import TypedClient
@@ -39,10 +43,10 @@ from kube.controllers.names import select_enabled_controllers
 
 
 @click.command()
-@component_options
-@election_options
-@lease_options("kube-controller-manager")
-@serving_options(10257)
+@add_component_cli_options
+@add_leader_election_options
+@make_lease_options_decorator("kube-controller-manager")
+@make_serving_options_decorator(10257)
 @controllers_option
 @click.option(
     "--root-ca-file",
@@ -98,7 +102,7 @@ def controller_manager(  # noqa: PLR0917  # click passes them by name
         chosen, own_part = names, controller_subset_name(names, table)
         if (permitted := await _find_permitted_controllers(TypedClient(transport), names)) is not None:
             chosen, own_part = permitted, ""  # this user may update only the Lease kube-controller-manager
-            transport = AccountTransport(transport, system.clock, system.metrics)
+            transport = ServiceAccountTransport(transport, system.clock, system.metrics)
             stack.push_async_callback(transport.aclose)
 
         def create_manager(own: Transport, resources: ResourceTable) -> ControllerManager:

@@ -5,18 +5,23 @@ from pathlib import Path
 
 import click
 
-from kube.actors.network.dns import ClusterDns, Settings, WaitReady, upstream_addresses
+from kube.actors.network.dns import (
+    ClusterDns,
+    ClusterDnsSettings,
+    WaitForDnsReady,
+    parse_upstream_dns_servers,
+)
 from kube.actors.runtime.errors import AskTimeoutError
 from kube.actors.runtime.system import ActorSystem
-from kube.cli.components.component import CONNECT_SECONDS, RUNS, Say, component_options, run_component
+from kube.cli.components.component import CONNECT_SECONDS, RUNS, Say, add_component_cli_options, run_component
 from kube.cli.errors import CommandError
 from kube.cli.flags.text import HOST
 from kube.client.http.transport import HTTPTransport
-from kube.dns.server import make_listener
+from kube.dns.server import make_socket_binder
 
 
 @click.command()
-@component_options
+@add_component_cli_options
 @click.option("--host", default="127.0.0.1", show_default=True, type=HOST, help="The address to listen at.")
 @click.option(
     "--port", default=53, show_default=True, type=click.IntRange(0, 65535), help="0 picks a free one."
@@ -49,17 +54,17 @@ def dns(  # noqa: PLR0917  # click passes them by name
     verify_pods: bool,
 ) -> None:
     """Run a standalone DNS server for Service and pod names against an API server."""
-    settings = Settings(
+    settings = ClusterDnsSettings(
         domain=cluster_domain.strip(".").lower(),
-        upstreams=upstream_addresses(servers or None),
+        upstreams=parse_upstream_dns_servers(servers or None),
         verify_pods=verify_pods,
     )
 
     async def start(system: ActorSystem, transport: HTTPTransport, _stack: AsyncExitStack, say: Say) -> None:
-        listen = make_listener(host, port)
+        listen = make_socket_binder(host, port)
         try:
             actor = await system.start(lambda: ClusterDns(transport, listen, settings), name="cluster-dns")
-            address, chosen = await actor.ask(WaitReady(), timeout=CONNECT_SECONDS)
+            address, chosen = await actor.ask(WaitForDnsReady(), timeout=CONNECT_SECONDS)
         except AskTimeoutError:
             raise CommandError(
                 "the API server does not list Services, EndpointSlices and namespaces"

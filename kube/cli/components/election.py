@@ -4,10 +4,10 @@ from collections.abc import Callable
 from contextlib import AsyncExitStack
 from typing import Any
 
-from kube.actors.elected import Candidacy, LeaderElectedRunner, new_identity
+from kube.actors.elected import LeaderElectedRunner, LeaderElectionSettings, new_identity
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.system import ActorSystem
-from kube.api.resources import OPTIONAL_VERSIONS, ResourceTable, builtin_table
+from kube.api.resources import OPTIONAL_VERSIONS, ResourceTable, build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
 from kube.cli.components.component import RUNS, STANDS_BY, Say, Start
 from kube.cli.flags.leader_election import build_election_config
@@ -29,7 +29,7 @@ def with_leader_election(
     config = build_election_config(**times)
 
     async def start(system: ActorSystem, transport: HTTPTransport, _stack: AsyncExitStack, say: Say) -> None:
-        resources = await served_resources(transport)
+        resources = await discover_served_resources(transport)
 
         def create_component(own: Transport) -> Actor[Any]:
             made = make(own, resources)
@@ -39,7 +39,7 @@ def with_leader_election(
         if not config:
             await system.start(lambda: create_component(transport), name=component)
             return
-        candidacy = Candidacy(
+        candidacy = LeaderElectionSettings(
             identity=new_identity(system.chance.fork("identity")),
             config=config,
             lease=lease_name or "",
@@ -56,7 +56,7 @@ def with_leader_election(
     return start
 
 
-async def served_resources(transport: HTTPTransport) -> ResourceTable:
+async def discover_served_resources(transport: HTTPTransport) -> ResourceTable:
     """Returns the table of built-in resources, including any off-by-default versions that this API server serves."""
     served = {}
     for version in OPTIONAL_VERSIONS:
@@ -65,4 +65,4 @@ async def served_resources(transport: HTTPTransport) -> ResourceTable:
         except ApiError:
             continue
         served[version] = True
-    return builtin_table(served)
+    return build_builtin_resource_table(served)

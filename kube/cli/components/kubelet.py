@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from kube.actors.runtime.system import ActorSystem
-from kube.cli.components.component import RUNS, Say, component_options, run_component
+from kube.cli.components.component import RUNS, Say, add_component_cli_options, run_component
 from kube.cli.components.node import start_node
 from kube.cli.flags.options import port_option, registry_options, runtime_option
 from kube.cli.flags.programs import load_image_rules, program_options
@@ -16,7 +16,7 @@ from kube.kubelet.config import KubeletConfig
 
 
 @click.command()
-@component_options
+@add_component_cli_options
 @click.option("--node-name", required=True, help="The name to register under.")
 @click.option("--node-ip", default="127.0.0.1", show_default=True, help="The address to register.")
 @port_option

@@ -46,13 +46,13 @@ async def start_node(
     stack.push_async_callback(api.aclose)
     broadcaster = EventBroadcaster(client, system.clock, chance.fork("events"))
     stack.push_async_callback(broadcaster.aclose)
-    config = replace(config, port=await _listen(api, config.node_ip, port))
+    config = replace(config, port=await _start_kubelet_api_listener(api, config.node_ip, port))
     programs = None
     if rules:
-        from kube.cri.programs.runner import HostPrograms  # noqa: PLC0415  # few nodes run host programs
+        from kube.cri.programs.runner import HostProgramRunner  # noqa: PLC0415  # few nodes run host programs
 
         connection = transport.connection
-        programs = HostPrograms(rules, system.clock, lambda: (connection.server, connection.ca))
+        programs = HostProgramRunner(rules, system.clock, lambda: (connection.server, connection.ca))
         stack.push_async_callback(programs.aclose)
     shared = SimulatedNodes(client, broadcaster, chance.fork("nodes"), programs)
     if config.runtime in ("", SIMULATED):
@@ -77,7 +77,7 @@ async def start_node(
     return api
 
 
-async def _listen(api: KubeletApi, node_ip: str, port: int | None) -> int:
+async def _start_kubelet_api_listener(api: KubeletApi, node_ip: str, port: int | None) -> int:
     """Starts the kubelet API and returns its port. With a loopback ``node_ip``, it listens only on that
     address. Raises CommandError.
     """

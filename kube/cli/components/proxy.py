@@ -10,12 +10,12 @@ import click
 
 from kube.actors.network.kube_proxy import KubeProxy, WaitUntilSynced
 from kube.actors.runtime.system import ActorSystem
-from kube.cli.components.component import RUNS, Say, component_options, run_component
+from kube.cli.components.component import RUNS, Say, add_component_cli_options, run_component
 from kube.cli.errors import CommandError
 from kube.cli.runner import run
 from kube.client.http.transport import HTTPTransport
 from kube.proxy import modes
-from kube.proxy.network import ProcessNetwork
+from kube.proxy.network import ProcessNetworkNamespace
 from kube.proxy.proxier import ProxierError
 from kube.proxy.proxy_health import ProxyHealthServer
 
@@ -44,7 +44,7 @@ def _validate_bind_address(_: object, __: object, text: str) -> str:
 
 
 @click.command()
-@component_options
+@add_component_cli_options
 @click.option("--node-name", help="The node in whose network this runs.  [default: the host's name]")
 @click.option(
     "--proxy-mode",
@@ -98,13 +98,13 @@ def proxy(  # noqa: PLR0917  # click passes them by name
     name = node_name or socket.gethostname().lower()
     if cleanup:
         try:
-            run(modes.remove_proxy_rules(ProcessNetwork()))
+            run(modes.remove_proxy_rules(ProcessNetworkNamespace()))
         except ProxierError as error:
             raise CommandError(f"cannot remove the rules: {error}") from None
         return
 
     async def start(system: ActorSystem, transport: HTTPTransport, _stack: AsyncExitStack, say: Say) -> None:
-        network, clock = ProcessNetwork(), system.clock
+        network, clock = ProcessNetworkNamespace(), system.clock
         try:
             mode, make = await modes.select_proxier_factory(
                 network, clock, system.chance.fork("proxy"), proxy_mode

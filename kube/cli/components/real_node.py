@@ -14,7 +14,7 @@ from urllib.parse import urlsplit
 from msgspec.structs import replace
 
 from kube.actors.network.network import ClusterNetwork
-from kube.actors.node.container_node import ContainerNodes
+from kube.actors.node.container_node import ContainerNodeFactory
 from kube.actors.node.kubelet_api import KubeletApi
 from kube.actors.node.machine import KubeletNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
@@ -28,7 +28,7 @@ from kube.cli.errors import CommandError, warn
 from kube.cli.flags.options import image_directory
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
-from kube.client.wait import wait_until_observed
+from kube.client.wait import watch_until_predicate_holds
 from kube.controllers.nodeipam import LARGE_DEFAULT_CIDR, SMALL_DEFAULT_CIDR
 from kube.cri.interface import RuntimeServiceError, RuntimeUnavailableError
 from kube.cri.registries import RegistrySettings
@@ -64,7 +64,7 @@ async def create_real_node(
 
     async def serve_api_sockets(entrance: NetworkListener) -> None:
         for each in entrance.sockets:
-            await api.serve(each.dup())
+            await api.start_accepting(each.dup())
 
     client = TypedClient(transport)
     for_network = transport if await _has_network_permissions(client) else None
@@ -83,7 +83,7 @@ async def create_real_node(
         lasting=lasting,
         cluster_cidr=",".join(guess_cluster_cidr(cidr, known) for cidr in cidrs),
     )
-    nodes = ContainerNodes(
+    nodes = ContainerNodeFactory(
         system,
         image_directory(),
         folder,
@@ -145,7 +145,9 @@ async def _wait_for_pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]
             raise CommandError(f"the cluster rejected the new node: {error.message}") from None
     try:
         async with asyncio.timeout(RANGE_SECONDS):
-            await wait_until_observed(client, Node, [("", name)], lambda node: bool(node.spec.pod_cidr))
+            await watch_until_predicate_holds(
+                client, Node, [("", name)], lambda node: bool(node.spec.pod_cidr)
+            )
         node = await client.get(Node, name)
     except TimeoutError:
         raise CommandError(

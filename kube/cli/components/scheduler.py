@@ -7,12 +7,12 @@ import click
 
 from kube.actors.scheduler.actor import SchedulerActor
 from kube.api.resources import ResourceTable
-from kube.cli.components.component import component_options, run_component
+from kube.cli.components.component import add_component_cli_options, run_component
 from kube.cli.components.election import with_leader_election
-from kube.cli.flags.leader_election import election_options, lease_options
+from kube.cli.flags.leader_election import add_leader_election_options, make_lease_options_decorator
 from kube.cli.flags.options import is_flag_set
 from kube.cli.flags.scheduler_config import read_scheduler_config
-from kube.cli.flags.serving import serving_options
+from kube.cli.flags.serving import make_serving_options_decorator
 from kube.client.interface import Transport
 
 _TIMES: Final = ("lease_duration", "renew_deadline", "retry_period")
@@ -24,10 +24,10 @@ _TIMES: Final = ("lease_duration", "renew_deadline", "retry_period")
     type=click.Path(path_type=Path, exists=True, dir_okay=False),
     help="A KubeSchedulerConfiguration: profiles, plugins, extenders, leader election. Flags take precedence.",
 )
-@component_options
-@election_options
-@lease_options("kube-scheduler")
-@serving_options(10259)
+@add_component_cli_options
+@add_leader_election_options
+@make_lease_options_decorator("kube-scheduler")
+@make_serving_options_decorator(10259)
 def scheduler(config: Path | None, kubeconfig: Path | None, log_level: str, **leader_election: Any) -> None:
     """Run a standalone scheduler against an API server."""
     options: dict[str, Any] = {}

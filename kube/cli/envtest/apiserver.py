@@ -9,7 +9,7 @@ import click
 
 from kube.base.version import KUBERNETES_VERSIONS, minor_version
 from kube.cli.envtest import other_flags, pflag
-from kube.cli.flags.access_options import access_options
+from kube.cli.flags.access_options import add_access_options
 from kube.cli.flags.kubernetes_version import kubernetes_version_option
 from kube.cli.flags.leader_election import DURATION
 from kube.cli.flags.text import HOST, split_comma_list
@@ -61,7 +61,7 @@ class _PflagCommand(click.Command):
         switches = {name: other_flags.is_boolean_flag(name) for name in other_flags.FLAGS}
         switches |= {name: each.type.name == "boolean" for name, each in own.items()}
         given = dict[str, list[str]]()
-        for name, value in pflag.split_flags(args, switches):
+        for name, value in pflag.iter_flag_names_and_values(args, switches):
             given.setdefault(name, []).append(value)
         if "help" in given:
             return super().parse_args(ctx, ["--help"])
@@ -109,7 +109,7 @@ def _add_upstream_options(function: Any) -> Any:
 @_add_upstream_options
 @click.option("-v", "--v", default=0, help="The log has warnings at 0, information from 1, and all from 4.")
 @click.option("--version", type=bool, help="Print the version of Kubernetes and exit.")
-@access_options
+@add_access_options
 def apiserver(**flags: Any) -> None:
     """The API server of kube-actors with the flags of kube-apiserver, for envtest.
 

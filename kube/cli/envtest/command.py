@@ -12,7 +12,7 @@ import click
 from kube.base.version import KUBERNETES_VERSIONS, minor_version
 from kube.cli.errors import CommandError, warn
 from kube.cli.flags.options import parse_controller_names
-from kube.cli.stand_ins import PYTHON, is_unmanaged_file, write_wrapper_scripts
+from kube.cli.stand_ins import PYTHON, is_foreign_wrapper_file, write_wrapper_scripts
 
 _LAYOUTS: Final = {
     "plain": "",
@@ -82,7 +82,9 @@ def envtest(
         programs["kubectl"] = kubectl
     folder = write_wrapper_scripts("envtest", programs, folder)
     if layout != "plain":
-        others = sorted(each for each in folder.parent.glob("*/kube-apiserver") if is_unmanaged_file(each))
+        others = sorted(
+            each for each in folder.parent.glob("*/kube-apiserver") if is_foreign_wrapper_file(each)
+        )
         warn(
             f"{each.parent} has the real programs, and may be chosen instead: move it away" for each in others
         )
@@ -104,7 +106,7 @@ def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
     found = shutil.which("kubectl")
     if folder is not None:
         own = folder / "kubectl"
-        if is_unmanaged_file(own) or (
+        if is_foreign_wrapper_file(own) or (
             found and Path(found).resolve() == own.resolve()
         ):  # a script must not run itself
             return ()

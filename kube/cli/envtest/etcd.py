@@ -61,9 +61,11 @@ class _EtcdProxy:
             else:
                 with self._connect_to_store() as holder:
                     holder.sendall(head)
-                    responses = threading.Thread(target=_relay, args=(holder, client), daemon=True)
+                    responses = threading.Thread(
+                        target=_relay_socket_data, args=(holder, client), daemon=True
+                    )
                     responses.start()
-                    _relay(client, holder)
+                    _relay_socket_data(client, holder)
                     responses.join()
 
     def _hand_over_store(self, client: socket.socket) -> None:
@@ -86,23 +88,23 @@ class _EtcdProxy:
         import asyncio  # noqa: PLC0415  # keeps startup fast
 
         from kube.base import logging  # noqa: PLC0415  # keeps startup fast
-        from kube.cli.envtest.shared_store import SharedStore  # noqa: PLC0415  # keeps startup fast
+        from kube.cli.envtest.shared_store import JournaledEtcdStore  # noqa: PLC0415  # keeps startup fast
         from kube.cli.errors import CommandError  # noqa: PLC0415  # keeps startup fast
 
         logging.configure(level="WARNING")
         try:
-            store, released = SharedStore(self._folder), threading.Event()
+            store, released = JournaledEtcdStore(self._folder), threading.Event()
         except CommandError as error:
             error.show()
             return
         thread = threading.Thread(target=asyncio.run, args=(store.run_until_released(released),), daemon=True)
         thread.start()
 
-        def release() -> None:
+        def release_store() -> None:
             released.set()
             thread.join()
 
-        self._release = release
+        self._release = release_store
 
 
 def _connect_to_store_socket(folder: Path) -> socket.socket:
@@ -111,7 +113,7 @@ def _connect_to_store_socket(folder: Path) -> socket.socket:
         return holder.dup()
 
 
-def _relay(source: socket.socket, target: socket.socket) -> None:
+def _relay_socket_data(source: socket.socket, target: socket.socket) -> None:
     with suppress(OSError):
         while data := source.recv(65536):
             target.sendall(data)

@@ -9,7 +9,7 @@ import click
 
 from kube.api.releases.features import resolve_features
 from kube.api.resources import OPTIONAL_VERSIONS
-from kube.api.resources.table import make_served_predicate, runtime_config_keys
+from kube.api.resources.table import list_runtime_config_keys, make_is_resource_served_check
 from kube.apiserver.admission.plugins import names
 from kube.cli.errors import warn
 from kube.cli.flags.switches import parse_bool_pairs, parse_feature_gates
@@ -63,8 +63,8 @@ def parse_runtime_config(text: str, flag: str, version: str | None = None) -> di
     chosen = dict[str, bool]()
     for given, is_on in parse_bool_pairs(flag, text):
         name = f"api/{given}" if given.partition("/")[0] == "v1" else given
-        is_served = make_served_predicate(resolve_features(version), {})
-        if name in runtime_config_keys() and is_served(name):
+        is_served = make_is_resource_served_check(resolve_features(version), {})
+        if name in list_runtime_config_keys() and is_served(name):
             chosen[name] = is_on
         elif is_on:  # only warn, since a test that needs the version fails with a clear error
             warn([f"{flag}: {name} does not exist here, so requests for it get 404"])

@@ -40,7 +40,7 @@ class JournalRecord(msgspec.Struct, array_like=True):
     leases: tuple[LeaseSnapshot, ...]
 
 
-class Journal:
+class StoreJournalFile:
     def __init__(self, path: Path) -> None:
         """Lock the journal, and load it into ``state`` if it exists. Raises CommandError, OSError."""
         self._path = path
@@ -55,7 +55,7 @@ class Journal:
 
     async def start_recording(self, store: LocalStore, clock: Clock) -> None:
         """Starts recording the store's contents and all later changes."""
-        machine = (await store.front.wait_for_read_member()).machine
+        machine = (await store.front.wait_for_readable_member()).machine
         earliest = 0.0 if self.state is None else self.state.time
 
         def encode(revision: int, kvs: Iterable[KeyValue]) -> bytes:
@@ -65,23 +65,23 @@ class Journal:
             data = msgspec.msgpack.encode(JournalRecord(max(earliest, clock.now()), revision, keys, leases))
             return len(data).to_bytes(_LENGTH_BYTES) + data
 
-        def record(batch: WatchBatch) -> None:
+        def write_batch_to_journal(batch: WatchBatch) -> None:
             try:
                 if self._room <= 0:
-                    self._rewrite(encode(machine.kv.revision, machine.kv.live.values()))
+                    self._rewrite_journal_file(encode(machine.kv.revision, machine.kv.live.values()))
                 elif batch.events:
-                    self._append(encode(batch.revision, [event.kv for event in batch.events]))
+                    self._append_record_bytes(encode(batch.revision, [event.kv for event in batch.events]))
             except OSError as error:
                 get_logger(__name__).error("the store will not survive a restart", error=str(error))
                 watch.cancel()
                 if self._file >= 0:
                     os.ftruncate(self._file, 0)  # keep the next start from loading stale data
 
-        watch = await store.watch(b"\0", b"\0", sink=record, patient=True)
-        record(WatchBatch((), 0))
+        watch = await store.watch(b"\0", b"\0", sink=write_batch_to_journal, patient=True)
+        write_batch_to_journal(WatchBatch((), 0))
         self.state = None
 
-    def _rewrite(self, data: bytes) -> None:
+    def _rewrite_journal_file(self, data: bytes) -> None:
         new = self._path.with_suffix(".new")
         new.touch(0o600)
         new.write_bytes(data)
@@ -91,7 +91,7 @@ class Journal:
             os.close(old)
         self._room = len(data) + SLACK_BYTES
 
-    def _append(self, data: bytes) -> None:
+    def _append_record_bytes(self, data: bytes) -> None:
         self._room -= len(data)
         while data:
             data = data[os.write(self._file, data) :]

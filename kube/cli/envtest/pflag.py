@@ -30,7 +30,9 @@ def parse_string_list(text: str) -> list[str]:
         raise ValueError(str(error)) from None
 
 
-def split_flags(args: Sequence[str], is_switch: Mapping[str, bool]) -> Iterator[tuple[str, str]]:
+def iter_flag_names_and_values(
+    args: Sequence[str], is_switch: Mapping[str, bool]
+) -> Iterator[tuple[str, str]]:
     """Yields each flag's name and value. ``is_switch`` maps every known flag to whether it is boolean and so
     takes no separate value.
     """

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any, cast
 from kube.actors.cluster.cluster import Cluster
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.server import ListenError
-from kube.cli.envtest.shared_store import SharedStore, take_over_store
+from kube.cli.envtest.shared_store import JournaledEtcdStore, take_over_store
 from kube.cli.errors import CommandError
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run_until_stopped
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 class _ClusterWithEtcd(Cluster):
     """A cluster that restores the data kept by the ``etcd`` replacement, and shares its store with etcd clients."""
 
-    def __init__(self, shared: SharedStore, **settings: Any) -> None:
+    def __init__(self, shared: JournaledEtcdStore, **settings: Any) -> None:
         if (state := shared.journal.state) is not None:
             from kube.actors.snapshots.contents import SnapshotContents  # noqa: PLC0415  # only needed to restore data
             from kube.actors.snapshots.snapshot import Snapshot  # noqa: PLC0415  # only needed to restore data
@@ -49,10 +49,12 @@ async def serve_with_etcd(settings: dict[str, Any], servers: str, prefix: str) -
     Raises CommandError.
     """
     shared = take_over_store(servers, prefix)
-    await serve(settings, make=Cluster if shared is None else partial(_ClusterWithEtcd, shared))
+    await run_cluster_until_signal(
+        settings, make=Cluster if shared is None else partial(_ClusterWithEtcd, shared)
+    )
 
 
-async def serve(
+async def run_cluster_until_signal(
     settings: dict[str, Any],
     when_ready: Callable[[Cluster], AbstractContextManager[object]] = nullcontext,
     make: Callable[..., Cluster] = Cluster,

@@ -58,7 +58,7 @@ def settings_from_flags(flags: Flags) -> dict[str, Any]:
         "listen": (flags["bind_address"], flags["secure_port"]),
         "test_bench": True,
         "service_cluster_ip_range": flags["service_cluster_ip_range"],
-        "tuning": _build_tuning(flags),
+        "tuning": _build_apiserver_tuning(flags),
         "encryption": flags["encryption_provider_config"] or b"",
         "tracing": flags["tracing_config_file"],
         "serving_certificate": serving or _load_or_create_key_pair(flags["cert_dir"], flags["bind_address"]),
@@ -66,7 +66,7 @@ def settings_from_flags(flags: Flags) -> dict[str, Any]:
     }
 
 
-def _build_tuning(flags: Flags) -> Tuning:
+def _build_apiserver_tuning(flags: Flags) -> Tuning:
     text = flags["service_node_port_range"].strip()
     if (ports := re.fullmatch(r"(\d+)(?:([-+])(\d+))?", text)) is None:
         raise click.UsageError(f"--service-node-port-range: write it like 30000-32767, not {text!r}")

@@ -17,13 +17,13 @@ from typing import Final
 from urllib.parse import urlsplit
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock, SystemClock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.cli.envtest.handover import GRANTED, REQUEST, SOCKET
-from kube.cli.envtest.journal import Journal
+from kube.cli.envtest.journal import StoreJournalFile
 from kube.cli.errors import CommandError, warn
 from kube.etcd.protobuf.extra import MESSAGES, MissingExtraError, require_etcd_extra
 from kube.store.config import StoreConfig
@@ -34,14 +34,14 @@ CONNECT_SECONDS: Final = 5.0
 """How long to keep trying to connect to etcd, because some launchers start the API server without waiting for etcd."""
 
 
-class SharedStore:
+class JournaledEtcdStore:
     def __init__(self, folder: Path, prefix: str = PREFIX) -> None:
         """A non-default ``prefix`` gets its own journal and is not served to etcd clients. Raises CommandError."""
         self._listener: socket.socket | None = None
         self._parts = AsyncExitStack()
         suffix = "" if prefix == PREFIX else f"-{sha256(prefix.encode()).hexdigest()[:12]}"
         try:
-            self.journal = Journal(folder / f"journal{suffix}")
+            self.journal = StoreJournalFile(folder / f"journal{suffix}")
             if not suffix:
                 with chdir(folder):  # a socket path is limited to about 100 bytes
                     Path(SOCKET).unlink(missing_ok=True)
@@ -58,7 +58,7 @@ class SharedStore:
         if self._listener is not None:
             self._parts.callback(self._listener.close)
             tasks = await self._parts.enter_async_context(TaskOwner("etcd clients"))
-            tasks.start(_serve_on_demand(self._listener, store), name="serve")
+            tasks.start(_serve_etcd_on_first_connection(self._listener, store), name="serve")
 
     async def stop_serving(self) -> None:
         await self._parts.aclose()
@@ -82,13 +82,13 @@ class SharedStore:
                 load_keys(store.front, state.revision, state.keys, state.leases)
             system = ActorSystem(clock=clock, chance=chance)
             parts.push_async_callback(system.stop)
-            await start_members(system, store)
+            await start_store_member_actors(system, store)
             parts.push_async_callback(self.stop_serving)
             await self.start_serving(store, clock)
             await asyncio.to_thread(released.wait)
 
 
-async def _serve_on_demand(listener: socket.socket, store: LocalStore) -> None:
+async def _serve_etcd_on_first_connection(listener: socket.socket, store: LocalStore) -> None:
     """Serves the etcd API. Few test suites use it, so the gRPC server is not imported until the first client
     connects.
     """
@@ -112,16 +112,16 @@ async def _serve_on_demand(listener: socket.socket, store: LocalStore) -> None:
         await asyncio.Event().wait()
 
 
-def take_over_store(servers: str, prefix: str) -> SharedStore | None:
+def take_over_store(servers: str, prefix: str) -> JournaledEtcdStore | None:
     """Takes over the store from the etcd at ``--etcd-servers``. Returns None if that is not our ``etcd``
     replacement. Raises CommandError.
     """
     prefix = "/" + prefix.strip("/")
-    with _request_handover(servers) as folder:
+    with _request_store_handover(servers) as folder:
         if folder is not None:
             if prefix != PREFIX:
                 warn([f"--etcd-prefix: the objects are kept, but clients of etcd see only those of {PREFIX}"])
-            return SharedStore(folder, prefix)
+            return JournaledEtcdStore(folder, prefix)
     if servers:
         warn(
             [
@@ -134,7 +134,7 @@ def take_over_store(servers: str, prefix: str) -> SharedStore | None:
 
 
 @contextmanager
-def _request_handover(servers: str) -> Iterator[Path | None]:
+def _request_store_handover(servers: str) -> Iterator[Path | None]:
     """Asks etcd to release the store and yields its data directory. etcd does not reclaim the store until the
     block exits.
     """

@@ -1,4 +1,4 @@
-"""Converts the flags in ``access_options`` to ``Cluster`` arguments."""
+"""Converts the flags in ``add_access_options`` to ``Cluster`` arguments."""
 
 from collections.abc import Mapping
 from functools import partial
@@ -20,9 +20,9 @@ from kube.apiserver.authentication.configuration import (
     AuthenticationConfiguration,
     ClaimMappings,
     ClaimOrExpression,
+    ClaimOrUserValidationRule,
     Issuer,
     JWTAuthenticator,
-    ValidationRule,
 )
 from kube.apiserver.authentication.jwt import ALGORITHMS, SigningKey, VerifyingKey
 from kube.apiserver.authentication.options import AuthenticationOptions
@@ -39,7 +39,7 @@ from kube.client.errors import KubeconfigError
 Flags = Mapping[str, Any]
 
 
-def build_access_settings(flags: Flags, given: frozenset[str]) -> dict[str, Any]:
+def build_auth_cluster_arguments(flags: Flags, given: frozenset[str]) -> dict[str, Any]:
     """Returns the ``Cluster`` arguments. ``given`` names the flags that were set explicitly. Raises
     click.UsageError or CommandError.
     """
@@ -79,7 +79,7 @@ def _build_authentication_options(flags: Flags, given: frozenset[str]) -> Authen
         other_keys=tuple(
             key for path in flags["service-account-key-file"] for key in _load_public_keys(path)
         ),
-        max_token_seconds=_max_token_seconds(flags["service-account-max-token-expiration"]),
+        max_token_seconds=_validate_max_token_seconds(flags["service-account-max-token-expiration"]),
         api_audiences=tuple(filter(None, (flags["api-audiences"] or "").split(","))),
         configuration=_load_authentication_config(flags, given, issuer),
         changes=None
@@ -106,7 +106,7 @@ def _load_public_keys(path: Path) -> tuple[VerifyingKey, ...]:
         raise CommandError(f"--service-account-key-file {path}: {error}") from None
 
 
-def _max_token_seconds(seconds: float) -> int:
+def _validate_max_token_seconds(seconds: float) -> int:
     if seconds and not 3600 <= seconds <= 2**32:
         raise click.UsageError(
             "the service-account-max-token-expiration must be between 1 hour and 2^32 seconds"
@@ -182,7 +182,7 @@ def _build_oidc_authenticator(flags: Flags) -> JWTAuthenticator:
         name, equals, value = text.partition("=")
         if not equals:
             raise click.UsageError(f"--oidc-required-claim: write CLAIM=VALUE, not {text!r}")
-        rules.append(ValidationRule(claim=name, required_value=value))
+        rules.append(ClaimOrUserValidationRule(claim=name, required_value=value))
     return JWTAuthenticator(
         issuer=Issuer(
             url=url,
@@ -206,7 +206,7 @@ def _build_authorization_options(flags: Flags, given: frozenset[str]) -> Authori
                 "--authorization-config can not be specified when --authorization-mode or --authorization-webhook-* flags are defined"
             )
         try:
-            return files.read_authorization(flags["authorization-config"])
+            return files.read_authorization_options(flags["authorization-config"])
         except ConfigurationError as error:
             raise CommandError(f"--authorization-config: {error}") from None
     path = flags["authorization-webhook-config-file"]

@@ -51,7 +51,7 @@ _FLAGS: Final[Mapping[str, dict[str, Any]]] = {
 }  # fmt: skip
 
 
-def access_options(function: C) -> C:
+def add_access_options(function: C) -> C:
     """Adds the flags to a command. Pass their values to ``access_settings_from_flags`` as one mapping."""
     for name, settings in reversed(tuple(_FLAGS.items())):
         function = click.option(f"--{name}", **settings)(function)
@@ -69,8 +69,8 @@ def access_settings_from_flags(given: Mapping[str, Any]) -> dict[str, Any]:
     changed = {name.replace("_", "-") for name in given if source(name) is not ParameterSource.DEFAULT}
     if not changed:
         return {}
-    from kube.cli.flags.access import build_access_settings  # noqa: PLC0415  # most clusters don't need it
+    from kube.cli.flags.access import build_auth_cluster_arguments  # noqa: PLC0415  # most clusters don't need it
 
-    return build_access_settings(
+    return build_auth_cluster_arguments(
         {name.replace("_", "-"): value for name, value in given.items()}, frozenset(changed)
     )

@@ -6,7 +6,7 @@ from typing import Any, Final
 import click
 
 
-class _DataDirectory(click.Path):
+class _NonEmptyDirectoryPathType(click.Path):
     """Rejects an empty path. click would treat it as the working directory, but it usually comes from an
     unset shell variable.
     """
@@ -17,5 +17,5 @@ class _DataDirectory(click.Path):
         return super().convert(value, param, ctx)
 
 
-DATA_DIRECTORY: Final = _DataDirectory(path_type=Path, file_okay=False)
-STORED_DIRECTORY: Final = _DataDirectory(path_type=Path, file_okay=False, exists=True)
+DATA_DIRECTORY: Final = _NonEmptyDirectoryPathType(path_type=Path, file_okay=False)
+STORED_DIRECTORY: Final = _NonEmptyDirectoryPathType(path_type=Path, file_okay=False, exists=True)

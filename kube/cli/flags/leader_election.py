@@ -31,7 +31,7 @@ _DURATIONS: Final = {
 }
 
 
-def election_options(function: C) -> C:
+def add_leader_election_options(function: C) -> C:
     """Adds the options ``leader_elect``, ``lease_duration``, ``renew_deadline`` and ``retry_period``, to be
     passed to ``build_election_config``.
     """
@@ -52,7 +52,7 @@ def election_options(function: C) -> C:
     )(function)
 
 
-def lease_options(name: str) -> Callable[[C], C]:
+def make_lease_options_decorator(name: str) -> Callable[[C], C]:
     """Adds the ``lease_name`` and ``lease_namespace`` options."""
 
     def add_options(function: C) -> C:

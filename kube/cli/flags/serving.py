@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from kube.actors.component_api import ComponentApi
+from kube.actors.component_api import ComponentHttpsServer
 from kube.actors.runtime.system import ActorSystem
 from kube.apiserver.http.tls import create_server_context
 from kube.apiserver.pki import KeyPair
@@ -22,7 +22,7 @@ from kube.client.kubeconfig.connection import Connection
 from kube.client.typed import TypedClient
 
 
-def serving_options(usual_port: int) -> Callable[[Callable[..., None]], Callable[..., None]]:
+def make_serving_options_decorator(usual_port: int) -> Callable[[Callable[..., None]], Callable[..., None]]:
     """Returns a decorator that adds the serving flags. ``run_component`` starts the server."""
     file = click.Path(path_type=Path, dir_okay=False, exists=True)
     options = (
@@ -101,7 +101,7 @@ async def _start_metrics_server(
     """Starts the metrics server. If no port was given and the default port is in use, the component runs
     without a metrics server. Raises CommandError.
     """
-    api = ComponentApi(TypedClient(transport), system.metrics, system.clock, connection.ca, pair)
+    api = ComponentHttpsServer(TypedClient(transport), system.metrics, system.clock, connection.ca, pair)
     try:
         await api.listen(host, usual_port if port is None else port)
     except ListenError as error:

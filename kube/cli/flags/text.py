@@ -19,7 +19,7 @@ class _Utf8StringType(click.types.StringParamType):
         return text
 
 
-class _HostType(_Utf8StringType):
+class _IdnaHostParamType(_Utf8StringType):
     """Converts a host name to the ASCII form that DNS and certificates use (IDNA, RFC 3490)."""
 
     name = "host"
@@ -33,7 +33,7 @@ class _HostType(_Utf8StringType):
 
 
 TEXT: Final = _Utf8StringType()
-HOST: Final = _HostType()
+HOST: Final = _IdnaHostParamType()
 
 
 def split_comma_list(text: str) -> tuple[str, ...]:

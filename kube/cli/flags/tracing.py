@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 C = TypeVar("C", bound=Callable[..., Any])
 
 
-def tracing_options(function: C) -> C:
+def add_tracing_cli_options(function: C) -> C:
     endpoint = click.option(
         "--tracing-endpoint",
         metavar="URL",

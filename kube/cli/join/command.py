@@ -11,8 +11,8 @@ from kube.cli.errors import CommandError
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.flags.options import log_level_option, port_option, registry_options, runtime_option
 from kube.cli.flags.programs import load_image_rules, program_options
-from kube.cli.flags.tracing import load_tracing_options, tracing_options
-from kube.cli.join.process import JoinOptions, serve
+from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
+from kube.cli.join.process import JoinOptions, run_node_until_stopped
 from kube.cli.runner import exit_on_ctrl_c, run
 from kube.cli.token.join_token import JoinToken
 from kube.client.errors import KubeconfigError
@@ -55,7 +55,7 @@ API_PORT: Final = 6443
     help="Keep real containers running when the command exits. The next start adopts them, and without this option "
     "removes them when it exits.",
 )
-@tracing_options
+@add_tracing_cli_options
 @log_level_option
 def join(  # noqa: PLR0917  # click passes them by name
     host: str,
@@ -98,7 +98,7 @@ def join(  # noqa: PLR0917  # click passes them by name
         registries=RegistrySettings.from_options(plain_http, registry_mirrors),
         tracing=load_tracing_options(traces["tracing_config_file"], traces["tracing_endpoint"]),
     )
-    run(serve(wanted))
+    run(run_node_until_stopped(wanted))
 
 
 def with_default_port(server: str) -> str:

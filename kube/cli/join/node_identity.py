@@ -63,7 +63,7 @@ class NodeIdentity:
         config = kubeconfig.Kubeconfig({_NAME: cluster}, {user: credentials}, {_NAME: context}, _NAME)
         write_text(self._path, json.dumps(config.to_tree(), indent=2))
 
-    async def credential(self) -> Credential:
+    async def get_credential(self) -> Credential:
         return self.current
 
     def invalidate(self, refused: Credential) -> None:

@@ -30,7 +30,7 @@ from kube.client.certificates import (
     CLIENT,
     CSRRejectedError,
     request_certificate,
-    rotate_certificate,
+    run_certificate_rotation_loop,
     validity_period,
 )
 from kube.client.errors import KubeconfigError
@@ -70,7 +70,7 @@ class JoinOptions(NamedTuple):
     registries: RegistrySettings | None = None
 
 
-async def serve(wanted: JoinOptions) -> None:
+async def run_node_until_stopped(wanted: JoinOptions) -> None:
     """Runs the node until the process is asked to stop. Raises CommandError."""
     stopped = asyncio.Event()
     install_stop_handlers(stopped.set)
@@ -104,7 +104,7 @@ async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
             renewals = await stack.enter_async_context(TaskOwner("node certificate"))
             request = partial(request_certificate, TypedClient(transport), CLIENT, wanted.name)
             chance = system.chance.fork("node certificate")
-            renewing = rotate_certificate(
+            renewing = run_certificate_rotation_loop(
                 identity.current, request, identity.update_credential, clock=clock, chance=chance
             )
             renewals.start(renewing, name="renewal")
@@ -191,7 +191,7 @@ async def _load_or_bootstrap_identity(wanted: JoinOptions, now: float) -> NodeId
 
 async def _bootstrap_certificate(name: str, connection: Connection, token: JoinToken) -> Credential:
     """Requests a node's first client certificate with the bootstrap token. Raises CommandError."""
-    transport = HTTPTransport(replace(connection, token=token.bearer))
+    transport = HTTPTransport(replace(connection, token=token.bearer_token))
     client = TypedClient(transport)
     try:
         await _check_node_name_available(name, client)

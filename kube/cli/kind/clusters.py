@@ -11,7 +11,7 @@ def get_named_cluster(name: str) -> NamedCluster:
     return NamedCluster(PREFIX + name)
 
 
-def running_clusters() -> dict[str, Facts]:
+def list_running_kind_clusters() -> dict[str, Facts]:
     """Returns the running clusters by kind name. Their info also includes ``nodeNames``, ``hostImages`` and
     ``imageDir``.
     """

@@ -59,7 +59,7 @@ class _NodeRegistration(_ConfigSection):
     kubelet_extra_args: dict[Literal["node-labels"], str] | list[_KubeletFlag]
 
 
-class _LabelPatch(_ConfigSection):
+class _KubeadmNodeLabelPatch(_ConfigSection):
     """The only supported kubeadm patch, which sets node labels. It is common because kind's Ingress guide uses it."""
 
     kind: Literal["InitConfiguration", "JoinConfiguration"]
@@ -72,7 +72,7 @@ def _labels_from_patches(patches: list[str]) -> dict[str, dict[str, str]]:
     labels: dict[str, dict[str, str]] = {}
     for index, text in enumerate(patches):
         try:
-            patch = ConfigFile(text.encode()).decode(_LabelPatch)
+            patch = ConfigFile(text.encode()).decode(_KubeadmNodeLabelPatch)
         except ConfigFileError:
             why = f"the only supported patch sets node-labels in kubeletExtraArgs: {_REMEDY}"
             raise FieldError("kubeadmConfigPatches", why, index) from None
@@ -83,7 +83,7 @@ def _labels_from_patches(patches: list[str]) -> dict[str, dict[str, str]]:
     return labels
 
 
-class Node(_ConfigSection):
+class KindNodeConfig(_ConfigSection):
     role: Literal["control-plane", "worker"] = "control-plane"
     image: str = ""
     labels: dict[str, str] = {}
@@ -125,7 +125,7 @@ class KindConfig(_ConfigSection):
     kind: str = ""
     api_version: str = ""
     name: str = ""
-    nodes: list[Node] = []
+    nodes: list[KindNodeConfig] = []
     networking: Networking = field(default_factory=Networking)
     feature_gates: dict[str, bool] = {}
     runtime_config: dict[str, str] = {}
@@ -135,7 +135,7 @@ class KindConfig(_ConfigSection):
     containerd_config_patches_json: list[str] = field(default=[], name="containerdConfigPatchesJSON6902")
 
     def __post_init__(self) -> None:
-        self.nodes = self.nodes or [Node()]
+        self.nodes = self.nodes or [KindNodeConfig()]
         self.reject_unsupported(
             "kubeadmConfigPatchesJSON6902", "containerdConfigPatches", "containerdConfigPatchesJSON6902"
         )
@@ -148,7 +148,7 @@ class KindConfig(_ConfigSection):
 
 def read(data: bytes, source: str) -> KindConfig:
     """Parses a kind configuration file. Raises ConfigFileError."""
-    return ConfigFile(data, source, verbatim=True).decode_kind(
+    return ConfigFile(data, source, verbatim=True).decode_versioned_config(
         KindConfig, "Cluster", ("kind.x-k8s.io/v1alpha4",)
     )
 
@@ -180,7 +180,7 @@ def build_cluster_settings(config: KindConfig, name: str, image: str, runtime: s
     }
 
 
-def _build_kubelet_fields(config: KindConfig, node: Node, *, is_first: bool) -> dict[str, Any]:
+def _build_kubelet_fields(config: KindConfig, node: KindNodeConfig, *, is_first: bool) -> dict[str, Any]:
     is_control_plane = node.role == "control-plane"
     patched = _labels_from_patches(config.kubeadm_config_patches + node.kubeadm_config_patches)
     labels = node.labels | patched.get(

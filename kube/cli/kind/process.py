@@ -53,7 +53,7 @@ def _register_cluster(named: NamedCluster, cluster: "Cluster") -> Iterator[None]
         "hostImages": cluster.config.host_images,
         "imageDir": str(cluster.config.image_dir),
     }
-    with named.register(facts):
+    with named.publish_in_cluster_list(facts):
         yield
 
 
@@ -64,14 +64,14 @@ def main() -> None:
     try:
         named = reserve_cluster_name(PREFIX + sys.argv[1])
         redirect_output_to_log(named)
-        from kube.cli.envtest.process import serve  # noqa: PLC0415  # imported after GC is disabled
+        from kube.cli.envtest.process import run_cluster_until_signal  # noqa: PLC0415  # imported after GC is disabled
 
         logging.configure(level="WARNING")
         settings["nodes"] = [
             _build_node_config(number, fields) for number, fields in enumerate(settings["nodes"])
         ]
         settings |= {"listen": tuple(settings["listen"]), "image_dir": image_directory().absolute()}
-        run(serve(settings, partial(_register_cluster, named)))
+        run(run_cluster_until_signal(settings, partial(_register_cluster, named)))
     except (CommandError, KubeconfigError, msgspec.ValidationError) as error:
         sys.exit(f"ERROR: failed to create cluster: {error}")
 

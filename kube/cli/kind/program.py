@@ -26,9 +26,9 @@ from kube.cli.errors import CommandError
 from kube.cli.flags.options import F
 from kube.cli.flags.text import require_utf8_arguments, split_comma_list
 from kube.cli.kind import config as configs
-from kube.cli.kind.clusters import PREFIX, get_named_cluster, running_clusters
+from kube.cli.kind.clusters import PREFIX, get_named_cluster, list_running_kind_clusters
 from kube.cli.stand_ins import PYTHON
-from kube.cli.up.detached import launch
+from kube.cli.up.detached import launch_detached_cluster
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig
 
@@ -71,14 +71,14 @@ def _print_stderr(text: str) -> None:
     click.echo(text, err=True)
 
 
-def _format_quoted_list(names: list[str]) -> str:
+def _format_quoted_names(names: list[str]) -> str:
     """Formats a list like Go's %q."""
     return f"[{' '.join(map(json.dumps, names))}]"
 
 
 def _find_cluster(name: str, nodes: tuple[str, ...] = ()) -> Facts:
     """Raises CommandError if the cluster, or one of its ``nodes``, does not exist."""
-    facts = running_clusters().get(name)
+    facts = list_running_kind_clusters().get(name)
     if facts is None:
         raise CommandError(f'no nodes found for cluster "{name}"')
     if unknown := set(split_comma_list(",".join(nodes))).difference(facts["nodeNames"]):
@@ -93,7 +93,7 @@ def _kubeconfig_paths(path: str) -> tuple[Path, ...]:
 def _merge_kubeconfig(name: str, path: str) -> None:
     paths = _kubeconfig_paths(path)
     target = next((each for each in paths if each.is_file()), paths[-1])
-    kubeconfig.merge_into(target, kubeconfig.load(_find_cluster(name)["kubeconfig"]))
+    kubeconfig.merge_into_kubeconfig_file(target, kubeconfig.load(_find_cluster(name)["kubeconfig"]))
     _print_stderr(f'Set kubectl context to "{PREFIX}{name}"')
 
 
@@ -107,7 +107,7 @@ def _delete_cluster(name: str, path: str) -> None:
     facts = cluster.read_info()
     if facts is not None:
         _stop_cluster(name)
-        _print_stderr(f"Deleted nodes: {_format_quoted_list(facts.get('nodeNames', []))}")
+        _print_stderr(f"Deleted nodes: {_format_quoted_names(facts.get('nodeNames', []))}")
     if cluster.directory.exists():  # otherwise a context with this name belongs to the real kind
         for each in _kubeconfig_paths(path):
             kubeconfig.remove_entries(each, cluster.name)
@@ -158,13 +158,13 @@ def create_cluster(
         raise CommandError(f'invalid argument "{wait}" for "--wait" flag: {error}') from None
     config = configs.KindConfig() if file is None else configs.read(file.read(), file.name)
     name = _validate_cluster_name(name or config.name or "kind")
-    if name in running_clusters():
+    if name in list_running_kind_clusters():
         raise CommandError(
             f'failed to create cluster: node(s) already exist for a cluster with the name "{name}"'
         )
     settings = chosen | configs.build_cluster_settings(config, name, image, chosen["runtime"])
     _print_stderr(f'Creating cluster "{name}" ...')
-    facts = launch([*PYTHON, "kube.cli.kind.process", name, json.dumps(settings)])[1]
+    facts = launch_detached_cluster([*PYTHON, "kube.cli.kind.process", name, json.dumps(settings)])[1]
     _print_stderr(f" ✓ Preparing nodes {'📦 ' * facts['nodes']}\n ✓ Starting control-plane 🕹️")
     _print_stderr(f" • This is kube-actors {VERSION} with the runtime {facts['runtime']}")
     for of_node, port in facts["published"].items():
@@ -197,16 +197,16 @@ def delete_clusters(names: tuple[str, ...], everything: bool, path: str) -> None
     """Deletes one or more clusters."""
     if not names and not everything:
         raise CommandError("no cluster names provided")
-    chosen = list(running_clusters() if everything else names)
+    chosen = list(list_running_kind_clusters() if everything else names)
     for name in chosen:
         _delete_cluster(name, path)
-    _print_stderr(f"Deleted clusters: {_format_quoted_list(chosen)}")
+    _print_stderr(f"Deleted clusters: {_format_quoted_names(chosen)}")
 
 
 @get.command("clusters")
 def get_clusters() -> None:
     """Lists the clusters by name."""
-    names = "\n".join(running_clusters())
+    names = "\n".join(list_running_kind_clusters())
     click.echo(names or "No kind clusters found.", err=not names)
 
 
@@ -215,7 +215,7 @@ def get_clusters() -> None:
 @click.option("--all-clusters", "-A", is_flag=True, help="List the nodes of all clusters.")
 def get_nodes(name: str, all_clusters: bool) -> None:
     """Lists the nodes by name."""
-    clusters = [facts for each, facts in running_clusters().items() if all_clusters or each == name]
+    clusters = [facts for each, facts in list_running_kind_clusters().items() if all_clusters or each == name]
     nodes = "\n".join(node for facts in clusters for node in facts["nodeNames"])
     nothing = (
         "No kind nodes for any cluster." if all_clusters else f'No kind nodes found for cluster "{name}".'
@@ -246,7 +246,7 @@ def export_logs(folder: Path | None, name: str) -> None:
     from kube.apimachinery.errors import ApiError  # noqa: PLC0415  # only this command needs a client
     from kube.cli.kind import logs  # noqa: PLC0415  # only this command needs a client
 
-    facts = running_clusters().get(name)
+    facts = list_running_kind_clusters().get(name)
     log = get_named_cluster(name).log.expanduser()
     if facts is None and not log.exists():
         raise CommandError(f'unknown cluster "{name}"')
@@ -322,14 +322,14 @@ def main() -> None:
             sys.argv[2:] or ["--help"], "kind", standalone_mode=False, obj=json.loads(sys.argv[1])
         )
     except click.ClickException as error:
-        _fail(error.format_message())
+        _exit_with_error(error.format_message())
     except (ConfigFileError, KubeconfigError, OSError) as error:
-        _fail(str(error))
+        _exit_with_error(str(error))
     except (click.Abort, KeyboardInterrupt):
         sys.exit(130)
 
 
-def _fail(message: str) -> None:
+def _exit_with_error(message: str) -> None:
     _print_stderr(f"ERROR: {message}")
     sys.exit(1)
 

@@ -147,7 +147,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.shake import project  # noqa: PLC0415  # keeps --help fast
     from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # keeps --help fast
-    from kube.cli.shake.reports import Reports  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.shake.reports import ShakeReportWriter  # noqa: PLC0415  # keeps --help fast
     from kube.shake.core.plan import validate_fault_pattern  # noqa: PLC0415  # keeps --help fast
     from kube.shake.settings import ShakeSetupError, build_settings  # noqa: PLC0415  # keeps --help fast
 
@@ -157,7 +157,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     is_listing = flags.pop("list")
     files = {name: flags.pop(name) for name in ("junit", "known", "accept")}
     command = partial(
-        _replay_command,
+        _format_replay_command,
         [word for name in _REPLAYED for word in _flag_to_args(name, flags[name])],
         flags["operator"],
     )
@@ -167,9 +167,9 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
         if replay is not None:
             validate_fault_pattern(replay)
         if flags["test"] is None:
-            project.apply_project_defaults(flags)
+            project.fill_flags_from_project_layout(flags)
         settings = build_settings(**flags, cluster=cluster, replay=command)
-        process = ShakeProcess(settings, Reports(as_json=output == "json", **files))
+        process = ShakeProcess(settings, ShakeReportWriter(as_json=output == "json", **files))
     except (ValueError, ShakeSetupError) as error:
         raise click.UsageError(str(error)) from None
     logging.configure(level=log_level.upper())
@@ -196,5 +196,5 @@ def _flag_to_args(name: str, value: Any) -> list[str]:
     return [word for each in values for word in (f"--{name}", str(each))]
 
 
-def _replay_command(flags: list[str], operator: tuple[str, ...], trial: str) -> str:
+def _format_replay_command(flags: list[str], operator: tuple[str, ...], trial: str) -> str:
     return shlex.join(["kube", "shake", *flags, "--replay", trial, *(["--", *operator] if operator else [])])

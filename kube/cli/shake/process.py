@@ -19,10 +19,10 @@ from kube.actors.cluster.cluster import Cluster
 from kube.base.processes import descendants, kill_all
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run, run_until_stopped
-from kube.cli.shake.reports import Reports
+from kube.cli.shake.reports import ShakeReportWriter
 from kube.client.kubeconfig import kubeconfig
 from kube.shake.core.report import ShakeResult, exit_status, format_count
-from kube.shake.settings import Settings, ShakeSetupError
+from kube.shake.settings import ShakeSettings, ShakeSetupError
 from kube.shake.shaker import ShakeRunner
 
 _BROKEN: Final = 2
@@ -34,7 +34,7 @@ _SET_CHILD_SUBREAPER: Final = 36
 class ShakeProcess:
     """Runs the trials for the command. The constructor raises ValueError for invalid settings."""
 
-    def __init__(self, settings: Settings, reports: Reports) -> None:
+    def __init__(self, settings: ShakeSettings, reports: ShakeReportWriter) -> None:
         self._shaker = ShakeRunner(settings, self._show_progress)
         self._reports = reports
         self._is_reported = False
@@ -55,7 +55,7 @@ class ShakeProcess:
         result = self._shaker.result
         try:
             with self._bar:
-                is_complete = run(self._main(replay, is_listing=is_listing))
+                is_complete = run(self._run_until_stop_signal(replay, is_listing=is_listing))
         except KeyboardInterrupt:  # on Windows
             is_complete = False
         except ShakeSetupError as error:
@@ -74,7 +74,7 @@ class ShakeProcess:
         self._publish_report_once()
         sys.exit(exit_status(result))
 
-    async def _main(self, replay: str | None, *, is_listing: bool) -> bool:
+    async def _run_until_stop_signal(self, replay: str | None, *, is_listing: bool) -> bool:
         stopped = asyncio.Event()
         install_stop_handlers(stopped.set)
         if (
@@ -82,14 +82,16 @@ class ShakeProcess:
         ):  # the commands run in their own sessions, so closing the terminal would not stop them
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, stopped.set)
         if replay is not None:
-            return await run_until_stopped(stopped, self._shaker.replay(replay, self._keep_cluster_running))
+            return await run_until_stopped(
+                stopped, self._shaker.replay_trial(replay, self._keep_cluster_running)
+            )
         return await run_until_stopped(stopped, self._list_trials() if is_listing else self._shaker.run())
 
     async def _list_trials(self) -> None:
         faults = await self._shaker.plan_trials()
         self._bar.stop()
         self._is_reported = True
-        self._reports.print_plan([str(each) for each in faults], self._shaker.result)
+        self._reports.print_trial_plan([str(each) for each in faults], self._shaker.result)
 
     async def _keep_cluster_running(self, cluster: Cluster) -> None:
         self._bar.stop()
@@ -115,4 +117,4 @@ class ShakeProcess:
     def _publish_report_once(self, error: str = "") -> None:
         if not self._is_reported:
             self._is_reported = True
-            self._reports.publish(self._shaker.result, error)
+            self._reports.print_and_write_results(self._shaker.result, error)

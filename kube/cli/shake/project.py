@@ -10,7 +10,7 @@ from kube.shake import manifests
 from kube.shake.core.installation import find_manager_image
 
 
-def apply_project_defaults(flags: dict[str, Any]) -> None:
+def fill_flags_from_project_layout(flags: dict[str, Any]) -> None:
     """Fills in missing flags from the project layout and prints them. Raises UsageError or ShakeSetupError."""
     default, crds, samples = (Path("config", name) for name in ("default", "crd", "samples"))
     is_project = Path("PROJECT").is_file() and default.is_dir()

@@ -12,7 +12,7 @@ from kube.shake.core.junit import to_junit_xml as junit_xml
 from kube.shake.core.report import ShakeResult, format_report, format_skipped_trials
 
 
-class Reports:
+class ShakeReportWriter:
     """Writes the reports. The constructor raises ValueError for unusable files, so that a bad path is
     reported before the trials run.
     """
@@ -28,7 +28,7 @@ class Reports:
                 raise ValueError(f"cannot write {path}: its folder must exist and be writable")
         self._known = {} if known is None or (accept and not known.exists()) else _read_known_findings(known)
 
-    def print_plan(self, trials: Sequence[str], result: ShakeResult) -> None:
+    def print_trial_plan(self, trials: Sequence[str], result: ShakeResult) -> None:
         if self._as_json:
             click.echo(msgspec.json.encode({"trials": trials, "leftOut": result.left_out}).decode())
             return
@@ -37,11 +37,11 @@ class Reports:
         for line in format_skipped_trials(result):
             click.echo(line, err=True)
 
-    def publish(self, result: ShakeResult, error: str) -> None:
+    def print_and_write_results(self, result: ShakeResult, error: str) -> None:
         """Prints and writes the results. ``error`` is the reason why the trials stopped early, or ""."""
         accepted = known_findings.encode_known_findings(self._known, result)
         known_findings.mark_known_findings(
-            known_findings.parse(accepted) if self._accepted_in else self._known, result
+            known_findings.parse_known_findings(accepted) if self._accepted_in else self._known, result
         )
         click.echo(msgspec.json.encode(result).decode() if self._as_json else format_report(result))
         if self._accepted_in is not None:
@@ -55,7 +55,7 @@ class Reports:
 
 def _read_known_findings(path: Path) -> known_findings.KnownFindings:
     try:
-        return known_findings.parse(path.read_bytes())
+        return known_findings.parse_known_findings(path.read_bytes())
     except FileNotFoundError:
         raise ValueError(f"{path} does not exist: add --accept to create it") from None
     except (OSError, ValueError) as error:

@@ -112,18 +112,18 @@ def simulate(  # noqa: PLR0917  # click passes them by name
       steps: [{at: 20m, drain: {zone: a}}]
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.simulate.process import NOT_CONFIGURED, ScenarioRunner  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.simulate.process import NOT_CONFIGURED, ScenarioCommandRunner  # noqa: PLC0415  # keeps --help fast
 
     if kubeconfig is not None and schedulers:
         raise CommandError(f"--scheduler-config: {NOT_CONFIGURED}")
     logging.configure(level=log_level.upper())
     if not scenarios:
         _validate_question_flags(question, schedulers, output)
-        from kube.cli.simulate.questions import Question, QuestionRunner  # noqa: PLC0415  # keeps --help fast
+        from kube.cli.simulate.questions import SimulateQuestionFlags, SimulationQuestionRunner  # noqa: PLC0415  # keeps --help fast
 
-        QuestionRunner(Question(**question), next(iter(schedulers), None), seed).answer_and_exit(
-            as_json=output == "json"
-        )
+        SimulationQuestionRunner(
+            SimulateQuestionFlags(**question), next(iter(schedulers), None), seed
+        ).answer_and_exit(as_json=output == "json")
     if flags := _explicitly_set_flags(question):
         raise click.UsageError(
             f"{flags[0]} is for a question, which takes no scenario. A scenario has the field from."
@@ -134,7 +134,7 @@ def simulate(  # noqa: PLR0917  # click passes them by name
     # Check the report path now, so that a long run does not fail at the end.
     if report is not None and not os.access(report.parent, os.W_OK):
         raise CommandError(f"cannot write the report {report}: {report.parent} is not a writable directory")
-    runs = ScenarioRunner(seed, kubeconfig, output, real_time=real_time or kubeconfig is not None)
+    runs = ScenarioCommandRunner(seed, kubeconfig, output, real_time=real_time or kubeconfig is not None)
     runs.run(scenarios, schedulers, report)
 
 

@@ -23,19 +23,19 @@ from kube.cli.runner import run
 from kube.client.errors import KubeconfigError
 from kube.client.kubeconfig import kubeconfig as files
 from kube.simulation.scenario.expectations import EXIT_STATUS, overall_outcome
-from kube.simulation.scenario.inputs.files import LoadedScenario, load
+from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
 from kube.simulation.scenario.measuring.collector import PodStage
-from kube.simulation.scenario.measuring.pod_log import PodRow, PodTimeline
+from kube.simulation.scenario.measuring.pod_log import PodTimeline, PodTimelineCsvRow
 from kube.simulation.scenario.other_scheduler import wait_for_scheduler
 from kube.simulation.scenario.reporting import verdict
 from kube.simulation.scenario.reporting.report import render_html_report as page
 from kube.simulation.scenario.reporting.summary import (
     WORKLOAD_HEADINGS,
     build_comparison_table,
-    describe_other_problems,
+    describe_non_availability_problems,
     format_cost_summary,
     format_title,
-    format_workload_row,
+    format_workload_table_row,
     mean,
 )
 from kube.simulation.scenario.reporting.words import format_duration, format_number, format_percent, pluralize
@@ -50,7 +50,7 @@ NOT_CONFIGURED: Final = (
 )
 
 
-class ScenarioRunner:
+class ScenarioCommandRunner:
     """Runs scenarios. If ``kubeconfig`` is set, credentials for an external scheduler are written to that path."""
 
     def __init__(self, seed: int | None, kubeconfig: Path | None, output: str, *, real_time: bool) -> None:
@@ -98,14 +98,14 @@ class ScenarioRunner:
             return
         writer = csv.writer(sys.stdout, lineterminator="\n")
         if is_first:
-            writer.writerow(("scenario", *PodRow.__struct_fields__))
+            writer.writerow(("scenario", *PodTimelineCsvRow.__struct_fields__))
         writer.writerows((result.name, *astuple(row)) for row in log.rows.values())
         failed = [each for each in result.expectations if each.outcome != "holds"]
         warn([*result.notes, *(f"{each.what} {each.outcome}: {each.detail}" for each in failed)])
 
     def _run_scenario(self, loaded: LoadedScenario, log: PodTimeline | None) -> Result:
         connect = None if self._kubeconfig is None else self._wait_for_external_scheduler
-        with ProgressLine(loaded) as line:
+        with TerminalProgressLine(loaded) as line:
             running = ScenarioRun(loaded, self._seed, line, interruptible=True, connect=connect, log=log)
             return run(running.run_scenario()) if self._real_time else run_in_virtual_time(running)
 
@@ -115,9 +115,9 @@ class ScenarioRunner:
         """Loads each scenario, plus a variant for each extra scheduler configuration. Raises ConfigFileError."""
         found = []
         for path in scenarios:
-            loaded = load(path)
+            loaded = load_scenario(path)
             if self._kubeconfig is not None and loaded.scheduler is not None:
-                raise loaded.field_error(("scheduler",), NOT_CONFIGURED)
+                raise loaded.build_field_error(("scheduler",), NOT_CONFIGURED)
             found += [loaded, *[loaded.with_scheduler(file) for file in schedulers]]
         return found
 
@@ -147,7 +147,7 @@ def _write_report(report: Path, text: str) -> None:
         raise CommandError(f"cannot write the report {report}: {error.strerror}") from None
 
 
-class ProgressLine:
+class TerminalProgressLine:
     """Redraws one line on standard error if that is a terminal."""
 
     def __init__(self, loaded: LoadedScenario) -> None:
@@ -184,7 +184,7 @@ def format_summary(result: Result) -> str:
         (name, format_percent(mean(values)), format_percent(max(values, default=0)))
         for name, values in result.requested.items()
     ]
-    named, checks = verdict.sort_by_severity(result), result.expectations
+    named, checks = verdict.sort_workloads_by_severity(result), result.expectations
     shown = named[:_MAX_ROWS]
     more = (
         f"\n{pluralize(len(named) - len(shown), 'more workload')} fared no worse."
@@ -196,11 +196,12 @@ def format_summary(result: Result) -> str:
         verdict.format_headline(result),
         checks and format_table(("expectation", "outcome", "measured"), [astuple(each) for each in checks]),
         shown and format_table(verdict.HEADINGS, starmap(verdict.format_availability_row, shown)) + more,
-        *verdict.describe_gaps(shown),
+        *verdict.describe_availability_gaps(shown),
         "\n".join(verdict.describe_steps(result)),
-        result.workloads and format_table(WORKLOAD_HEADINGS, map(format_workload_row, result.workloads)),
+        result.workloads
+        and format_table(WORKLOAD_HEADINGS, map(format_workload_table_row, result.workloads)),
         requested and format_table(("requested", "on average", "at most"), requested),
-        *describe_other_problems(result),
+        *describe_non_availability_problems(result),
         format_cost_summary(result),
         format_model_limitations(result.notes),
     )

@@ -15,31 +15,31 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.apimachinery import config_files
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.errors import ApiError
-from kube.base.private_files import write_private
+from kube.base.private_files import write_owner_only_file
 from kube.base.table import format_table
 from kube.cli.errors import CommandError, error_with_path
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.runner import run
-from kube.cli.simulate.process import ProgressLine, configure_gc_and_signals, format_model_limitations
+from kube.cli.simulate.process import TerminalProgressLine, configure_gc_and_signals, format_model_limitations
 from kube.client.errors import KubeconfigError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig import kubeconfig as files
 from kube.client.typed import TypedClient
 from kube.simulation.questions import live
-from kube.simulation.questions.answer import Answer
+from kube.simulation.questions.answer import SimulationAnswer
 from kube.simulation.questions.fewest_nodes import find_fewest_nodes
 from kube.simulation.questions.headroom import compute_headroom
-from kube.simulation.questions.survival import check_survival
+from kube.simulation.questions.survival import check_workloads_survive_outages
 from kube.simulation.scenario.expectations import EXIT_STATUS
 from kube.simulation.scenario.inputs import values
-from kube.simulation.scenario.inputs.files import load_from_bytes
-from kube.simulation.scenario.inputs.omissions import format_note
+from kube.simulation.scenario.inputs.files import load_scenario_from_bytes
+from kube.simulation.scenario.inputs.omissions import format_note_if_any_names
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.result import Result
@@ -53,7 +53,7 @@ _NO_BUDGETS: Final = "The dump has no PodDisruptionBudgets. If the cluster has s
 _MARK: Final = "# Written by kube simulate.\n"
 
 
-class Question(Struct, frozen=True, kw_only=True):
+class SimulateQuestionFlags(Struct, frozen=True, kw_only=True):
     """The flags of ``kube simulate`` that describe a question, such as --survive."""
 
     survive: bool
@@ -66,8 +66,8 @@ class Question(Struct, frozen=True, kw_only=True):
     folder: Path | None
 
 
-class QuestionRunner:
-    def __init__(self, question: Question, scheduler: Path | None, seed: int | None) -> None:
+class SimulationQuestionRunner:
+    def __init__(self, question: SimulateQuestionFlags, scheduler: Path | None, seed: int | None) -> None:
         """Raises CommandError for an invalid scheduler configuration, and UsageError for an invalid --min-ready."""
         self._question = question
         self._common: dict[str, Any] = {} if seed is None else {"seed": seed}
@@ -86,7 +86,7 @@ class QuestionRunner:
             if self._question.folder is not None:
                 self._question.folder.mkdir(parents=True, exist_ok=True)
             with TemporaryDirectory() as temporary:
-                answer = self._compute_answer(self._question.folder or Path(temporary))
+                answer = self._answer_simulation_question(self._question.folder or Path(temporary))
         except OSError as error:
             raise CommandError(f"cannot use {error.filename}: {error.strerror}") from None
         except (ConfigFileError, SnapshotError) as error:
@@ -94,13 +94,13 @@ class QuestionRunner:
         click.echo(msgspec.json.encode(answer) if as_json else _format_answer(answer))
         sys.exit(EXIT_STATUS[answer.outcome])
 
-    def _compute_answer(self, folder: Path) -> Answer:
+    def _answer_simulation_question(self, folder: Path) -> SimulationAnswer:
         question, denied = self._question, list[str]()
         file = question.dump or folder / "cluster.json"
         if question.dump is None:
-            _check_can_overwrite(file, b'{"apiVersion":"v1","kind":"List"')
+            _refuse_foreign_file_overwrite(file, b'{"apiVersion":"v1","kind":"List"')
             data, denied = run(_dump_cluster(question.cluster, question.context))
-            write_private(file, data)
+            write_owner_only_file(file, data)
         origin = SourceCluster.from_snapshot(Snapshot.load(file))
         nodes = origin.objects_of_kind(Node)
         if not nodes or (unknown := [each.metadata.name for each in nodes if not each.status.allocatable]):
@@ -124,7 +124,9 @@ class QuestionRunner:
             except LookupError as error:
                 raise CommandError(f"--fit: {error}") from None
         elif question.survive:
-            answer = check_survival(nodes, origin.objects_of_kind(Pod), run_scenario, self._needed)
+            answer = check_workloads_survive_outages(
+                nodes, origin.objects_of_kind(Pod), run_scenario, self._needed
+            )
         else:
             answer = find_fewest_nodes(nodes, origin.objects_of_kind(Pod), run_scenario)
         if (
@@ -134,7 +136,11 @@ class QuestionRunner:
         ):
             answer = replace(answer, notes=(_NO_BUDGETS, *answer.notes))
         return replace(
-            answer, notes=(*format_note("Left out, because you may not list them", denied), *answer.notes)
+            answer,
+            notes=(
+                *format_note_if_any_names("Left out, because you may not list them", denied),
+                *answer.notes,
+            ),
         )
 
     @staticmethod
@@ -142,9 +148,9 @@ class QuestionRunner:
         path: Path, tree: dict[str, Any], origin: SourceCluster, *, ends_with_steps: bool
     ) -> Result:
         """Runs a scenario and writes it to ``path``, with the duration that the run actually took."""
-        _check_can_overwrite(path, _MARK.encode())
-        loaded = load_from_bytes(_to_yaml(tree), path, origin)
-        with ProgressLine(loaded) as line:
+        _refuse_foreign_file_overwrite(path, _MARK.encode())
+        loaded = load_scenario_from_bytes(_to_yaml(tree), path, origin)
+        with TerminalProgressLine(loaded) as line:
             result = run_in_virtual_time(ScenarioRun(loaded, None, line, ends_with_steps=ends_with_steps))
         path.write_bytes(_to_yaml({**tree, "duration": ceil(result.simulated)}))
         return result
@@ -154,7 +160,7 @@ def _to_yaml(tree: Mapping[str, Any]) -> bytes:
     return f"{_MARK}{yaml.safe_dump(tree, sort_keys=False, default_flow_style=None)}".encode()
 
 
-def _check_can_overwrite(path: Path, beginning: bytes) -> None:
+def _refuse_foreign_file_overwrite(path: Path, beginning: bytes) -> None:
     """Raises CommandError if ``path`` exists and was not written by an earlier run of this command."""
     if path.exists() and not path.read_bytes().startswith(beginning):
         raise CommandError(f"{path} exists already: name another folder with --write-scenario")
@@ -166,7 +172,7 @@ async def _dump_cluster(path: Path | None, context: str | None) -> tuple[bytes, 
     except KubeconfigError as error:
         raise error_with_path(path, error) from None
     try:
-        return await live.dump_cluster(TypedClient(transport, resources=builtin_table()))
+        return await live.dump_cluster(TypedClient(transport, resources=build_builtin_resource_table()))
     except KubeconfigError as error:  # raised by an exec credential plugin
         raise CommandError(str(error)) from None
     except ApiError as error:
@@ -175,7 +181,7 @@ async def _dump_cluster(path: Path | None, context: str | None) -> tuple[bytes, 
         await transport.aclose()
 
 
-def _format_answer(answer: Answer) -> str:
+def _format_answer(answer: SimulationAnswer) -> str:
     hidden = len(answer.rows[_MOST_ROWS:]) + len(answer.reasons[_MOST_REASONS:])
     parts = (
         answer.summary,

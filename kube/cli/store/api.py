@@ -97,7 +97,7 @@ _API_OPTIONS: Final = (
 """Most of these flags are the same as etcd's."""
 
 
-def api_options(command: Callable[..., None]) -> Callable[..., None]:
+def add_etcd_api_options(command: Callable[..., None]) -> Callable[..., None]:
     """Add ``_API_OPTIONS`` to a command."""
     for option in reversed(_API_OPTIONS):
         command = option(command)

@@ -9,27 +9,27 @@ from typing import NamedTuple
 import click
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.cli.errors import CommandError
-from kube.etcd.backup.file import Backup, encode_backup, read_backup, replay_storage
+from kube.etcd.backup.file import Backup, encode_backup, read_backup, rebuild_snapshot_from_storage
 from kube.etcd.backup.restore import build_restored_snapshot, bump_revision, restored_cluster_id
 from kube.etcd.client.config import EtcdURLError, parse_url
-from kube.etcd.member.bootstrap import InitialCluster
+from kube.etcd.member.bootstrap import InitialClusterFlags
 from kube.etcd.protobuf.extra import MissingExtraError, require_etcd_extra
 from kube.etcd.urls import parse_initial_cluster, parse_urls
 from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.errors import StoreError
 from kube.store.local import LocalStore
-from kube.store.membership import cluster_id, initial_members, member_id
+from kube.store.membership import build_initial_members, cluster_id, compute_member_id
 from kube.store.raft.messages import ConfState
 from kube.store.wal.directory import open_member_for_reading, open_store, read_store_info, restore_store
 from kube.store.wal.disk import DataDirectoryError
 
 
-async def write_backup(file: Path, pieces: AsyncGenerator[bytes, None]) -> None:
+async def write_backup_file(file: Path, pieces: AsyncGenerator[bytes, None]) -> None:
     """Writes the chunks to a temporary file and renames it, so that ``file`` is never incomplete. Raises
     CommandError.
     """
@@ -112,7 +112,7 @@ async def backup_from_member(path: Path, member: int) -> AsyncGenerator[bytes, N
     except DataDirectoryError as error:
         raise CommandError(str(error)) from None
     try:
-        for piece in encode_backup(replay_storage(directory.storages[member])):
+        for piece in encode_backup(rebuild_snapshot_from_storage(directory.storages[member])):
             yield piece
     finally:
         directory.close()
@@ -134,12 +134,12 @@ async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
         directory = open_store(path, len(stored.members), chance)
     except DataDirectoryError as error:
         raise CommandError(str(error)) from None
-    guard = StallGuard(SystemClock())
+    guard = StallTolerantClock(SystemClock())
     guard.start()
     store = LocalStore(StoreConfig(replicas=len(stored.members)), guard, chance, directory=directory)
     try:
         async with ActorSystem(clock=guard, chance=chance) as system:
-            await start_members(system, store)
+            await start_store_member_actors(system, store)
             for piece in encode_backup(await store.state()):
                 yield piece
             await store.aclose()
@@ -192,12 +192,12 @@ def restore_member(  # noqa: PLR0917  # mirrors the command's flags
     """
     urls = parse_initial_cluster(initial_cluster)
     own = parse_urls(advertised) if advertised else urls.get(name, ())
-    InitialCluster(name=name, members=urls, token=token, advertised=own).validate()
-    members: tuple[MemberInfo, ...] = initial_members(urls, token)
+    InitialClusterFlags(name=name, members=urls, token=token, advertised=own).validate()
+    members: tuple[MemberInfo, ...] = build_initial_members(urls, token)
     voters = tuple(member.id for member in members)
     backup = file.read()
     initial = build_restored_snapshot(backup.contents.state, ConfState(voters), members=members)
     cluster = restored_cluster_id(backup.digest, cluster_id(voters))
     restore_store(
-        data_dir, (member_id(urls[name], token),), initial, SeededRandom.system(), cluster_id=cluster
+        data_dir, (compute_member_id(urls[name], token),), initial, SeededRandom.system(), cluster_id=cluster
     )

@@ -6,10 +6,10 @@ import click
 
 from kube.base import logging
 from kube.cli.errors import CommandError
-from kube.cli.extra import require_etcd
+from kube.cli.extra import require_etcd_dependencies
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.runner import exit_on_ctrl_c, run
-from kube.cli.store.api import PEM_FILE, api_options
+from kube.cli.store.api import PEM_FILE, add_etcd_api_options
 from kube.etcd.urls import AddressError
 
 DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
@@ -86,7 +86,7 @@ DEFAULT_PEER_URL: Final = "http://127.0.0.1:2380"
     show_default=True,
     help="Reject membership changes that would leave the running members without a quorum.",
 )
-@api_options
+@add_etcd_api_options
 def member(log_level: str, **flags: Any) -> None:
     """Run one member of a store whose other members run elsewhere, and serve etcd's gRPC API. Ctrl-C stops
     it.
@@ -94,7 +94,7 @@ def member(log_level: str, **flags: Any) -> None:
     Every member of a new store is started with the same --initial-cluster.
     """
     exit_on_ctrl_c()
-    require_etcd()
+    require_etcd_dependencies()
     from kube.cli.store.member_process import run_member  # noqa: PLC0415  # needs the optional etcd dependencies
 
     logging.configure(level=log_level.upper())

@@ -11,24 +11,24 @@ import click
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember
 from kube.base.chance import SeededRandom
-from kube.base.clock import Clock, StallGuard, SystemClock
+from kube.base.clock import Clock, StallTolerantClock, SystemClock
 from kube.base.tasks import TaskOwner
 from kube.cli.errors import CommandError
 from kube.cli.runner import install_stop_handlers, run_until_stopped
 from kube.cli.store.serving import EtcdApiServer, ServedUrls
 from kube.etcd.member.bootstrap import (
     BootstrapError,
-    InitialCluster,
+    InitialClusterFlags,
+    MemberBootstrapState,
     MemberTableClient,
-    NewMember,
-    announce_incarnation,
+    announce_member_incarnation,
     bootstrap_new_cluster,
     check_not_bootstrapped,
     join_existing_cluster,
 )
 from kube.etcd.member.place import check_member_identity, load_member_table
 from kube.etcd.member.reconfiguration import StandaloneStore
-from kube.etcd.member.standalone import StandaloneFrontend, memory_storage
+from kube.etcd.member.standalone import StandaloneFrontend, create_memory_storage
 from kube.etcd.peer.listener import ListenError
 from kube.etcd.peer.tcp import TCPNetwork
 from kube.etcd.tls import TLSFiles
@@ -38,9 +38,9 @@ from kube.store.config import StoreConfig
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import Snapshot
 from kube.store.raft.storage import MemoryStorage
-from kube.store.wal.directory import StoreDirectory, open_member, read_store_info
+from kube.store.wal.directory import StoreDirectory, open_member_directory, read_store_info
 from kube.store.wal.disk import DataDirectoryError
-from kube.store.wal.segment import Identity
+from kube.store.wal.segment import WalIdentity
 
 TICKS: Final = 2
 """The number of Raft ticks per heartbeat. More ticks make it less likely that members start elections
@@ -58,7 +58,7 @@ MAX_ELECTION_MS: Final = 50_000
 # ---- flag parsing
 
 
-def _parse_initial_cluster_flags(flags: dict[str, Any]) -> InitialCluster:
+def _parse_initial_cluster_flags(flags: dict[str, Any]) -> InitialClusterFlags:
     """Parses the flags that describe the store's initial members. Raises AddressError."""
     name = flags["name"]
     if not name or set(name) & set(",="):
@@ -67,7 +67,7 @@ def _parse_initial_cluster_flags(flags: dict[str, Any]) -> InitialCluster:
         )
     advertised = parse_urls(flags["initial_advertise_peer_urls"] or flags["listen_peer_urls"])
     given = flags["initial_cluster"]
-    return InitialCluster(
+    return InitialClusterFlags(
         name=name,
         members=parse_initial_cluster(given) if given else {name: advertised},
         token=flags["initial_cluster_token"],
@@ -120,10 +120,10 @@ def _build_store_config(flags: dict[str, Any], limits: dict[str, Any]) -> StoreC
 
 async def run_member(flags: dict[str, Any]) -> None:
     """Runs the member until it is signalled to stop. Raises AddressError or CommandError."""
-    stopped = _StopEvent()
+    stopped = _StopSignalEvent()
     install_stop_handlers(stopped.handle_signal)
     async with stopped, contextlib.AsyncExitStack() as parts:
-        guard = StallGuard(SystemClock())
+        guard = StallTolerantClock(SystemClock())
         guard.start()
         parts.callback(guard.stop)
         try:
@@ -134,7 +134,7 @@ async def run_member(flags: dict[str, Any]) -> None:
             raise CommandError(f"{error}; choose another address with --listen-peer-urls") from None
 
 
-class _StopEvent(asyncio.Event):
+class _StopSignalEvent(asyncio.Event):
     """An event that is set by a stop signal. If the signal arrives during startup, which can wait a long time
     for other members, the startup is also cancelled, without an error.
     """
@@ -182,7 +182,7 @@ class _MemberProcess:
     """
 
     def __init__(
-        self, flags: dict[str, Any], clock: Clock, stopped: _StopEvent, parts: contextlib.AsyncExitStack
+        self, flags: dict[str, Any], clock: Clock, stopped: _StopSignalEvent, parts: contextlib.AsyncExitStack
     ) -> None:
         self._flags = flags
         self._clock = clock
@@ -208,7 +208,7 @@ class _MemberProcess:
         peer_urls = await network.listen(peer_urls)
         front = self._running = self._create_frontend(identity, network, await self._open_storage(identity))
         store, system = await self._start_store(identity.member, front, network)
-        served = await self._api.serve(store, self._clock, parts)
+        served = await self._api.serve_store(store, self._clock, parts)
         parts.push_async_callback(front.hand_over_leadership, HAND_OVER_SECONDS)
         self._tasks.start(front.publish_attributes(flags["name"], served.advertised), name="publish")
         self._tasks.start(self._api.run_auto_compaction(store, self._clock), name="auto-compaction")
@@ -255,7 +255,7 @@ class _MemberProcess:
             clock=self._clock,
             rng=self._chance.fork("peers"),
             tls=self._peer_tls,
-            removed=self._on_removed,
+            removed=self._on_member_removed,
             fresh=not identity.stored,
         )
         self._parts.push_async_callback(network.aclose)
@@ -265,7 +265,7 @@ class _MemberProcess:
             )  # so that other members can fetch the member table
         return network
 
-    def _on_removed(self) -> None:
+    def _on_member_removed(self) -> None:
         if not self._removed:
             self._removed = True
             self._tasks.start(self._stop_after_removal(), name="farewell")
@@ -281,8 +281,8 @@ class _MemberProcess:
         path = self._flags["data_dir"]
         if path is None:
             return await self._bootstrap_memory_storage(identity)
-        own = Identity(identity.cluster_id, identity.member)
-        directory = open_member(path, own, identity.initial, self._chance.fork("directory"))
+        own = WalIdentity(identity.cluster_id, identity.member)
+        directory = open_member_directory(path, own, identity.initial, self._chance.fork("directory"))
         self._parts.callback(directory.close)
         if identity.stored:
             flags = self._flags
@@ -293,8 +293,8 @@ class _MemberProcess:
 
     async def _bootstrap_memory_storage(self, identity: _MemberIdentity) -> MemoryStorage:
         """Announces this start to the other members, and returns new in-memory storage. Raises BootstrapError."""
-        await announce_incarnation(
-            NewMember(identity.cluster_id, identity.member, identity.initial),
+        await announce_member_incarnation(
+            MemberBootstrapState(identity.cluster_id, identity.member, identity.initial),
             self._flags["name"],
             [each for each in identity.members if each.id != identity.member],
             self._create_peer_client(),
@@ -302,7 +302,7 @@ class _MemberProcess:
             rng=self._chance.fork("incarnation"),
             waiting=_print_waiting_message,
         )
-        return memory_storage(MemberTable(identity.members))
+        return create_memory_storage(MemberTable(identity.members))
 
     def _create_frontend(
         self, identity: _MemberIdentity, network: TCPNetwork, log: StoreDirectory | MemoryStorage
@@ -314,7 +314,7 @@ class _MemberProcess:
             member=identity.member,
             cluster=identity.cluster_id,
             network=network,
-            on_removed=self._on_removed,
+            on_removed=self._on_member_removed,
             storage=None if isinstance(log, StoreDirectory) else log,
             directory=log if isinstance(log, StoreDirectory) else None,
         )

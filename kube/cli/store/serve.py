@@ -7,10 +7,10 @@ from typing import Any
 import click
 
 from kube.base import logging
-from kube.cli.extra import require_etcd
+from kube.cli.extra import require_etcd_dependencies
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.runner import exit_on_ctrl_c, run
-from kube.cli.store.api import api_options
+from kube.cli.store.api import add_etcd_api_options
 
 
 @click.command()
@@ -27,14 +27,14 @@ from kube.cli.store.api import api_options
     type=click.Choice(["1", "3", "5"]),
     help="The number of Raft members, all in this process.",
 )
-@api_options
+@add_etcd_api_options
 def serve(log_level: str, **flags: Any) -> None:
     """Serve etcd's gRPC API from a store in this process. Ctrl-C stops it.
 
     It works with etcdctl and other etcd clients. Without --data-dir, all data is lost when the process exits.
     """
     exit_on_ctrl_c()
-    require_etcd()
+    require_etcd_dependencies()
     from kube.cli.store.serve_process import serve_store  # noqa: PLC0415  # needs the optional etcd dependencies
 
     logging.configure(level=log_level.upper())

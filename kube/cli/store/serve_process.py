@@ -9,9 +9,9 @@ from typing import Any
 import click
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.base.tasks import TaskOwner
 from kube.cli.errors import CommandError
 from kube.cli.runner import install_stop_handlers, run_until_stopped
@@ -29,7 +29,7 @@ async def serve_store(flags: dict[str, Any]) -> None:
     stopped = asyncio.Event()
     install_stop_handlers(stopped.set)
     async with contextlib.AsyncExitStack() as parts:
-        guard = StallGuard(SystemClock())
+        guard = StallTolerantClock(SystemClock())
         guard.start()
         parts.callback(guard.stop)
         chance = SeededRandom.system()
@@ -38,8 +38,8 @@ async def serve_store(flags: dict[str, Any]) -> None:
         parts.push_async_callback(store.aclose)
         system = ActorSystem(clock=guard, chance=chance)
         parts.push_async_callback(system.stop)
-        await start_members(system, store)
-        served = await api.serve(store, guard, parts)
+        await start_store_member_actors(system, store)
+        served = await api.serve_store(store, guard, parts)
         await store.front.publish_attributes(flags["name"], served.advertised)
         tasks = await parts.enter_async_context(TaskOwner("store-serve"))
         tasks.start(api.run_auto_compaction(store, guard), name="auto-compaction")

@@ -11,7 +11,7 @@ from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.base.clock import Clock
 from kube.cli.errors import CommandError
 from kube.etcd.server.auto_compaction import compact_periodically, compact_revisions
-from kube.etcd.server.http2.connection import Limits
+from kube.etcd.server.http2.connection import Http2Limits
 from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.etcd.tls import TLSFiles
 from kube.etcd.urls import Address, AddressError, split_url, validate_url
@@ -49,7 +49,9 @@ class EtcdApiServer:
         if not self._clients:
             raise CommandError(f"{_CLIENTS} is empty: give http://HOST:PORT")
         self._metrics = parse_listen_urls(flags["listen_metrics_urls"], _METRICS)
-        self._tls = _tls_files(flags, secure=any(url.secure for url in (*self._clients, *self._metrics)))
+        self._tls = _tls_files_from_flags(
+            flags, secure=any(url.secure for url in (*self._clients, *self._metrics))
+        )
         self._advertised = _split_urls(flags["advertise_client_urls"] or "", "--advertise-client-urls")
         self._compaction_mode = flags["auto_compaction_mode"]
         self._retention = _parse_retention(flags)
@@ -60,8 +62,9 @@ class EtcdApiServer:
         }
         self.limits: dict[str, Any] = {name: value for name, value in wanted.items() if value}
         self._config = EtcdServerConfig(
-            limits=Limits(
-                max_concurrent_streams=flags["max_concurrent_streams"] or Limits().max_concurrent_streams,
+            limits=Http2Limits(
+                max_concurrent_streams=flags["max_concurrent_streams"]
+                or Http2Limits().max_concurrent_streams,
                 min_ping_interval=parse_etcd_duration(flags["grpc_keepalive_min_time"]),
             ),
             max_request_bytes=flags["max_request_bytes"] or MAX_REQUEST_BYTES,
@@ -70,7 +73,9 @@ class EtcdApiServer:
             keepalive_timeout=max(1.0, parse_etcd_duration(flags["grpc_keepalive_timeout"])),
         )
 
-    async def serve(self, store: LocalStore, clock: Clock, parts: contextlib.AsyncExitStack) -> ServedUrls:
+    async def serve_store(
+        self, store: LocalStore, clock: Clock, parts: contextlib.AsyncExitStack
+    ) -> ServedUrls:
         """Serve the store until ``parts`` closes. Raises CommandError."""
         server = await parts.enter_async_context(EtcdServer(store, clock, self._config))
         clients = [await self._listen(server, url, _CLIENTS) for url in self._clients]
@@ -105,7 +110,7 @@ class EtcdApiServer:
         return f"{'https' if url.secure else 'http'}://{join_host_port(host, port)}"
 
 
-def _tls_files(flags: dict[str, Any], *, secure: bool) -> TLSFiles | None:
+def _tls_files_from_flags(flags: dict[str, Any], *, secure: bool) -> TLSFiles | None:
     """Returns the TLS files from the flags, or None. As in etcd, clients need a certificate if
     --trusted-ca-file is given. Raises CommandError.
     """

@@ -73,11 +73,11 @@ def save(  # noqa: PLR0917  # click passes them by name
             if wanted is None
             else backups.backup_from_member(data_dir, wanted)
         )
-        run(backups.write_backup(file, pieces))
+        run(backups.write_backup_file(file, pieces))
     elif member is not None:
         raise click.UsageError("--member is only for --data-dir")
     else:
-        run(backups.write_backup(file, backups.backup_from_endpoint(endpoint, cacert, cert, key)))
+        run(backups.write_backup_file(file, backups.backup_from_endpoint(endpoint, cacert, cert, key)))
     click.echo(f"Snapshot saved at {file}")
 
 

@@ -14,16 +14,16 @@ from kube.api.types.rbac_v1 import ClusterRole, ClusterRoleBinding, RoleRef, Sub
 from kube.apimachinery.errors import ApiError, is_already_exists, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.http.address import PLACEHOLDER_IP, advertised_address
-from kube.apiserver.registry.services.allocation import ServiceRange
+from kube.apiserver.registry.services.allocation import ServiceIPAndPortRanges
 from kube.base.chance import SeededRandom
-from kube.base.private_files import write_private
+from kube.base.private_files import write_owner_only_file
 from kube.cli.errors import CommandError
 from kube.cli.token.discovery import is_loopback
 from kube.cli.token.join_objects import RBAC, build_bootstrap_objects, build_token_secret
 from kube.cli.token.join_token import JoinToken, ca_cert_hashes
 from kube.client.kubeconfig.connection import Connection
 from kube.client.typed import TypedClient
-from kube.client.wait import wait_until_observed
+from kube.client.wait import watch_until_predicate_holds
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNATURE_PREFIX
 
 SIGN_SECONDS: Final = 15.0
@@ -47,14 +47,16 @@ async def create_join_token(
     if not connection.ca:
         raise CommandError("the kubeconfig has no certificate authority, which the token must name")
     host = _advertised_host(connection)
-    for obj in build_bootstrap_objects(f"https://{host}", connection.ca, ServiceRange().cluster_ips):
-        await _ensure_object(client, obj)
+    for obj in build_bootstrap_objects(
+        f"https://{host}", connection.ca, ServiceIPAndPortRanges().cluster_ips
+    ):
+        await _ensure_object_exists(client, obj)
     token = JoinToken.new(ca_cert_hashes(connection.ca)[0], SeededRandom.system())
     await client.create(build_token_secret(token, now + ttl if ttl else None, description))
     key = f"{SIGNATURE_PREFIX}{token.id}"
     try:
         async with asyncio.timeout(SIGN_SECONDS):
-            await wait_until_observed(
+            await watch_until_predicate_holds(
                 client, ConfigMap, [(PUBLIC, CLUSTER_INFO)], lambda info: key in info.data
             )
     except TimeoutError:
@@ -74,23 +76,23 @@ async def create_access_token(
         raise CommandError("the kubeconfig has no certificate authority, which curl needs")
     await client.get(ClusterRole, role)  # a binding to a misspelled role would succeed but grant nothing
     name = f"kube-env-{role.replace(':', '.')}"
-    await _ensure_object(client, ServiceAccount(metadata=ObjectMeta(name=name, namespace=NAMESPACE)))
+    await _ensure_object_exists(client, ServiceAccount(metadata=ObjectMeta(name=name, namespace=NAMESPACE)))
     binding = ClusterRoleBinding(
         metadata=ObjectMeta(name=name),
         role_ref=RoleRef(api_group=RBAC, kind="ClusterRole", name=role),
         subjects=(Subject(kind="ServiceAccount", name=name, namespace=NAMESPACE),),
     )
-    await _ensure_object(client, binding)
+    await _ensure_object_exists(client, binding)
     asked = TokenRequest(spec=TokenRequestSpec(expiration_seconds=ACCESS_SECONDS))
     answer = await client.create_subresource(ServiceAccount, name, "token", asked, namespace=NAMESPACE)
     try:
-        write_private(authority, connection.ca)  # atomically, because other jobs may be reading it
+        write_owner_only_file(authority, connection.ca)  # atomically, because other jobs may be reading it
     except OSError as error:
         raise CommandError(f"cannot write the CA certificate beside the kubeconfig: {error}") from None
     return {"KUBE_URL": connection.server, "KUBE_CA": str(authority), "KUBE_TOKEN": answer.status.token}
 
 
-async def _ensure_object(client: TypedClient, obj: Any) -> None:
+async def _ensure_object_exists(client: TypedClient, obj: Any) -> None:
     """Creates the object if it is missing. An existing ConfigMap is updated, because the server's address can
     change. Raises ApiError.
     """

@@ -32,7 +32,7 @@ def token() -> None:
     """Create, list and delete the tokens that machines use to join a cluster."""
 
 
-def _cluster_options(function: C) -> C:
+def _add_cluster_selection_options(function: C) -> C:
     """Adds the ``--name`` and ``--kubeconfig`` options."""
     function = click.option(
         "--kubeconfig",
@@ -43,7 +43,7 @@ def _cluster_options(function: C) -> C:
 
 
 @token.command()
-@_cluster_options
+@_add_cluster_selection_options
 @click.option(
     "--ttl",
     default="24h",
@@ -68,7 +68,7 @@ def create(name: str | None, kubeconfig: Path | None, ttl: float, description: s
 
 
 @token.command("list")
-@_cluster_options
+@_add_cluster_selection_options
 @output_option
 def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
     """List a cluster's token IDs (the part before the dot). The rest of a token is secret."""
@@ -82,7 +82,7 @@ def list_(name: str | None, kubeconfig: Path | None, output: str) -> None:
 
 
 @token.command()
-@_cluster_options
+@_add_cluster_selection_options
 @click.argument("tokens", metavar="TOKEN...", nargs=-1, required=True)
 def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -> None:
     """Delete tokens, so that no more machines can join with them. Nodes that have already joined are not
@@ -97,7 +97,7 @@ def delete(name: str | None, kubeconfig: Path | None, tokens: tuple[str, ...]) -
 
 
 @click.command()
-@_cluster_options
+@_add_cluster_selection_options
 @click.option(
     "--role", default="cluster-admin", show_default=True, help="The token's ClusterRole. view only reads."
 )
@@ -133,7 +133,7 @@ def _run_with_client(
     """Calls ``work`` with a client, its connection and the current time. Raises CommandError."""
     path = find_kube_up_kubeconfig(path, name)
 
-    async def call() -> T:
+    async def call_with_client() -> T:
         connection = files.load(path).checked_connection()
         transport = HTTPTransport(connection)
         try:
@@ -142,7 +142,7 @@ def _run_with_client(
             await transport.aclose()
 
     try:
-        return run(call())
+        return run(call_with_client())
     except ConfigNotFoundError:
         raise CommandError(f"{path} does not exist; start a cluster first: kube up") from None
     except KubeconfigError as error:

@@ -21,7 +21,7 @@ from kube.apimachinery.errors import ApiError
 from kube.base.wire import pem
 from kube.cli.errors import CommandError
 from kube.cli.token.join_token import JoinToken, ca_cert_hashes
-from kube.client.documents import parse_documents
+from kube.client.documents import parse_manifest_documents
 from kube.client.errors import ConnectionFailedError
 from kube.client.http.transport import HTTPTransport
 from kube.client.kubeconfig.connection import Connection
@@ -101,7 +101,7 @@ async def _fetch_cluster_info(connection: Connection) -> Mapping[str, str]:
 def _extract_ca(content: str, server: str) -> tuple[bytes, tuple[str, ...]]:
     """Returns the CA (as PEM) in the cluster-info kubeconfig, and its hashes. Raises CommandError."""
     try:
-        tree = json.decode(next(parse_documents(content)).json)
+        tree = json.decode(next(parse_manifest_documents(content)).json)
         authority = pem.normalize_certificates(
             b64decode(tree["clusters"][0]["cluster"]["certificate-authority-data"])
         )

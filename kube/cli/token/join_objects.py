@@ -19,7 +19,7 @@ from kube.api.types.rbac_v1 import (
     Subject,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.cli.token.join_token import JoinToken
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNED_KEY
@@ -73,7 +73,7 @@ def build_bootstrap_objects(server: str, authority: bytes, service_cidr: str) ->
         yield ClusterRoleBinding(
             metadata=ObjectMeta(name=name),
             role_ref=RoleRef(api_group=RBAC, kind="ClusterRole", name=role),
-            subjects=(_group_subject(group),),
+            subjects=(_build_rbac_group_subject(group),),
         )
     info = {
         "apiVersion": "v1",
@@ -92,7 +92,7 @@ def build_bootstrap_objects(server: str, authority: bytes, service_cidr: str) ->
         "controlPlaneEndpoint": server.partition("://")[2],
         "networking": {"serviceSubnet": service_cidr, "dnsDomain": "cluster.local"},
     }
-    groups = _group_subject(NEW_NODES), _group_subject(NODES)
+    groups = _build_rbac_group_subject(NEW_NODES), _build_rbac_group_subject(NODES)
     yield from _config_map_with_rbac(
         "kubeadm:nodes-kubeadm-config", groups, "kubeadm-config", "ClusterConfiguration", cluster
     )
@@ -119,7 +119,7 @@ def _config_map_with_rbac(
     yield ConfigMap(metadata=ObjectMeta(name=name, namespace=namespace), data=data)
 
 
-def _group_subject(name: str) -> Subject:
+def _build_rbac_group_subject(name: str) -> Subject:
     return Subject(kind="Group", api_group=RBAC, name=name)
 
 
@@ -139,6 +139,6 @@ def build_token_secret(token: JoinToken, expires: float | None, description: str
     if description:
         data["description"] = description
     if expires is not None:
-        data["expiration"] = from_seconds(expires)
+        data["expiration"] = time_from_unix_seconds(expires)
     metadata = ObjectMeta(name=f"{NAME_PREFIX}{token.id}", namespace=NAMESPACE)
     return Secret(metadata=metadata, type=TYPE, data={key: value.encode() for key, value in data.items()})

@@ -24,10 +24,10 @@ class JoinToken(NamedTuple):
     authority: str
 
     def __str__(self) -> str:
-        return f"{self.bearer}@{self.authority}"
+        return f"{self.bearer_token}@{self.authority}"
 
     @property
-    def bearer(self) -> str:
+    def bearer_token(self) -> str:
         """The bearer token for the API server."""
         return f"{self.id}.{self.secret}"
 

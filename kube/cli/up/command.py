@@ -10,12 +10,12 @@ from click.core import ParameterSource
 
 from kube.cli.clusters import NamedCluster, reserve_cluster_name, validate_cluster_name
 from kube.cli.errors import CommandError, warn
-from kube.cli.extra import require_etcd
-from kube.cli.flags.access_options import access_options, access_settings_from_flags, is_access_option
+from kube.cli.extra import require_etcd_dependencies
+from kube.cli.flags.access_options import access_settings_from_flags, add_access_options, is_access_option
 from kube.cli.flags.directory import DATA_DIRECTORY
 from kube.cli.flags.groups import GroupedCommand
 from kube.cli.flags.kubernetes_version import kubernetes_version_option
-from kube.cli.flags.leader_election import build_election_config, election_options
+from kube.cli.flags.leader_election import add_leader_election_options, build_election_config
 from kube.cli.flags.options import (
     RUNTIMES,
     controllers_option,
@@ -28,7 +28,7 @@ from kube.cli.flags.options import (
 from kube.cli.flags.programs import host_image_option, load_image_rules, program_options
 from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.text import HOST, split_comma_list
-from kube.cli.flags.tracing import load_tracing_options, tracing_options
+from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
 from kube.cli.runner import exit_on_ctrl_c, run
 from kube.etcd.protobuf.extra import MESSAGES_AND_CLIENT
 
@@ -202,9 +202,9 @@ GROUPS: Final = {
     default="",
     help="The admission plugins to leave out, separated by commas.",
 )
-@tracing_options
-@election_options
-@access_options
+@add_tracing_cli_options
+@add_leader_election_options
+@add_access_options
 @output_option
 @log_level_option
 def up(  # noqa: PLR0917  # click passes them by name
@@ -293,7 +293,7 @@ def up(  # noqa: PLR0917  # click passes them by name
     if data_dir is not None:
         settings["data_dir"] = data_dir.expanduser()
     if etcd_port is not None:
-        require_etcd()
+        require_etcd_dependencies()
         settings["etcd_listen"] = ("127.0.0.1", etcd_port)
     flags = {name: others.pop(name) for name in tuple(others) if is_access_option(name)}
     settings |= access_settings_from_flags(flags)
@@ -335,10 +335,14 @@ def up(  # noqa: PLR0917  # click passes them by name
     # Disable gRPC's fork support, which would only log noise when real nodes start subprocesses.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
     from kube.base import logging  # noqa: PLC0415  # keeps --help and usage errors fast
-    from kube.cli.up.process import serve  # noqa: PLC0415  # keeps --help and usage errors fast
+    from kube.cli.up.process import run_cluster_until_stopped  # noqa: PLC0415  # keeps --help and usage errors fast
 
     logging.configure(level=log_level.upper())
-    run(serve(settings, path, cluster, merge=merge, as_json=output == "json", dashboard=dashboard))
+    run(
+        run_cluster_until_stopped(
+            settings, path, cluster, merge=merge, as_json=output == "json", dashboard=dashboard
+        )
+    )
 
 
 def _parse_node_counts(text: str) -> int | dict[str, int]:
@@ -376,12 +380,12 @@ def _parse_runtime_config(text: str) -> dict[str, bool]:
     """Parses ``--runtime-config``. Raises BadParameter."""
     if not text:
         return {}
-    from kube.api.resources.table import runtime_config_keys  # noqa: PLC0415  # keeps --help fast
+    from kube.api.resources.table import list_runtime_config_keys  # noqa: PLC0415  # keeps --help fast
 
     chosen = dict[str, bool]()
     for part in text.split(","):
         version, _, value = part.strip().partition("=")
-        if version not in runtime_config_keys() or value not in ("", "true", "false"):
+        if version not in list_runtime_config_keys() or value not in ("", "true", "false"):
             raise click.BadParameter(
                 f"{part.strip()!r} is not VERSION=true or VERSION=false with an API version that exists here"
             )
@@ -447,7 +451,7 @@ def _parse_store_url(url: str, **files: str) -> Any:
 
     # Silence gRPC's own error output, because this command reports the same errors more clearly.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-    require_etcd(MESSAGES_AND_CLIENT)
+    require_etcd_dependencies(MESSAGES_AND_CLIENT)
     try:
         return parse_url(url, **files)
     except EtcdURLError as error:

@@ -28,14 +28,14 @@ else:
 def start_detached(path: Path | None, *, as_json: bool) -> None:
     """Return when the cluster is ready. If it fails, print its messages and exit with its exit code."""
     arguments = [FLAG if each == "--detach" else each for each in sys.orig_argv[1:]]
-    cluster, facts = launch([sys.executable, *arguments])
+    cluster, facts = launch_detached_cluster([sys.executable, *arguments])
     print_ready_message(facts, path or cluster.kubeconfig, as_json=as_json, detached=True)
     if not as_json:
         click.echo(f"Stop: kube down {cluster.name}")
         click.echo(f"Log:  {cluster.log}")
 
 
-def launch(command: list[str]) -> tuple[NamedCluster, Facts]:
+def launch_detached_cluster(command: list[str]) -> tuple[NamedCluster, Facts]:
     """Starts a process that calls ``redirect_output_to_log``, and waits until its cluster appears in ``kube
     list``. Exits if it fails.
     """

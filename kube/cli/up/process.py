@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 DEFAULT_PORT: Final = 6443
 
 
-async def serve(
+async def run_cluster_until_stopped(
     settings: dict[str, Any],
     path: Path,
     cluster: NamedCluster,
@@ -62,7 +62,7 @@ async def serve(
             from kube.cli.up.live import show_status_line  # noqa: PLC0415  # only terminals need rich
 
             beside.append(show_status_line(running))
-        with cluster.register(facts):
+        with cluster.publish_in_cluster_list(facts):
             print_ready_message(facts, path, as_json=as_json)
             await run_until_stopped(stopped, running.wait(), *beside)
     finally:
@@ -131,7 +131,7 @@ async def _renew_kubeconfig(running: Cluster, written: kubeconfig.Kubeconfig, pa
         if running.url and (current := running.kubeconfig(written.current_context)).users != written.users:
             try:
                 await asyncio.to_thread(kubeconfig.write, path, current)
-                await asyncio.to_thread(_update_merged_kubeconfig, current)
+                await asyncio.to_thread(_update_home_kubeconfig_entry, current)
                 written = current
             except KubeconfigError as error:
                 get_logger(__name__).warning("kubeconfig not renewed", error=str(error))
@@ -151,8 +151,8 @@ def _write_kubeconfigs(
     remedy = f"kube kubeconfig --from {path} --merge"
     try:
         if merge:
-            kubeconfig.merge_into(OWN_KUBECONFIG.expanduser(), config)
-        elif not _update_merged_kubeconfig(config) and cluster.is_taken:
+            kubeconfig.merge_into_kubeconfig_file(OWN_KUBECONFIG.expanduser(), config)
+        elif not _update_home_kubeconfig_entry(config) and cluster.is_taken:
             warn([f"{outdated}: it has another address. Replace it with: {remedy}"])
     except KubeconfigError as error:
         if merge:
@@ -160,7 +160,7 @@ def _write_kubeconfigs(
         warn([f"{outdated}: {error}. Then run: {remedy}"])
 
 
-def _update_merged_kubeconfig(config: kubeconfig.Kubeconfig) -> bool:
+def _update_home_kubeconfig_entry(config: kubeconfig.Kubeconfig) -> bool:
     """Updates an earlier run's entry in ~/.kube/config, because an in-memory cluster gets a new CA on each
     start.
 
@@ -178,7 +178,7 @@ def _update_merged_kubeconfig(config: kubeconfig.Kubeconfig) -> bool:
     if entry is not None:
         if entry.get("server") != config.clusters[name]["server"]:
             return False
-        kubeconfig.merge_into(own, config, make_current=False)
+        kubeconfig.merge_into_kubeconfig_file(own, config, make_current=False)
     return True
 
 

@@ -8,7 +8,7 @@ from typing import Any, Final
 import click
 import msgspec
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
 from kube.cli.clusters import list_running_clusters
 from kube.cli.errors import CommandError, error_with_path
@@ -102,7 +102,9 @@ async def _explain_pod(name: str, path: Path | None, context: str | None, option
     try:
         # Include the API versions that are off by default, because the cluster may serve them.
         client = TypedClient(
-            transport, namespace=connection.namespace, resources=builtin_table({"api/all": True})
+            transport,
+            namespace=connection.namespace,
+            resources=build_builtin_resource_table({"api/all": True}),
         )
         if "configuration" not in options:
             options["configuration"] = await fetch_scheduler_config(

@@ -19,7 +19,7 @@ from kube.apimachinery.errors import ApiError, is_forbidden, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
 from kube.client.errors import ConnectionFailedError
-from kube.client.interface import Options, Request, Transport, WatchHandle, WatchSink
+from kube.client.interface import Request, RequestOptions, Transport, WatchHandle, WatchSink
 from kube.client.workqueue import Reconciler, Result
 
 CONFLICT: Final = 409
@@ -44,7 +44,7 @@ class PendingDeletion(Struct, frozen=True):
         return not self.is_gone and now.metadata.deletion_timestamp is not None
 
 
-class RecordedWrites:
+class ReconcileWriteLog:
     """The writes of one reconciliation.
 
     ``versions`` maps each storage prefix to the newest resource version written. ``ends`` lists the objects
@@ -60,7 +60,7 @@ class RecordedWrites:
         self.ends: list[PendingDeletion] = []
         self.doubtful: list[Request] = []
 
-    def lookup_cached_target(self, request: Request) -> PendingDeletion | None:
+    def get_cached_request_target(self, request: Request) -> PendingDeletion | None:
         """Looks up the cached object that this request is about to change.
 
         Call this before sending the request, because afterwards the cache may hold a different object with
@@ -84,7 +84,9 @@ class RecordedWrites:
         prefix = request.resource.storage_prefix
         self.versions[prefix] = max(version, self.versions.get(prefix, 0))
 
-    def record_failure(self, request: Request, error: BaseException, aim: PendingDeletion | None) -> None:
+    def record_failed_write(
+        self, request: Request, error: BaseException, aim: PendingDeletion | None
+    ) -> None:
         if request.resource.storage_prefix not in self._caches:
             return  # some resources, such as access reviews, cannot be read at all
         if request.verb == "deletecollection" or (isinstance(error, ConnectionFailedError) and error.refused):
@@ -109,7 +111,7 @@ def _removed_last_finalizer(metadata: ObjectMeta) -> bool:
     )
 
 
-_CURRENT: Final[ContextVar[RecordedWrites | None]] = ContextVar("writes", default=None)
+_CURRENT: Final[ContextVar[ReconcileWriteLog | None]] = ContextVar("writes", default=None)
 """The writes of the current reconciliation; tasks that it starts inherit them."""
 
 
@@ -125,19 +127,23 @@ class WriteRecordingTransport:
         self._is_stopped = is_stopped
 
     def call(self, request: Request) -> Coroutine[Any, Any, Any]:
-        return self._inner.call(request) if request.verb in ("get", "list") else self._write(request)
+        return (
+            self._inner.call(request)
+            if request.verb in ("get", "list")
+            else self._send_and_record_write(request)
+        )
 
-    async def _write(self, request: Request) -> Any:
+    async def _send_and_record_write(self, request: Request) -> Any:
         if self._is_stopped():
             await asyncio.get_running_loop().create_future()
         writes = _CURRENT.get()
         if writes is None:
             return await self._inner.call(request)
-        aim = writes.lookup_cached_target(request)
+        aim = writes.get_cached_request_target(request)
         try:
             result = await self._inner.call(request)
         except BaseException as error:
-            writes.record_failure(request, error, aim)
+            writes.record_failed_write(request, error, aim)
             raise
         writes.record_result(request, result, aim)
         return result
@@ -174,13 +180,13 @@ class ConsistencyStore:
         """The keys whose reconciliation was deferred."""
         self._doubtful: dict[str, list[Request]] = {}
 
-    async def is_ready(self, key: str) -> bool:
+    async def caches_reflect_writes(self, key: str) -> bool:
         """Returns whether the caches reflect all writes for the key. If not, ``wake`` is called when they do.
 
         Raises ApiError if the outcome of a failed write cannot be determined.
         """
         if key in self._doubtful:
-            writes = RecordedWrites(self.caches)
+            writes = ReconcileWriteLog(self.caches)
             for request in self._doubtful[key]:
                 await self._resolve_uncertain_write(request, writes)
             del self._doubtful[key]
@@ -191,11 +197,11 @@ class ConsistencyStore:
         self._skipped(self._behind[key][0])
         return False
 
-    def waiting_keys(self) -> list[str]:
+    def keys_awaiting_cache_sync(self) -> list[str]:
         """Returns the keys that are still waiting for the caches."""
         return [*self._behind, *self._doubtful]
 
-    def record_writes(self, key: str, writes: RecordedWrites, *, failed: bool) -> None:
+    def record_writes(self, key: str, writes: ReconcileWriteLog, *, failed: bool) -> None:
         """Records the writes of a finished reconciliation. Failed requests are ignored if the reconciliation
         succeeded, because it has then handled them.
         """
@@ -204,7 +210,7 @@ class ConsistencyStore:
         if writes.versions or writes.ends:
             self._track_pending_writes(key, writes)
 
-    def _track_pending_writes(self, key: str, writes: RecordedWrites) -> None:
+    def _track_pending_writes(self, key: str, writes: ReconcileWriteLog) -> None:
         for prefix, version in writes.versions.items():
             cache = self.caches.get(prefix)
             if cache is not None and not cache.reached(version):
@@ -233,17 +239,17 @@ class ConsistencyStore:
             del self._deferred_keys[key]
             self._wake(key)
 
-    async def _resolve_uncertain_write(self, request: Request, writes: RecordedWrites) -> None:
+    async def _resolve_uncertain_write(self, request: Request, writes: ReconcileWriteLog) -> None:
         """Determines whether a failed request took effect, and records the versions that the cache must reach."""
         name = request.name or request.body.metadata.name
-        aim = writes.lookup_cached_target(replace(request, name=name))
+        aim = writes.get_cached_request_target(replace(request, name=name))
         # Use a list request, because controllers may have the list permission but not get.
         selector = fields.equality_selector("metadata.name", name) if name else ""
         query = Request(
             verb="list",
             resource=request.resource,
             namespace=request.namespace,
-            options=Options(field_selector=selector),
+            options=RequestOptions(field_selector=selector),
         )
         try:
             found = await self._transport.call(query)
@@ -257,7 +263,7 @@ class ConsistencyStore:
             writes.record_version(request, int(each.metadata.resource_version))
 
 
-class ConsistentReconciler:
+class CacheConsistentReconciler:
     """Reconciles a key only when the caches reflect all earlier writes for it."""
 
     def __init__(self, store: ConsistencyStore, reconciler: Reconciler) -> None:
@@ -265,9 +271,9 @@ class ConsistentReconciler:
         self._reconciler = reconciler
 
     async def reconcile(self, key: str) -> Result:
-        if not await self._store.is_ready(key):
+        if not await self._store.caches_reflect_writes(key):
             return Result(deferred=True)
-        writes = RecordedWrites(self._store.caches)
+        writes = ReconcileWriteLog(self._store.caches)
         _CURRENT.set(writes)
         failed = True
         try:

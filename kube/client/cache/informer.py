@@ -13,20 +13,20 @@ from types import TracebackType
 from typing import Any, Final, Generic, Self
 
 from kube.api.resources import Resource
-from kube.base.byte_limit import ByteLimit
-from kube.base.cache import size_of
+from kube.base.byte_limit import QueueByteLimitTracker
+from kube.base.cache import estimate_size_bytes
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import checkpoint
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.base.clock import Clock, SystemClock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
-from kube.client.cache.list_watch import ListWatch, Selection, StreamMessage
+from kube.client.cache.list_watch import ListWatch, ListWatchResultMessage, ListWatchScope
 from kube.client.cache.lister import Lister
 from kube.client.cache.reflector import Reflector
 from kube.client.cache.store import Change, Indexer, IndexFunction
 from kube.client.interface import Transport
 from kube.client.kinds import Kind, T
-from kube.client.typed import Selector, TypedClient, build_options
+from kube.client.typed import Selector, TypedClient, build_request_options
 
 INBOX_SIZE: Final = 256
 """The maximum number of messages queued for the listeners. Beyond it, the watch is closed and resumed later."""
@@ -41,14 +41,14 @@ call.
 class SharedInformer(Generic[T]):
     """Caches all objects of a selection while ``run`` is running. An exception in a listener ends ``run``.
 
-    ``latest`` is passed to ``Reflector``. If ``selection`` is None, the subclass must call ``_set_selection``
-    before running.
+    ``latest`` is passed to ``Reflector``. If ``selection`` is None, the subclass must call
+    ``_set_watch_selection`` before running.
     """
 
     def __init__(
         self,
         transport: Transport,
-        selection: Selection | None,
+        selection: ListWatchScope | None,
         *,
         clock: Clock,
         chance: SeededRandom,
@@ -62,18 +62,18 @@ class SharedInformer(Generic[T]):
         self._reflector = Reflector(self._indexer, chance, latest=latest)
         self._log = get_logger(__name__)
         if selection is not None:
-            self._set_selection(selection)
+            self._set_watch_selection(selection)
         self._listeners: tuple[Listener[T], ...] = ()
         self._new_listeners: deque[Listener[T]] = deque()
         """New listeners that have not received the content of the cache yet."""
-        self._inbox: deque[StreamMessage] = deque()
+        self._inbox: deque[ListWatchResultMessage] = deque()
         self._broken = False
         """True if the inbox overflowed, so that the watch must be resumed."""
         self._notifications = 0
         self._reader: asyncio.Future[None] | None = None
         self._synced: asyncio.Future[None] | None = None
 
-    def _set_selection(self, selection: Selection) -> None:
+    def _set_watch_selection(self, selection: ListWatchScope) -> None:
         self.selection = selection
         self._log = self._log.bind(resource=selection.resource.group_resource)
 
@@ -141,13 +141,13 @@ class SharedInformer(Generic[T]):
         has stopped.
         """
         for change in self._indexer.replace(()):
-            await self._notify((change,))
+            await self._notify_listeners((change,))
 
-    async def _dispatch(self, stream: ListWatch[T], message: StreamMessage | None) -> None:
+    async def _dispatch(self, stream: ListWatch[T], message: ListWatchResultMessage | None) -> None:
         """Passes a message's changes to all listeners. New listeners receive the cached objects between two changes."""
         await self._replay_to_new_listeners()
         for changes in () if message is None else stream.iter_changes_by_event(message):
-            await self._notify(changes)
+            await self._notify_listeners(changes)
             if self._new_listeners:
                 await self._replay_to_new_listeners()
         if self._reflector.synced and not self.has_synced:
@@ -162,11 +162,11 @@ class SharedInformer(Generic[T]):
             listener = self._new_listeners.popleft()
             self._listeners += (listener,)
             for obj in self._indexer.list():
-                await self._notify(((None, obj),), only=listener)
+                await self._notify_listeners(((None, obj),), only=listener)
             if self.has_synced:
                 await self._call_listener(listener, None, None)
 
-    async def _notify(self, changes: Iterable[Change[T]], only: Listener[T] | None = None) -> None:
+    async def _notify_listeners(self, changes: Iterable[Change[T]], only: Listener[T] | None = None) -> None:
         for old, new in changes:
             for listener in self._listeners if only is None else (only,):
                 done = listener(old, new)
@@ -174,7 +174,7 @@ class SharedInformer(Generic[T]):
                     await done
         self._notifications += 1
         if self._notifications % 16 == 0:  # a checkpoint per event would cost more than handling the event
-            await checkpoint(128, "informers")
+            await yield_if_time_slice_spent(128, "informers")
 
     @staticmethod
     async def _call_listener(listener: Listener[T], old: T | None, new: T | None) -> None:
@@ -182,7 +182,7 @@ class SharedInformer(Generic[T]):
         if done is not None:
             await done
 
-    async def _next_message(self, stream: ListWatch[T]) -> StreamMessage | None:
+    async def _next_message(self, stream: ListWatch[T]) -> ListWatchResultMessage | None:
         """Waits for the next message. Returns None if a listener was added instead."""
         while not self._inbox and not self._new_listeners:
             if self._broken:
@@ -192,8 +192,8 @@ class SharedInformer(Generic[T]):
             await self._reader
         return self._inbox.popleft() if self._inbox else None
 
-    def _enqueue_message(self, message: StreamMessage) -> bool:
-        if not self._has_room(len(self._inbox), message):
+    def _enqueue_message(self, message: ListWatchResultMessage) -> bool:
+        if not self._has_inbox_capacity(len(self._inbox), message):
             if not self._broken:
                 self._broken = True
                 self.on_inbox_overflow()
@@ -202,7 +202,7 @@ class SharedInformer(Generic[T]):
         self._wake_reader()
         return True
 
-    def _has_room(self, waiting: int, message: StreamMessage) -> bool:  # noqa: ARG002  # for subclasses
+    def _has_inbox_capacity(self, waiting: int, message: ListWatchResultMessage) -> bool:  # noqa: ARG002  # for subclasses
         return waiting < INBOX_SIZE
 
     def on_inbox_overflow(self) -> None:
@@ -235,12 +235,12 @@ class Informer(SharedInformer[T]):
     ) -> None:
         if not hasattr(client, "transport"):
             raise TypeError(f"pass a Client, such as cluster.client, not {type(client).__name__}")
-        options = build_options(label_selector=label_selector, field_selector=field_selector)
+        options = build_request_options(label_selector=label_selector, field_selector=field_selector)
         self._scope = (namespace, options.label_selector, options.field_selector)
         self._discover: Callable[[], Awaitable[Resource]] | None = None
         """Resolves the kind through discovery. It is set only if the client does not know the kind's name yet."""
         try:
-            selection = Selection(client.resource(kind), *self._scope)
+            selection = ListWatchScope(client.resource(kind), *self._scope)
         except LookupError:
             if not isinstance(kind, str):
                 raise
@@ -255,11 +255,13 @@ class Informer(SharedInformer[T]):
             self.add_index(name, function)
         self._tasks = TaskOwner("informer", on_error=self._on_task_failed)
         self._failure: BaseException | None = None
-        self._limit: ByteLimit[StreamMessage] = ByteLimit(lambda message: size_of(message.argument))
+        self._limit: QueueByteLimitTracker[ListWatchResultMessage] = QueueByteLimitTracker(
+            lambda message: estimate_size_bytes(message.argument)
+        )
 
-    def _has_room(self, waiting: int, message: StreamMessage) -> bool:
+    def _has_inbox_capacity(self, waiting: int, message: ListWatchResultMessage) -> bool:
         """Also limits the queued bytes, because a user's listener may block indefinitely."""
-        return waiting < INBOX_SIZE and not self._limit.is_exceeded(waiting, (message,))
+        return waiting < INBOX_SIZE and not self._limit.add_and_check_exceeded(waiting, (message,))
 
     def add_handler(
         self,
@@ -297,7 +299,7 @@ class Informer(SharedInformer[T]):
             await backlog
             await self._call_listener(call_handler, old, new)
 
-        def listener(old: T | None, new: T | None) -> Awaitable[None] | None:
+        def dispatch_to_handler(old: T | None, new: T | None) -> Awaitable[None] | None:
             return (
                 call_handler(old, new) if backlog is None or backlog.done() else call_after_backlog(old, new)
             )
@@ -307,8 +309,8 @@ class Informer(SharedInformer[T]):
             if (first := call_handler(None, obj)) is not None:
                 backlog = self._tasks.start(replay_cached_objects(first, cached), name="handler")
                 break
-        self.listen(listener, replay=False)
-        return lambda: self.remove_listener(listener)
+        self.listen(dispatch_to_handler, replay=False)
+        return lambda: self.remove_listener(dispatch_to_handler)
 
     async def wait_synced(self) -> None:
         """Waits until the initial list is in the cache. Raises RuntimeError if the informer has not been
@@ -333,7 +335,7 @@ class Informer(SharedInformer[T]):
 
     async def _discover_resource(self) -> None:
         if self._discover is not None:
-            self._set_selection(Selection(await self._discover(), *self._scope))
+            self._set_watch_selection(ListWatchScope(await self._discover(), *self._scope))
             self._discover = None
 
     async def aclose(self) -> None:

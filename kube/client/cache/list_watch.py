@@ -17,9 +17,9 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.client.cache.lister import Lister
-from kube.client.cache.reflector import Instruction, ListObjects, Reflector, WatchObjects
+from kube.client.cache.reflector import Instruction, ListObjectsInstruction, Reflector, StartWatchInstruction
 from kube.client.cache.store import Change
-from kube.client.interface import ObjectList, Options, Request, Transport, WatchHandle
+from kube.client.interface import ObjectList, Request, RequestOptions, Transport, WatchHandle
 from kube.client.keys import HasMetadata
 
 T = TypeVar("T", bound=HasMetadata)
@@ -27,7 +27,7 @@ T = TypeVar("T", bound=HasMetadata)
 _LOG: Final = get_logger(__name__)
 
 
-class Selection(msgspec.Struct, frozen=True):
+class ListWatchScope(msgspec.Struct, frozen=True):
     """The objects that a stream covers; empty selectors match everything."""
 
     resource: Resource
@@ -36,15 +36,15 @@ class Selection(msgspec.Struct, frozen=True):
     field_selector: str = ""
 
 
-class StreamMessage(msgspec.Struct, frozen=True):
+class ListWatchResultMessage(msgspec.Struct, frozen=True):
     """The result of a request. The owner passes it to ``ListWatch.iter_changes_by_event`` or ``receive``."""
 
-    attempt: "_RequestAttempt"
+    attempt: "_ListOrWatchAttempt"
     act: Callable[[Any], Iterable[Sequence[Change[Any]]]]
     argument: Any
 
 
-class _RequestAttempt:
+class _ListOrWatchAttempt:
     """A single list or watch request. Its results are ignored once the next request has started."""
 
     __slots__ = ("_stream",)
@@ -54,10 +54,12 @@ class _RequestAttempt:
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         stream = self._stream
-        return stream.attempt is self and stream.tell(StreamMessage(self, stream.apply_events, events))
+        return stream.attempt is self and stream.tell(
+            ListWatchResultMessage(self, stream.apply_events, events)
+        )
 
     def closed(self, error: ApiError | None) -> None:
-        self._stream.tell(StreamMessage(self, self._stream.handle_watch_closed, error))
+        self._stream.tell(ListWatchResultMessage(self, self._stream.handle_watch_closed, error))
 
 
 class ListWatch(Generic[T]):
@@ -74,10 +76,10 @@ class ListWatch(Generic[T]):
     def __init__(
         self,
         transport: Transport,
-        selection: Selection,
+        selection: ListWatchScope,
         reflector: Reflector[T],
         *,
-        tell: Callable[[StreamMessage], bool],
+        tell: Callable[[ListWatchResultMessage], bool],
         tasks: TaskOwner,
         clock: Clock,
     ) -> None:
@@ -87,7 +89,7 @@ class ListWatch(Generic[T]):
         self.tell = tell
         self._tasks = tasks
         self._clock = clock
-        self.attempt: _RequestAttempt | None = None
+        self.attempt: _ListOrWatchAttempt | None = None
         self._handle: WatchHandle | None = None
 
     @property
@@ -97,7 +99,7 @@ class ListWatch(Generic[T]):
     def start(self) -> None:
         """Lists and then watches. If the cache is already complete, only watches from its resource version."""
         reflector = self.reflector
-        self._start_request(reflector.watch(self._now()) if reflector.is_complete else reflector.start())
+        self._start_request(reflector.watch(self._now()) if reflector.can_resume_watch else reflector.start())
 
     def stop(self) -> None:
         """Stops the stream. This method is idempotent."""
@@ -108,11 +110,11 @@ class ListWatch(Generic[T]):
 
     # Message handling, called by the stream's owner
 
-    def receive(self, message: StreamMessage) -> Iterator[Change[T]]:
+    def receive(self, message: ListWatchResultMessage) -> Iterator[Change[T]]:
         for changes in self.iter_changes_by_event(message):
             yield from changes
 
-    def iter_changes_by_event(self, message: StreamMessage) -> Iterable[Sequence[Change[T]]]:
+    def iter_changes_by_event(self, message: ListWatchResultMessage) -> Iterable[Sequence[Change[T]]]:
         """Yields the changes in a message, grouped by event. Each change is applied to the cache before it is
         yielded.
 
@@ -152,19 +154,21 @@ class ListWatch(Generic[T]):
 
     def _start_request(self, instruction: Instruction) -> None:
         self.stop()
-        attempt = self.attempt = _RequestAttempt(self)
+        attempt = self.attempt = _ListOrWatchAttempt(self)
         self._tasks.start(self._send_request(attempt, instruction), name=type(instruction).__name__)
 
-    async def _send_request(self, attempt: _RequestAttempt, instruction: Instruction) -> None:
+    async def _send_request(self, attempt: _ListOrWatchAttempt, instruction: Instruction) -> None:
         if instruction.after:
             await self._clock.sleep(instruction.after)
         if attempt is not self.attempt:
             return
-        lists = isinstance(instruction, ListObjects)
+        lists = isinstance(instruction, ListObjectsInstruction)
         selection = self.selection
-        options = Options(
+        options = RequestOptions(
             resource_version=instruction.resource_version or None,
-            timeout_seconds=instruction.timeout_seconds if isinstance(instruction, WatchObjects) else None,
+            timeout_seconds=instruction.timeout_seconds
+            if isinstance(instruction, StartWatchInstruction)
+            else None,
             allow_watch_bookmarks=not lists,
             label_selector=selection.label_selector,
             field_selector=selection.field_selector,
@@ -178,7 +182,9 @@ class ListWatch(Generic[T]):
         try:
             if lists:
                 self.tell(
-                    StreamMessage(attempt, self._handle_list_result, await self._transport.call(request))
+                    ListWatchResultMessage(
+                        attempt, self._handle_list_result, await self._transport.call(request)
+                    )
                 )
             else:
                 self._store_watch_handle(attempt, await self._transport.watch(request, attempt))
@@ -187,12 +193,12 @@ class ListWatch(Generic[T]):
                 _LOG.exception("list or watch failed", resource=selection.resource.group_resource)
                 error = ApiError(500, INTERNAL_ERROR, str(error))
             self.tell(
-                StreamMessage(
+                ListWatchResultMessage(
                     attempt, self._handle_list_failed if lists else self._handle_watch_failed, error
                 )
             )
 
-    def _store_watch_handle(self, attempt: _RequestAttempt, handle: WatchHandle) -> None:
+    def _store_watch_handle(self, attempt: _ListOrWatchAttempt, handle: WatchHandle) -> None:
         if attempt is self.attempt:
             self._handle = handle
         else:

@@ -32,7 +32,7 @@ SHORT_WATCH_SECONDS: Final = 1.0
 """A watch that closes sooner than this without any event is treated as a failure instead of a timeout."""
 
 
-class ListObjects(Struct, frozen=True):
+class ListObjectsInstruction(Struct, frozen=True):
     """An instruction to wait ``after`` seconds and then list at ``resource_version`` or newer ("0" means any
     version, "" the latest).
     """
@@ -41,7 +41,7 @@ class ListObjects(Struct, frozen=True):
     after: float = 0.0
 
 
-class WatchObjects(Struct, frozen=True):
+class StartWatchInstruction(Struct, frozen=True):
     """An instruction to wait ``after`` seconds and then watch from ``resource_version``, with bookmarks."""
 
     resource_version: str
@@ -49,7 +49,7 @@ class WatchObjects(Struct, frozen=True):
     after: float = 0.0
 
 
-Instruction = ListObjects | WatchObjects
+Instruction = ListObjectsInstruction | StartWatchInstruction
 
 
 class Reflector(Generic[T]):
@@ -74,12 +74,12 @@ class Reflector(Generic[T]):
         self._list_applied = False
 
     @property
-    def is_complete(self) -> bool:
+    def can_resume_watch(self) -> bool:
         """Whether the cache exactly matches ``resource_version``, so that a watch can resume from that version."""
         return self._list_applied and self.resource_version != ""
 
-    def start(self) -> ListObjects:
-        return ListObjects(self._list_resource_version())
+    def start(self) -> ListObjectsInstruction:
+        return ListObjectsInstruction(self._list_resource_version())
 
     def apply_list(self, objects: Iterable[T], resource_version: str) -> Iterator[Change[T]]:
         """Lazily replaces the cache's content with a list result (see ``Indexer.replace``). Call ``watch``
@@ -95,11 +95,11 @@ class Reflector(Generic[T]):
         self._latest = False
         self.synced = True
 
-    def watch(self, now: float) -> WatchObjects:
+    def watch(self, now: float) -> StartWatchInstruction:
         """Returns a watch from the last resource version. Call this after a list, or after the receiver has
         closed the stream.
         """
-        return self._watch(now)
+        return self._build_watch_request(now)
 
     def apply_list_error(self, error: errors.ApiError) -> Iterator[Change[T]]:
         """Yields the changes after a failed list. If the resource is not served, the cache becomes empty and
@@ -108,11 +108,11 @@ class Reflector(Generic[T]):
         if errors.is_not_found(error):
             yield from self.apply_list((), "")
 
-    def on_list_failed(self, error: errors.ApiError, now: float) -> ListObjects:
+    def on_list_failed(self, error: errors.ApiError, now: float) -> ListObjectsInstruction:
         if _is_version_unavailable(error) and not self._latest:
             self._latest = True
-            return ListObjects("")
-        return ListObjects(self._list_resource_version(), self._next_backoff(error, now))
+            return ListObjectsInstruction("")
+        return ListObjectsInstruction(self._list_resource_version(), self._next_backoff(error, now))
 
     def apply_event(self, event: WatchEvent[T]) -> Sequence[Change[T]]:
         obj = event.object
@@ -128,37 +128,37 @@ class Reflector(Generic[T]):
     def on_watch_failed(self, error: errors.ApiError, now: float) -> Instruction:
         """Returns the next request after the server has rejected a watch."""
         if errors.is_too_many_requests(error) or (isinstance(error, ConnectionFailedError) and error.refused):
-            return self._watch(now, self._next_backoff(error, now))
-        return self._relist(error, now)
+            return self._build_watch_request(now, self._next_backoff(error, now))
+        return self._build_relist_request(error, now)
 
     def on_watch_closed(self, error: errors.ApiError | None, now: float) -> Instruction:
         """Returns the next request after a watch has ended. ``error`` is None if it timed out."""
         if error is None:
             if self._has_seen_event or now - self._watching_since >= SHORT_WATCH_SECONDS:
-                return self._watch(now)
-            return ListObjects(self._list_resource_version(), self._next_backoff(None, now))
+                return self._build_watch_request(now)
+            return ListObjectsInstruction(self._list_resource_version(), self._next_backoff(None, now))
         if errors.is_too_many_requests(error):
-            return self._watch(now, self._next_backoff(error, now))
+            return self._build_watch_request(now, self._next_backoff(error, now))
         if errors.is_internal_error(error) and self._has_seen_event:
-            return self._watch(now)
-        return self._relist(error, now)
+            return self._build_watch_request(now)
+        return self._build_relist_request(error, now)
 
-    def _relist(self, error: errors.ApiError, now: float) -> ListObjects:
+    def _build_relist_request(self, error: errors.ApiError, now: float) -> ListObjectsInstruction:
         """Returns a new list request. The first relist after a compaction is not delayed, because the server
         is healthy.
         """
         delay = self._next_backoff(error, now)
         first = errors.is_resource_version_too_old(error) and self._attempts == 1
-        return ListObjects(self._list_resource_version(), 0.0 if first else delay)
+        return ListObjectsInstruction(self._list_resource_version(), 0.0 if first else delay)
 
     def _list_resource_version(self) -> str:
         return "" if self._latest else self.resource_version or "0"
 
-    def _watch(self, now: float, after: float = 0.0) -> WatchObjects:
+    def _build_watch_request(self, now: float, after: float = 0.0) -> StartWatchInstruction:
         self._watching_since = now + after
         self._has_seen_event = False
         seconds = int(MIN_WATCH_SECONDS * (1 + self._rng.random()))
-        return WatchObjects(self.resource_version, seconds, after)
+        return StartWatchInstruction(self.resource_version, seconds, after)
 
     def _next_backoff(self, error: errors.ApiError | None, now: float) -> float:
         if now - self._last_backoff_at > BACKOFF_RESET_SECONDS:

@@ -12,7 +12,7 @@ from functools import partial
 from typing import Final, TypeVar
 
 from kube.apimachinery.labels import EQUALS, IN, Selector
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.base.logging import get_logger
 from kube.client.cache.lister import NO_ENTRIES, LabelMatcher, Lister
 from kube.client.keys import HasMetadata, Key, meta_namespace_key, object_key
@@ -62,7 +62,7 @@ class Indexer(Lister[T]):
 
         Raises ValueError if the name is already used by a different function.
         """
-        require_sync("an index function", function)
+        require_non_async_function("an index function", function)
         known = self._functions.get(name)
         if known is not None:
             if known != function:

@@ -169,7 +169,7 @@ def decode_error(request: Request, code: int, data: bytes, *, is_json: bool, ret
     )
 
 
-class EventReader:
+class WatchEventStreamParser:
     """Splits a watch stream into events: ``feed`` takes the received bytes and returns the complete events."""
 
     __slots__ = ("_buffer", "_objects", "_scanned", "_tracer", "error")
@@ -195,9 +195,9 @@ class EventReader:
         lines = bytes(buffer[:end]).split(b"\n")
         del buffer[: end + 1]
         self._scanned = 0
-        return list(self._decode(lines))
+        return list(self._decode_event_lines(lines))
 
-    def _decode(self, lines: list[bytes]) -> Iterator[AnyWatchEvent]:
+    def _decode_event_lines(self, lines: list[bytes]) -> Iterator[AnyWatchEvent]:
         try:
             for line in lines:
                 if not line:

@@ -49,7 +49,7 @@ class AuthHeaders:
     def _read_token_file(self, path: Path) -> str:
         """Returns the token in the file, or an empty string if the file is unusable but another token is available."""
         try:
-            found = text.decode(path.read_bytes()).strip()
+            found = text.decode_and_normalize_text(path.read_bytes()).strip()
             why = _validate_token(found)
         except OSError as error:
             found, why = "", error.strerror or str(error)

@@ -10,7 +10,7 @@ from kube.base.metrics import Metrics
 _DURATION_BUCKETS: Final = (0.005, 0.025, 0.1, 0.25, 0.5, 1.0, 2.0, 4.0, 8.0, 15.0, 30.0, 60.0)
 
 
-class RequestOutcome:
+class HttpRequestOutcome:
     """An outgoing request. ``code`` is the HTTP status, or ``<error>`` if there was no response."""
 
     __slots__ = ("code",)
@@ -32,11 +32,11 @@ class RestMetrics:
         )
 
     @contextmanager
-    def measure_request(self, method: str, host: str) -> Iterator[RequestOutcome]:
+    def measure_request(self, method: str, host: str) -> Iterator[HttpRequestOutcome]:
         """Counts a request and measures the time until its response begins."""
-        attempt, began = RequestOutcome(), perf_counter()
+        attempt, began = HttpRequestOutcome(), perf_counter()
         try:
             yield attempt
         finally:
-            self._requests.child(str(attempt.code), method, host).inc()
-            self._seconds.child(method, host).observe(perf_counter() - began)
+            self._requests.get_or_create_series(str(attempt.code), method, host).inc()
+            self._seconds.get_or_create_series(method, host).observe(perf_counter() - began)

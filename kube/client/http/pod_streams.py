@@ -57,14 +57,14 @@ class HTTPPodStreams:
                     received[message.data[0]] += message.data[1:]
         return _parse_exit_code(bytes(received[_STATUS])), bytes(received[_STDOUT]), bytes(received[_STDERR])
 
-    async def forward(
+    async def forward_port(
         self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         socket = await self._transport.open_websocket(_encode_stream_request(request), request, (_V4,))
         skipped = {_DATA: 2, _ERROR: 2}  # each channel starts with the two-byte port number
         refusal, count = b"", 0
 
-        async def send() -> None:
+        async def pump_to_websocket() -> None:
             with suppress(OSError):
                 while piece := await reader.read(_CHUNK_SIZE):
                     await socket.send_bytes(bytes((_DATA,)) + piece)
@@ -90,7 +90,7 @@ class HTTPPodStreams:
 
         async with socket, TaskOwner("port-forward") as tasks:
             receiving = tasks.start(receive(), name="receive")
-            tasks.start(send(), name="send")
+            tasks.start(pump_to_websocket(), name="send")
             await wait_for_task(receiving)
         if refusal:
             raise errors.service_unavailable(refusal.decode(errors="replace"))

@@ -25,8 +25,8 @@ from kube.client.errors import ClientClosedError, ConnectionFailedError, Kubecon
 from kube.client.http.codec import (
     JSON,
     TRACED_EVENTS,
-    EventReader,
     HTTPRequest,
+    WatchEventStreamParser,
     decode_error,
     decode_response,
     encode_request,
@@ -36,7 +36,7 @@ from kube.client.http.metrics import RestMetrics
 from kube.client.interface import Request, WatchSink
 from kube.client.kubeconfig.connection import Connection, normalize_server_url
 from kube.client.kubeconfig.exec_credential import Credential, ExecPlugin
-from kube.client.tls import tls_context
+from kube.client.tls import create_tls_context
 
 if TYPE_CHECKING:
     import aiohttp
@@ -71,7 +71,7 @@ _NO_TIMEOUT: Final = Request(verb="watch", resource=BUILTIN[0])
 class CredentialProvider(Protocol):
     """A source of credentials that can change during the transport's lifetime."""
 
-    async def credential(self) -> Credential:
+    async def get_credential(self) -> Credential:
         """Returns the current credential, as the same object until it changes. Raises KubeconfigError."""
 
     def invalidate(self, refused: Credential) -> None:
@@ -285,7 +285,7 @@ class HTTPTransport:
             url = f"{url}?{urlencode(outgoing.query)}"
         route: dict[str, Any] = {"proxy": self._proxy}
         if "https:" in (url[:6], self._proxy[:6]):
-            route["ssl"] = self._tls_context(credential)
+            route["ssl"] = self._get_tls_context(credential)
             if connection.tls_server_name:
                 route["server_hostname"] = connection.tls_server_name
         return self._connections, yarl.URL(url, encoded=True), route
@@ -298,7 +298,9 @@ class HTTPTransport:
 
         self._failures = FAILURES
         try:
-            self._proxy = self.connection.proxy_url or proxy.from_environment(self._server, os.environ)
+            self._proxy = self.connection.proxy_url or proxy.proxy_url_from_environment(
+                self._server, os.environ
+            )
         except proxy.ProxyError as error:
             raise KubeconfigError(str(error)) from None
         return ConnectionPool(raise_for_status=self._raise_if_upgrade_rejected)
@@ -363,7 +365,7 @@ class HTTPTransport:
     # Credentials
 
     async def _get_credential(self) -> Credential | None:
-        return await self._plugin.credential() if self._plugin is not None else None
+        return await self._plugin.get_credential() if self._plugin is not None else None
 
     def _build_headers(
         self, credential: Credential | None, content_type: str, watch_of: Request | None
@@ -379,13 +381,13 @@ class HTTPTransport:
             headers.append(("Content-Type", content_type))
         return headers + self._identity.headers(credential.token if credential is not None else "")
 
-    def _tls_context(self, credential: Credential | None) -> ssl.SSLContext:
+    def _get_tls_context(self, credential: Credential | None) -> ssl.SSLContext:
         """Returns the TLS context, which all connections share until the credential has a new client certificate."""
         if self._tls is None or self._tls_credential is not credential:
             pair = (
                 (credential.client_certificate_data, credential.client_key_data) if credential else ("", "")
             )
-            self._tls = tls_context(self.connection, *(part.encode() for part in pair))
+            self._tls = create_tls_context(self.connection, *(part.encode() for part in pair))
             self._tls_credential = credential
         return self._tls
 
@@ -430,7 +432,7 @@ class _WatchStream:
         """
         import aiohttp  # noqa: PLC0415  # already imported at this point
 
-        reader = EventReader(self._objects, self._transport.tracer)
+        reader = WatchEventStreamParser(self._objects, self._transport.tracer)
         try:
             async for chunk in self._response.content.iter_any():
                 events = reader.feed(chunk)

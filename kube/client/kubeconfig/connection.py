@@ -35,7 +35,7 @@ class ExecConfig(Struct, frozen=True, rename="camel"):
     interactive_mode: str = "IfAvailable"
 
 
-class Extension(Struct, frozen=True):
+class NamedExtension(Struct, frozen=True):
     name: str = ""
     extension: Any = None
 
@@ -48,7 +48,7 @@ class Cluster(Struct, frozen=True, rename="kebab"):
     tls_server_name: str = ""
     proxy_url: str = ""
     disable_compression: bool = False
-    extensions: tuple[Extension, ...] | None = ()
+    extensions: tuple[NamedExtension, ...] | None = ()
 
 
 class User(Struct, frozen=True, rename="kebab"):
@@ -120,7 +120,7 @@ class Connection(Struct, frozen=True):
         return f"Connection(server={self.server!r}, namespace={self.namespace!r})"
 
 
-def decode_entry(kind: type[S], entry: Mapping[str, Any], what: str) -> S:
+def decode_kubeconfig_entry(kind: type[S], entry: Mapping[str, Any], what: str) -> S:
     """Converts a kubeconfig entry to the given type. Raises KubeconfigError."""
     present = {
         name: "".join(value.split()) if name.endswith("-data") and isinstance(value, str) else value

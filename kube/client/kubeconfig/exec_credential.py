@@ -54,12 +54,12 @@ class ExecPlugin:
         self._credential: Credential | None = None
         self._lock = asyncio.Lock()
 
-    async def credential(self) -> Credential:
+    async def get_credential(self) -> Credential:
         """Returns the cached credential, running the plugin if it is missing or expired. Raises ExecError."""
         async with self._lock:
             current = self._credential
             if current is None or self._is_expired(current):
-                current = self._credential = await self._run()
+                current = self._credential = await self._run_credential_command()
             return current
 
     def invalidate(self, refused: Credential) -> None:
@@ -71,7 +71,7 @@ class ExecPlugin:
         expires = credential.expiration_timestamp
         return expires is not None and expires.timestamp() <= self._clock.now()
 
-    async def _run(self) -> Credential:
+    async def _run_credential_command(self) -> Credential:
         config = self._config
         environment = dict(os.environ)
         environment.update((variable.name, variable.value) for variable in config.env or ())

@@ -29,7 +29,7 @@ from kube.client.kubeconfig.connection import (
     Context,
     User,
     build_connection,
-    decode_entry,
+    decode_kubeconfig_entry,
 )
 from kube.client.kubeconfig.writer import lock_kubeconfig, write_yaml
 
@@ -115,7 +115,9 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         """Like ``connection``, but also rejects unusable certificates and keys, reporting their line in the file."""
         made = self.connection(context)
         entry = self.contexts[context or self.current_context]
-        load_key = partial(pem.load_chain, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), made.client_certificate)
+        load_key = partial(
+            pem.load_cert_chain_from_pem, ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), made.client_certificate
+        )
         for convert, data, kind, key in (
             (pem.normalize_certificates, made.ca, "cluster", "certificate-authority"),
             (pem.normalize_certificates, made.client_certificate, "user", "client-certificate"),
@@ -137,7 +139,7 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
         return not (self.clusters or self.users or self.contexts or self.current_context)
 
     def _build_connection(self, name: str) -> Connection:
-        chosen = decode_entry(Context, self.contexts[name], f"context {name!r}")
+        chosen = decode_kubeconfig_entry(Context, self.contexts[name], f"context {name!r}")
         missing = {
             kind: f'{kind} "{wanted}" was not found for context "{name}"'
             for kind, wanted, there in (
@@ -150,9 +152,13 @@ class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts c
             missing["cluster"] = f'cluster was not specified for context "{name}"'
         if missing:
             raise EntryError("; ".join(missing.values()), at=("contexts", name, next(iter(missing))))
-        cluster = decode_entry(Cluster, self.clusters[chosen.cluster], f"cluster {chosen.cluster!r}")
+        cluster = decode_kubeconfig_entry(
+            Cluster, self.clusters[chosen.cluster], f"cluster {chosen.cluster!r}"
+        )
         return build_connection(
-            chosen, cluster, decode_entry(User, self.users.get(chosen.user, {}), f"user {chosen.user!r}")
+            chosen,
+            cluster,
+            decode_kubeconfig_entry(User, self.users.get(chosen.user, {}), f"user {chosen.user!r}"),
         )
 
     def to_tree(self) -> Tree:
@@ -234,7 +240,9 @@ def write(path: str | os.PathLike[str], config: Kubeconfig) -> None:
     write_yaml(Path(path), config.to_tree())
 
 
-def merge_into(path: str | os.PathLike[str], config: Kubeconfig, *, make_current: bool = True) -> None:
+def merge_into_kubeconfig_file(
+    path: str | os.PathLike[str], config: Kubeconfig, *, make_current: bool = True
+) -> None:
     """Adds the entries to a file, replacing entries with the same names. The file is created if necessary.
 
     Raises KubeconfigError.
@@ -311,7 +319,7 @@ def _add_error_location(files: tuple[Path, ...], at: tuple[str, ...], why: str) 
                 indexes = [index for index, entry in enumerate(section or ()) if entry["name"] == at[1]]
                 section, steps = indexes, (at[0], *indexes, at[0].removesuffix("s"), at[2])
             if section:
-                return str(config_files.error_at(path.read_bytes(), str(path), steps, why))
+                return str(config_files.build_error_at_field_path(path.read_bytes(), str(path), steps, why))
     return config_files.format_with_location(", ".join(map(str, files)), 0, "", why)
 
 
@@ -325,7 +333,7 @@ def _read_kubeconfig_file(path: Path, *, alone: bool = False) -> tuple[Tree, Kub
         raise KubeconfigError(f"error loading config file {path}: {error.strerror}", path) from error
     repeated: list[str] = []
     try:
-        found = list(documents.parse_documents(data, repeated))
+        found = list(documents.parse_manifest_documents(data, repeated))
     except documents.DocumentError as error:
         raise _malformed_file_error(path, " ".join(str(error).split())) from None
     if len(found) > 1:
@@ -366,7 +374,7 @@ def _parse_section(tree: Tree, section: str, kind: str, path: Path) -> dict[str,
         if name in found:
             raise _InvalidValueError(f"{section} has {name!r} twice: remove or rename one", section, index)
         try:
-            decode_entry(_TYPES[kind], content, f"{kind} {name!r}")
+            decode_kubeconfig_entry(_TYPES[kind], content, f"{kind} {name!r}")
         except KubeconfigError as error:
             steps = config_files.parse_path(str(error).partition("`$")[2].partition("`")[0])
             raise _InvalidValueError(str(error), section, index, kind, *steps) from None

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from kube.base.private_files import write_private
+from kube.base.private_files import write_owner_only_file
 from kube.client.errors import KubeconfigError
 
 _AMBIGUOUS: Final = re.compile(r"[-+.0-9].*|[yYnN=]")
@@ -37,7 +37,7 @@ def write_text(path: Path, text: str) -> None:
     """Writes the file atomically, readable only by its owner. Raises KubeconfigError."""
     try:
         path.resolve().parent.mkdir(parents=True, exist_ok=True)
-        write_private(path, text.encode())
+        write_owner_only_file(path, text.encode())
     except OSError as error:
         raise KubeconfigError(f"cannot write {path}: {error.strerror}", path) from error
 

@@ -40,7 +40,7 @@ class ElectionConfig(Struct, frozen=True):
             raise ValueError("leaseDuration, renewDeadline and retryPeriod must be greater than zero")
 
 
-class Candidate:
+class LeaseCandidateState:
     """One candidate's view of the Lease. ``now`` arguments are wall-clock times that are written to the
     Lease. ``elapsed`` arguments are monotonic times that drive decisions.
     """
@@ -76,7 +76,7 @@ class Candidate:
         """Returns whether the Lease is still valid, as far as this candidate knows."""
         return self.expires_at > elapsed
 
-    def record_read(self, lease: Lease, elapsed: float) -> None:
+    def record_lease_read(self, lease: Lease, elapsed: float) -> None:
         """Records a Lease that was read from the server. If it has changed, its duration restarts now."""
         if self.lease is None or self.lease.spec != lease.spec:
             self._seen_at = elapsed
@@ -84,7 +84,7 @@ class Candidate:
         if not self.is_leader:
             self.leads_until = 0.0
 
-    def record_write(self, lease: Lease, began: float) -> None:
+    def record_lease_write(self, lease: Lease, began: float) -> None:
         """Records a successful write of the Lease. The lease duration counts from ``began``, the start of the
         request, because no other candidate can have seen the write earlier.
         """
@@ -120,7 +120,7 @@ class Candidate:
             lease_transitions=transitions,
         )
 
-    def build_release_spec(self, now: float) -> LeaseSpec:
+    def build_released_lease_spec(self, now: float) -> LeaseSpec:
         """Returns the spec that releases the Lease, so that another candidate can acquire it immediately."""
         moment = micro_from_seconds(now)
         seen = self.lease.spec if self.lease is not None else LeaseSpec()

@@ -1,7 +1,7 @@
 """Leader election: at most one of the candidates for a Lease holds it.
 
 Modelled on client-go's ``tools/leaderelection``, with two differences. Candidates watch the Lease instead of
-polling it, and a leader that has lost the Lease can be elected again. ``LeaderTransport`` blocks a
+polling it, and a leader that has lost the Lease can be elected again. ``LeaderGatedTransport`` blocks a
 component's writes as soon as another candidate could be the leader, even if the process was suspended.
 """
 
@@ -20,10 +20,10 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner, wait_for_task
-from kube.base.timers import Timers
+from kube.base.timers import TimerScheduler
 from kube.client.events import NORMAL, EventRecorder
-from kube.client.interface import Options, Request, Transport, WatchHandle, WatchSink
-from kube.client.leaderelection.candidate import JITTER, Candidate, ElectionConfig
+from kube.client.interface import Request, RequestOptions, Transport, WatchHandle, WatchSink
+from kube.client.leaderelection.candidate import JITTER, ElectionConfig, LeaseCandidateState
 from kube.client.typed import TypedClient
 
 RELEASE_SECONDS: Final = 1.0
@@ -55,7 +55,7 @@ class LeaderElector:
         defaults to ``clock.monotonic``.
         """
         self._config = config if config is not None else ElectionConfig()
-        self._candidate = Candidate(identity, self._config, predecessors)
+        self._candidate = LeaseCandidateState(identity, self._config, predecessors)
         self._client = client
         self._clock = clock
         self._elapsed = elapsed if elapsed is not None else clock.monotonic
@@ -112,7 +112,7 @@ class LeaderElector:
         are propagated.
         """
         async with TaskOwner(f"election {self._name}", on_error=lambda *_: None) as tasks:
-            timers = Timers(self._clock, tasks)
+            timers = TimerScheduler(self._clock, tasks)
             await self._acquire(timers, tasks)
             self._log_and_record_event("became leader")
             leading = tasks.start(lead(), name="lead")
@@ -130,12 +130,12 @@ class LeaderElector:
                 if not task.cancelled():
                     task.result()
 
-    async def _acquire(self, timers: Timers, tasks: TaskOwner) -> None:
+    async def _acquire(self, timers: TimerScheduler, tasks: TaskOwner) -> None:
         while not await self._try_acquire_or_renew(timers, tasks, self._config.renew_deadline):
             if not await self._wait_until_lease_available(timers, tasks):
                 await self._clock.sleep(self._config.retry_period * (1 + self._rng.random() * JITTER))
 
-    async def _wait_until_lease_available(self, timers: Timers, tasks: TaskOwner) -> bool:
+    async def _wait_until_lease_available(self, timers: TimerScheduler, tasks: TaskOwner) -> bool:
         """Waits until another candidate's Lease can be taken over. Returns False if the watch broke first."""
         if self._candidate.can_acquire(self._elapsed()):
             return False  # the attempt failed for another reason
@@ -150,7 +150,7 @@ class LeaderElector:
     async def _watch_lease(self, follower: "_LeaseWatcher") -> None:
         lease = self._candidate.lease
         assert lease is not None
-        options = Options(
+        options = RequestOptions(
             resource_version=lease.metadata.resource_version, field_selector=f"metadata.name={self._name}"
         )
         request = Request(
@@ -161,7 +161,7 @@ class LeaderElector:
         except ApiError as error:
             follower.closed(error)
 
-    async def _renew_until_lost(self, timers: Timers, tasks: TaskOwner) -> None:
+    async def _renew_until_lost(self, timers: TimerScheduler, tasks: TaskOwner) -> None:
         """Keeps renewing the Lease. Returns when another candidate holds it or a renewal misses the deadline."""
         candidate, retry = self._candidate, self._config.retry_period
         pause = retry
@@ -177,7 +177,7 @@ class LeaderElector:
                 return
             pause = min(retry, left)
 
-    async def _try_acquire_or_renew(self, timers: Timers, tasks: TaskOwner, seconds: float) -> bool:
+    async def _try_acquire_or_renew(self, timers: TimerScheduler, tasks: TaskOwner, seconds: float) -> bool:
         """Makes one attempt to acquire or renew the Lease, with a timeout of ``seconds``."""
         attempt = tasks.start(self._acquire_or_renew(), name="try")
         timer = timers.call_later(seconds, attempt.cancel)
@@ -194,7 +194,7 @@ class LeaderElector:
             if (
                 candidate.lease is not None
                 and candidate.can_acquire(self._elapsed())
-                and await self._claim_lease()
+                and await self._try_write_lease_as_holder()
             ):
                 return True
             try:
@@ -205,8 +205,8 @@ class LeaderElector:
                 # The Lease does not exist. If it was deleted, wait for it to expire, because its last holder
                 # may still be leading.
                 return candidate.can_acquire(self._elapsed()) and await self._create_lease()
-            candidate.record_read(lease, self._elapsed())
-            return candidate.can_acquire(self._elapsed()) and await self._claim_lease()
+            candidate.record_lease_read(lease, self._elapsed())
+            return candidate.can_acquire(self._elapsed()) and await self._try_write_lease_as_holder()
         except ApiError as error:
             self._log.info("lease could not be acquired or renewed", error=str(error))
             return False
@@ -218,10 +218,10 @@ class LeaderElector:
             metadata=ObjectMeta(name=self._name, namespace=self._namespace),
             spec=self._candidate.build_acquire_spec(self._clock.now()),
         )
-        self._candidate.record_write(await self._client.create(lease), began)
+        self._candidate.record_lease_write(await self._client.create(lease), began)
         return True
 
-    async def _claim_lease(self) -> bool:
+    async def _try_write_lease_as_holder(self) -> bool:
         """Updates the Lease with this candidate as its holder. Returns False on failure, such as a conflict."""
         try:
             await self._update_lease(self._candidate.build_acquire_spec(self._clock.now()))
@@ -234,10 +234,14 @@ class LeaderElector:
         """Updates the Lease. Raises ApiError (Conflict) if it has changed since it was last seen."""
         seen, began = self._candidate.lease, self._elapsed()
         assert seen is not None
-        self._candidate.record_write(await self._client.update(replace(seen, spec=spec)), began)
+        self._candidate.record_lease_write(await self._client.update(replace(seen, spec=spec)), began)
 
     async def _step_down(
-        self, leading: "asyncio.Task[None]", renewing: "asyncio.Task[None]", timers: Timers, tasks: TaskOwner
+        self,
+        leading: "asyncio.Task[None]",
+        renewing: "asyncio.Task[None]",
+        timers: TimerScheduler,
+        tasks: TaskOwner,
     ) -> None:
         await _cancel_and_wait(leading)
         await _cancel_and_wait(renewing)
@@ -253,11 +257,11 @@ class LeaderElector:
         candidate = self._candidate
         try:
             # A cancelled renewal may still have been stored, so the last seen version may be stale.
-            candidate.record_read(
+            candidate.record_lease_read(
                 await self._client.get(Lease, self._name, namespace=self._namespace), self._elapsed()
             )
             if candidate.is_leader:
-                await self._update_lease(candidate.build_release_spec(self._clock.now()))
+                await self._update_lease(candidate.build_released_lease_spec(self._clock.now()))
         except ApiError as error:
             self._log.warning("lease could not be released", error=str(error))
 
@@ -281,7 +285,9 @@ class _LeaseWatcher:
     or False if the watch breaks.
     """
 
-    def __init__(self, candidate: Candidate, elapsed: Callable[[], float], timers: Timers) -> None:
+    def __init__(
+        self, candidate: LeaseCandidateState, elapsed: Callable[[], float], timers: TimerScheduler
+    ) -> None:
         self.vacant: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
         self._candidate = candidate
         self._elapsed = elapsed
@@ -296,7 +302,7 @@ class _LeaseWatcher:
 
     def _check_expiry(self) -> None:
         if self._candidate.can_acquire(self._elapsed()):
-            self._set_result(vacant=True)
+            self._resolve_vacancy_future(vacant=True)
         else:
             self._arm_expiry_timer()
 
@@ -310,16 +316,16 @@ class _LeaseWatcher:
             # A deleted Lease is still honoured, because its holder only notices the deletion at the next
             # renewal.
             if event.type not in (BOOKMARK, DELETED):
-                self._candidate.record_read(event.object, self._elapsed())
+                self._candidate.record_lease_read(event.object, self._elapsed())
         if self._candidate.can_acquire(self._elapsed()):
-            self._set_result(vacant=True)
+            self._resolve_vacancy_future(vacant=True)
         return not self.vacant.done()
 
     def closed(self, error: ApiError | None) -> None:
         """Ends the wait. After a watch timeout, the Lease is read again immediately."""
-        self._set_result(vacant=error is None)
+        self._resolve_vacancy_future(vacant=error is None)
 
-    def _set_result(self, *, vacant: bool) -> None:
+    def _resolve_vacancy_future(self, *, vacant: bool) -> None:
         if not self.vacant.done():
             self.vacant.set_result(vacant)
 
@@ -329,7 +335,7 @@ class _LeaseWatcher:
             self._handle.cancel()
 
 
-class LeaderTransport:
+class LeaderGatedTransport:
     """A transport for a component that may write only while it is the leader.
 
     Writes block while another candidate could be the leader, which can happen after this process was
@@ -341,9 +347,9 @@ class LeaderTransport:
         self._transport = transport
         self._elector = elector
 
-    def wrap_transport(self, transport: Transport) -> "LeaderTransport":
+    def wrap_transport(self, transport: Transport) -> "LeaderGatedTransport":
         """Wraps another transport so that it is fenced by the same elector."""
-        return LeaderTransport(transport, self._elector)
+        return LeaderGatedTransport(transport, self._elector)
 
     async def call(self, request: Request) -> Any:
         if request.verb in _READS:

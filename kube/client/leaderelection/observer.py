@@ -5,7 +5,7 @@ from collections.abc import Callable
 from kube.api.types.coordination_v1 import Lease
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.base.clock import Clock
-from kube.client.leaderelection.candidate import Candidate, ElectionConfig
+from kube.client.leaderelection.candidate import ElectionConfig, LeaseCandidateState
 from kube.client.typed import TypedClient
 
 
@@ -29,7 +29,7 @@ class LeaseObserver:
         self._namespace = namespace
         self._config = config
 
-    async def wait_until_held_or_free(
+    async def wait_for_lease_state(
         self, name: str, *, held: bool, meanwhile: Callable[[], None] = lambda: None
     ) -> None:
         """Waits until a Lease is held or free, depending on ``held``. Calls ``meanwhile`` after each
@@ -37,14 +37,16 @@ class LeaseObserver:
 
         While the API server is unreachable, the last observed Lease is used.
         """
-        seen = Candidate("observer", self._config)
-        while await self._is_held(name, seen) != held:
+        seen = LeaseCandidateState("observer", self._config)
+        while await self._is_lease_held(name, seen) != held:
             meanwhile()
             await self._clock.sleep(self._config.retry_period)
 
-    async def _is_held(self, name: str, seen: Candidate) -> bool:
+    async def _is_lease_held(self, name: str, seen: LeaseCandidateState) -> bool:
         try:
-            seen.record_read(await self._client.get(Lease, name, namespace=self._namespace), self._elapsed())
+            seen.record_lease_read(
+                await self._client.get(Lease, name, namespace=self._namespace), self._elapsed()
+            )
         except ApiError as error:
             if is_not_found(error):
                 return False

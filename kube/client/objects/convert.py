@@ -6,12 +6,12 @@ from typing import Any, Final, cast
 from msgspec import Struct
 
 from kube.api.apiextensions.objects import CustomObjectHandler
-from kube.api.resources import ObjectHandler, builtin_table
+from kube.api.resources import ObjectHandler, build_builtin_resource_table
 from kube.api.resources.objects import StructType
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import bad_request
-from kube.apimachinery.json.text import parse
+from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.struct import non_default_fields
 from kube.client.interface import ObjectList
 from kube.client.kinds import T, resource_for_kind
@@ -29,7 +29,7 @@ def to_dict(obj: Struct) -> dict[str, Any]:
     if isinstance(obj, ObjectList):
         return {"apiVersion": "v1", "kind": "List", "items": [to_dict(item) for item in obj]}
     try:
-        return cast("dict[str, Any]", parse(serializer.encode(obj)))
+        return cast("dict[str, Any]", parse_json(serializer.encode(obj)))
     except TypeError as error:
         raise explain_invalid_object(obj, type(obj)) or error from None
 
@@ -62,7 +62,7 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
     if kind is not None:
         objects = ObjectHandler(cast("StructType", kind))
     else:
-        table, (api_version, name) = builtin_table(), get_type_meta(data)
+        table, (api_version, name) = build_builtin_resource_table(), get_type_meta(data)
         if table.has_builtin_group(api_version.rpartition("/")[0]):
             objects = resource_for_kind(table, api_version, name).objects
         else:
@@ -97,11 +97,13 @@ def to_apply_configuration(obj: Any) -> dict[str, Any]:
     normal encoder also writes unset fields such as ``selector: null``, and applying those would take
     ownership of them from other field managers.
     """
-    return {"apiVersion": obj.api_version, "kind": obj.kind, **_keep_set_fields(obj)}
+    return {"apiVersion": obj.api_version, "kind": obj.kind, **_to_dict_of_non_default_fields(obj)}
 
 
-def _keep_set_fields(value: Any) -> Any:
+def _to_dict_of_non_default_fields(value: Any) -> Any:
     if isinstance(value, Struct):
         names = dict(zip(value.__struct_fields__, value.__struct_encode_fields__, strict=True))
-        return {names[name]: _keep_set_fields(item) for name, item in non_default_fields(value)}
-    return [_keep_set_fields(item) for item in value] if isinstance(value, list | tuple) else value
+        return {names[name]: _to_dict_of_non_default_fields(item) for name, item in non_default_fields(value)}
+    return (
+        [_to_dict_of_non_default_fields(item) for item in value] if isinstance(value, list | tuple) else value
+    )

@@ -17,7 +17,7 @@ from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.meta.struct import ApiStruct
 from kube.client import manifest, models
-from kube.client.documents import Document, DocumentError, parse_documents
+from kube.client.documents import DocumentError, ManifestDocument, parse_manifest_documents
 from kube.client.kinds import resource_for_kind
 from kube.client.mistakes import explain_invalid_object, warn_of_str_in_secret_data
 from kube.client.objects import convert
@@ -33,7 +33,7 @@ class SourceLocation(NamedTuple):
     """The location of an object in the manifest called ``name``. ``steps`` is the path to an item within a list."""
 
     name: str
-    document: Document
+    document: ManifestDocument
     steps: tuple[str | int, ...] = ()
 
 
@@ -53,7 +53,7 @@ class ManifestItem(NamedTuple):
         """Returns the typed object. Raises ApiError (400)."""
         with _add_location_to_errors(self.place):
             if self.place:  # manifests get different error hints than Python values
-                return manifest.decode(serializer.encode(self.tree), resources)[0]
+                return manifest.decode_json_manifest(serializer.encode(self.tree), resources)[0]
             return convert.decode_dict(self.tree, resource_for_kind(resources, *self.type).objects)
 
     def decode_leniently(self, resources: ResourceTable) -> tuple[Any, ApiError | None]:
@@ -88,7 +88,7 @@ def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestIt
         yield source
     elif isinstance(source, Mapping):
         yield from _flatten_lists(source, None)
-    elif models.is_model(source):
+    elif models.is_client_model(source):
         yield from _flatten_lists(models.to_manifest(source), None)
     elif isinstance(source, ApiStruct) and hasattr(source, "kind"):
         try:
@@ -127,10 +127,10 @@ def _list_manifest_files(path: Path) -> list[Path]:
 
 def _parse_manifest(text: str | bytes, name: str) -> Iterator[ManifestItem]:
     try:
-        for document in parse_documents(text):
+        for document in parse_manifest_documents(text):
             place = SourceLocation(name, document)
             with _add_location_to_errors(place):
-                decoded = serializer.decode_tree(document.json, serializer.STRICT)
+                decoded = serializer.decode_json_tree(document.json, serializer.STRICT)
                 if decoded.problems:
                     raise bad_request(serializer.strict_decoding_message(decoded.problems))
             yield from _flatten_lists(decoded.object, place)

@@ -10,7 +10,7 @@ from subprocess import CalledProcessError, CompletedProcess
 from typing import Protocol
 
 from kube.apimachinery.errors import ApiError
-from kube.base.acceptor import Acceptor
+from kube.base.acceptor import ConnectionAcceptor
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.client.interface import Request
@@ -27,7 +27,7 @@ class PodStreams(Protocol):
     async def exec(self, request: Request, stdin: bytes) -> tuple[int, bytes, bytes]:
         """Runs a command, and returns its exit code, stdout and stderr."""
 
-    async def forward(
+    async def forward_port(
         self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         """Forwards one connection to a pod's port until it closes. May also raise OSError."""
@@ -71,7 +71,7 @@ async def forward_local_port(streams: PodStreams, request: Request, port: int) -
         nonlocal failure
         try:
             with suppress(OSError):  # one side has disconnected
-                await streams.forward(request, reader, writer)
+                await streams.forward_port(request, reader, writer)
         except ApiError as error:
             failure = f"a connection could not be forwarded: {error}"
             get_logger(__name__).warning("port-forward failed", pod=request.name, error=str(error))
@@ -82,7 +82,7 @@ async def forward_local_port(streams: PodStreams, request: Request, port: int) -
         )
 
     async with TaskOwner("port-forward") as tasks:
-        acceptor = Acceptor(lambda: asyncio.StreamReaderProtocol(asyncio.StreamReader(), accept))
+        acceptor = ConnectionAcceptor(lambda: asyncio.StreamReaderProtocol(asyncio.StreamReader(), accept))
         acceptor.serve(socket.create_server(("127.0.0.1", port)))
         try:
             yield acceptor.address[1]

@@ -51,7 +51,9 @@ async def _select_pod(client: TypedClient, obj: Any) -> Pod:
     given = getattr(getattr(obj, "spec", None), "selector", None)
     if not given:
         raise bad_request(f"{what} has no pod selector: name one of its pods")
-    selector = labels.from_set(given) if isinstance(given, Mapping) else labels.from_label_selector(given)
+    selector = (
+        labels.selector_from_set(given) if isinstance(given, Mapping) else labels.from_label_selector(given)
+    )
     pods = await client.list(Pod, namespace=obj.metadata.namespace, label_selector=str(selector))
     if not pods:
         raise ApiError(404, NOT_FOUND, f"{what} has no pods yet")

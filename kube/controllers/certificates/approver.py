@@ -18,7 +18,7 @@ _SELF_NODE_CLIENT_MESSAGE: Final = "Auto approving self kubelet client certifica
 _NODE_CLIENT_MESSAGE: Final = "Auto approving kubelet client certificate after SubjectAccessReview."
 
 
-class Approver(ABC):
+class CSRApproverBase(ABC):
     """The base class of controllers that approve the CSRs for one signer. Work queue keys are CSR names."""
 
     name: ClassVar[str]
@@ -41,7 +41,9 @@ class Approver(ABC):
             return Result()
         if any(condition.type in (APPROVED, DENIED) for condition in found.status.conditions):
             return Result()
-        message = await self._get_approval_message(found, certificate_request.parse(found.spec.request))
+        message = await self._get_approval_message(
+            found, certificate_request.parse_certificate_request(found.spec.request)
+        )
         if message:
             approved = CertificateSigningRequestCondition(
                 type=APPROVED, status="True", reason="AutoApproved", message=message
@@ -71,7 +73,7 @@ class Approver(ABC):
         return (await self._client.create(review)).status.allowed
 
 
-class CSRApprovingController(Approver):
+class CSRApprovingController(CSRApproverBase):
     name = "csrapproving"
     signer = KUBELET_CLIENT
 

@@ -14,7 +14,7 @@ HOUR: Final = 3600.0
 DAY: Final = 24 * HOUR
 
 
-def deletion_time(request: CertificateSigningRequest) -> float:
+def compute_csr_deletion_time(request: CertificateSigningRequest) -> float:
     """Returns when to delete a CSR. A pending or unsigned CSR is deleted a day after its last change, and any
     other CSR after an hour. A CSR is never kept after its certificate expires.
     """
@@ -55,7 +55,7 @@ class CSRCleanerController:
         found = self._requests.get("", key)
         if found is None:
             return Result()
-        left = deletion_time(found) - self._now()
+        left = compute_csr_deletion_time(found) - self._now()
         if left > 0:
             return Result(requeue_after=left) if left < float("inf") else Result()
         await delete(self._client, found)

@@ -7,9 +7,9 @@ from typing import Final
 from kube.api.types.authorization_v1 import ResourceAttributes
 from kube.api.types.certificates_v1 import CertificateSigningRequest
 from kube.api.types.core_v1 import Node
-from kube.apimachinery.errors import ignoring, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_not_found
 from kube.base.wire.certificate_request import CertificateRequest
-from kube.controllers.certificates.approver import Approver
+from kube.controllers.certificates.approver import CSRApproverBase
 from kube.controllers.certificates.rules import KUBELET_SERVING, validate_kubelet_serving_csr
 
 _NODE: Final = "system:node:"
@@ -19,7 +19,7 @@ _APPROVE: Final = ResourceAttributes(
 _MESSAGE: Final = "Auto approving kubelet serving certificate for the addresses of its Node."
 
 
-class KubeletServingApprover(Approver):
+class KubeletServingApprover(CSRApproverBase):
     """Approves a CSR if it comes from the node itself or from an authorized approver, and all its SANs are
     addresses in the Node's status.
     """
@@ -41,7 +41,7 @@ class KubeletServingApprover(Approver):
         """Returns whether the Node has all requested addresses. The Node is read from the server, because a
         newly registered Node may not be in the cache yet.
         """
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             node = await self._client.get(Node, asked.common_name.removeprefix(_NODE))
             return {*asked.dns_names, *asked.addresses} <= {each.address for each in node.status.addresses}
         return False

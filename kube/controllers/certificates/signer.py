@@ -44,7 +44,7 @@ class CSRSigningController:
         find_fault = SIGNERS.get(found.spec.signer_name)
         if find_fault is None or any(condition.type == FAILED for condition in found.status.conditions):
             return Result()
-        asked = certificate_request.parse(found.spec.request)
+        asked = certificate_request.parse_certificate_request(found.spec.request)
         fault = find_fault(asked, found.spec.usages)
         if fault:
             failed = CertificateSigningRequestCondition(

@@ -10,11 +10,11 @@ from msgspec.structs import replace
 from kube.api.helpers.cron import CronError, Schedule, load_time_zone
 from kube.api.types.batch_v1 import CronJob, Job
 from kube.api.types.core_v1 import ObjectReference
-from kube.apimachinery.errors import ApiError, ignoring, is_already_exists, is_not_found
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_already_exists, is_not_found
 from kube.apimachinery.meta.accessor import is_controlled_by, owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import elapsed, from_seconds, to_seconds
-from kube.client.events import NORMAL, WARNING, reference_to
+from kube.apimachinery.time import elapsed_seconds, time_from_unix_seconds, to_seconds
+from kube.client.events import NORMAL, WARNING, build_object_reference
 from kube.controllers.cronjob.progress import SCHEDULED_AT, MutableCronJobStatus
 from kube.controllers.cronjob.schedule import (
     MAX_MISSED_STARTS,
@@ -155,7 +155,7 @@ class CronJobController:
     async def _get_job(self, reference: ObjectReference) -> Job | None:
         if not reference.name:  # the name can be empty if a user edited the status
             return None
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             return await self._client.get(Job, reference.name, namespace=reference.namespace)
         return None
 
@@ -171,10 +171,10 @@ class CronJobController:
             return None
         now = self._current_datetime()
         last = progress.last_schedule
-        if last is not None and elapsed(to_seconds(last), now.timestamp()) == inf:
+        if last is not None and elapsed_seconds(to_seconds(last), now.timestamp()) == inf:
             text = f"The clock was set back: the last job was scheduled for {last}. Start times count from now on."
             self._record_event(cron_job, WARNING, "ClockSetBack", text)
-            progress.last_schedule = from_seconds(now.timestamp())
+            progress.last_schedule = time_from_unix_seconds(now.timestamp())
         cron_job = replace(cron_job, status=progress.to_status())
         try:
             recent = most_recent_schedule_time(cron_job, schedule, now, with_deadline=True)
@@ -186,7 +186,7 @@ class CronJobController:
         if recent.time is not None and await self._try_start_job(
             cron_job, recent.time, recent.missed, progress
         ):
-            progress.last_schedule = from_seconds(recent.time.timestamp())
+            progress.last_schedule = time_from_unix_seconds(recent.time.timestamp())
             cron_job = replace(cron_job, status=progress.to_status())
         return seconds_until_next_run(cron_job, schedule, now)
 
@@ -233,7 +233,7 @@ class CronJobController:
         name = f"{cron_job.metadata.name}-{int(due.timestamp()) // 60}"
         if any(reference.name == name for reference in progress.active.values()):
             return False
-        if progress.last_schedule == from_seconds(due.timestamp()):
+        if progress.last_schedule == time_from_unix_seconds(due.timestamp()):
             return False
         if spec.concurrency_policy == "Forbid" and progress.active:
             text = "Not starting job because prior execution is running and concurrency policy is Forbid"
@@ -266,7 +266,7 @@ class CronJobController:
             self._meter.observe(
                 "job_creation_skew_duration_seconds", (self._current_datetime() - due).total_seconds()
             )
-        progress.active[job.metadata.uid] = reference_to(job)
+        progress.active[job.metadata.uid] = build_object_reference(job)
         return True
 
 

@@ -8,8 +8,8 @@ from msgspec import Struct
 
 from kube.api.types.batch_v1 import CronJobStatus, Job
 from kube.api.types.core_v1 import ObjectReference
-from kube.apimachinery.time import Time, from_seconds
-from kube.client.events import reference_to
+from kube.apimachinery.time import Time, time_from_unix_seconds
+from kube.client.events import build_object_reference
 from kube.controllers.job.conditions import is_finished
 
 SCHEDULED_AT: Final = "batch.kubernetes.io/cronjob-scheduled-timestamp"
@@ -46,7 +46,7 @@ class MutableCronJobStatus(Struct):
             if started is not None and started > known:
                 self.last_schedule = max(self.last_schedule or started, started)
                 if not is_finished(job):
-                    self.active.setdefault(job.metadata.uid, reference_to(job))
+                    self.active.setdefault(job.metadata.uid, build_object_reference(job))
 
 
 def _get_scheduled_time(job: Job, now: datetime) -> Time | None:
@@ -55,4 +55,4 @@ def _get_scheduled_time(job: Job, now: datetime) -> Time | None:
         due = datetime.fromisoformat(job.metadata.annotations.get(SCHEDULED_AT, ""))
     except ValueError:
         return None
-    return from_seconds(due.timestamp()) if due.tzinfo is not None and due <= now else None
+    return time_from_unix_seconds(due.timestamp()) if due.tzinfo is not None and due <= now else None

@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.api.helpers.cron import CronError, Schedule, load_time_zone, parse
+from kube.api.helpers.cron import CronError, Schedule, load_time_zone, parse_cron_schedule
 from kube.api.types.batch_v1 import CronJob
 from kube.apimachinery.time import Time, to_seconds
 
@@ -45,7 +45,7 @@ def parse_schedule(cron_job: CronJob) -> Schedule:
     """Parses the CronJob's schedule in its time zone. Raises CronError."""
     spec = cron_job.spec
     zone = UTC if spec.time_zone is None or has_inline_time_zone(cron_job) else load_time_zone(spec.time_zone)
-    return parse(spec.schedule, zone)
+    return parse_cron_schedule(spec.schedule, zone)
 
 
 def most_recent_schedule_time(

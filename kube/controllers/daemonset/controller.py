@@ -25,7 +25,7 @@ from kube.controllers.daemonset.plan import (
     plan_one_pod_per_node,
     plan_rolling_update,
 )
-from kube.controllers.daemonset.status import calculate_status
+from kube.controllers.daemonset.status import calculate_daemon_set_status
 from kube.controllers.framework import history
 from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
 from kube.controllers.framework.interface import (
@@ -33,7 +33,7 @@ from kube.controllers.framework.interface import (
     Result,
     Watch,
     delete,
-    describe_stale_keys,
+    describe_keys_missing_from_cache,
     own_key,
 )
 from kube.controllers.framework.ownership import (
@@ -77,10 +77,10 @@ class DaemonSetController:
             Watch(DaemonSet, own_key, OWNER_INDEXES),
             Watch(Pod, pods, INDEXES),
             Watch(ControllerRevision, history.make_revision_key_func(revisions), INDEXES),
-            Watch(Node, self._keys_for_node),
+            Watch(Node, self._queue_keys_for_node_change),
         )
 
-    def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
+    def _queue_keys_for_node_change(self, old: Node | None, new: Node | None) -> Iterable[str]:
         """Returns the DaemonSets for which the node's eligibility has changed. Heartbeats are ignored."""
         if old is not None and new is not None and _has_same_labels_and_taints(old, new):
             return ()
@@ -93,7 +93,7 @@ class DaemonSetController:
         ]
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys((*self._pacing, *self._replacements), self._sets)
+        return describe_keys_missing_from_cache((*self._pacing, *self._replacements), self._sets)
 
     async def reconcile(self, key: str) -> Result:
         daemon_set = self._sets.get_by_key(key)
@@ -132,8 +132,10 @@ class DaemonSetController:
             error = await self._apply_plan(view, plan_rolling_update(view))
         live = {pod.metadata.labels.get(history.HASH_LABEL, "") for pod in pods}
         await self._delete_revisions(history.find_revisions_to_delete(daemon_set, old, live))
-        self._pacing.record_scan(key, daemon_set.metadata.generation, max(len(pods), len(nodes)), more=more)
-        status = calculate_status(view)
+        self._pacing.delay_by_scanned_pod_count(
+            key, daemon_set.metadata.generation, max(len(pods), len(nodes)), more=more
+        )
+        status = calculate_daemon_set_status(view)
         if status != daemon_set.status:
             await self._environment.client.update_status(replace(daemon_set, status=status))
         if error is not None:

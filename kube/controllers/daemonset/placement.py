@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.helpers import taints as taint_helpers
-from kube.api.helpers.node_affinity import NAME_FIELD, matches_node
+from kube.api.helpers.node_affinity import NAME_FIELD, matches_node_selector_and_affinity
 from kube.api.helpers.taints import NO_EXECUTE, NO_SCHEDULE, add_toleration, find_untolerated_taint
 from kube.api.types.apps_v1 import DaemonSet
 from kube.api.types.core_v1 import (
@@ -53,7 +53,7 @@ def daemon_pod_tolerations(spec: PodSpec) -> tuple[Toleration, ...]:
 def node_should_run_daemon_pod(daemon_set: DaemonSet, node: Node) -> tuple[bool, bool]:
     """Returns whether the node should get a daemon pod, and whether an existing pod may keep running there."""
     spec = daemon_set.spec.template.spec
-    if spec.node_name not in ("", node.metadata.name) or not matches_node(spec, node):
+    if spec.node_name not in ("", node.metadata.name) or not matches_node_selector_and_affinity(spec, node):
         return False, False
     taints = node.spec.taints
     if not taints:
@@ -77,7 +77,7 @@ def pin_to_node(spec: PodSpec, node_name: str) -> PodSpec:
     return replace(spec, affinity=replace(affinity, node_affinity=of_nodes))
 
 
-def target_node(pod: Pod) -> str:
+def get_target_node_name(pod: Pod) -> str:
     """Returns the node that the pod is bound or pinned to, or an empty string."""
     if pod.spec.node_name:
         return pod.spec.node_name
@@ -96,5 +96,5 @@ def pods_by_node(pods: Iterable[Pod]) -> dict[str, list[Pod]]:
     for pod in pods:
         ended = pod.status.phase in ("Succeeded", "Failed")
         if not (ended and pod.metadata.deletion_timestamp is not None):
-            found.setdefault(target_node(pod), []).append(pod)
+            found.setdefault(get_target_node_name(pod), []).append(pod)
     return found

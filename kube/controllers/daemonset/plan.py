@@ -43,14 +43,14 @@ class DaemonSetSnapshot(Struct, frozen=True):
     hash: str
     now: float
 
-    def is_updated(self, pod: Pod) -> bool:
+    def is_pod_up_to_date(self, pod: Pod) -> bool:
         generation = self.daemon_set.metadata.annotations.get(TEMPLATE_GENERATION)
         held = pod.metadata.labels
         return held.get(HASH_LABEL) == self.hash or (
             generation is not None and held.get(GENERATION_LABEL) == generation
         )
 
-    def is_available(self, pod: Pod) -> bool:
+    def is_pod_available(self, pod: Pod) -> bool:
         return is_pod_available(pod, self.daemon_set.spec.min_ready_seconds, self.now)
 
     def eligible_node_names(self) -> list[str]:
@@ -123,10 +123,10 @@ def _plan_excess_pod_deletions(view: DaemonSetSnapshot, pods: Sequence[Pod], pla
     if not _allows_surge(view.daemon_set):
         plan.delete.extend(ordered[1:])
         return
-    new = [pod for pod in ordered if view.is_updated(pod)]
-    old = [pod for pod in ordered if not view.is_updated(pod)]
+    new = [pod for pod in ordered if view.is_pod_up_to_date(pod)]
+    old = [pod for pod in ordered if not view.is_pod_up_to_date(pod)]
     plan.delete.extend((*new[1:], *old[1:]))
-    if new and old and (view.is_available(new[0]) or not is_pod_ready(old[0])):
+    if new and old and (view.is_pod_available(new[0]) or not is_pod_ready(old[0])):
         plan.delete.append(old[0])
 
 
@@ -137,8 +137,8 @@ def _find_new_and_old_pod(
     outdated pods.
     """
     live = [pod for pod in pods if pod.metadata.deletion_timestamp is None]
-    new = [pod for pod in live if view.is_updated(pod)]
-    old = [pod for pod in live if not view.is_updated(pod)]
+    new = [pod for pod in live if view.is_pod_up_to_date(pod)]
+    old = [pod for pod in live if not view.is_pod_up_to_date(pod)]
     if len(new) > 1 or len(old) > 1:
         return None
     return (new[0] if new else None), (old[0] if old else None)
@@ -168,12 +168,12 @@ def _plan_update_without_surge(
         pair = _find_new_and_old_pod(view, on_node)
         new, old = pair or (None, None)
         if new is None and old is not None:
-            if view.is_available(old):
+            if view.is_pod_available(old):
                 candidates.append(old)
                 continue
             plan.delete.append(old)
             missing += 1
-        elif new is None or old is not None or not view.is_available(new):
+        elif new is None or old is not None or not view.is_pod_available(new):
             missing += 1
     plan.delete.extend(candidates[: max(0, allowed - missing)])
     return plan
@@ -194,18 +194,18 @@ def _plan_update_with_surge(
             continue
         new, old = pair
         first = old or new
-        available += first is not None and view.is_available(first)
+        available += first is not None and view.is_pod_available(first)
         if old is None:
             continue
         if new is not None:
-            if view.is_available(new):
+            if view.is_pod_available(new):
                 plan.delete.append(old)
             else:
                 surging += 1
             continue
         node = view.nodes.get(name)
         stays = node is not None and node_should_run_daemon_pod(view.daemon_set, node)[0]
-        if view.is_available(old):
+        if view.is_pod_available(old):
             if stays:
                 candidates.append(name)
             else:

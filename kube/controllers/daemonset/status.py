@@ -8,7 +8,7 @@ from kube.controllers.daemonset.placement import node_should_run_daemon_pod
 from kube.controllers.daemonset.plan import DaemonSetSnapshot, sort_oldest_first
 
 
-def calculate_status(view: DaemonSetSnapshot) -> DaemonSetStatus:
+def calculate_daemon_set_status(view: DaemonSetSnapshot) -> DaemonSetStatus:
     daemon_set = view.daemon_set
     desired = scheduled = misplaced = ready = updated = available = 0
     for name, node in view.nodes.items():
@@ -21,10 +21,10 @@ def calculate_status(view: DaemonSetSnapshot) -> DaemonSetStatus:
             continue
         scheduled += 1
         pod = pods[0] if len(pods) == 1 else sort_oldest_first(pods)[0]
-        updated += view.is_updated(pod)
+        updated += view.is_pod_up_to_date(pod)
         if is_pod_ready(pod):
             ready += 1
-            available += view.is_available(pod)
+            available += view.is_pod_available(pod)
     return replace(
         daemon_set.status,
         desired_number_scheduled=desired,

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from kube.api.types.apps_v1 import Deployment, DeploymentCondition, DeploymentStatus, ReplicaSet
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.accessor import find_condition, remove_condition
-from kube.apimachinery.time import from_seconds, to_seconds
+from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.controllers.deployment.arithmetic import (
     max_unavailable,
     spec_replicas,
@@ -39,7 +39,7 @@ def has_progress_deadline(deployment: Deployment) -> bool:
 
 
 def new_condition(type_: str, status: str, reason: str, message: str, now: float) -> DeploymentCondition:
-    moment = from_seconds(now)
+    moment = time_from_unix_seconds(now)
     return DeploymentCondition(
         type=type_,
         status=status,
@@ -113,7 +113,7 @@ def calculate_status(
     )
 
 
-def is_complete(deployment: Deployment, status: DeploymentStatus) -> bool:
+def is_rollout_complete(deployment: Deployment, status: DeploymentStatus) -> bool:
     wanted = spec_replicas(deployment)
     return (
         status.updated_replicas == wanted
@@ -174,7 +174,7 @@ def _update_progressing_condition(
         of = f"Deployment {quote(deployment.metadata.name)}"
     else:
         of = f"ReplicaSet {quote(new.metadata.name)}"
-    if is_complete(deployment, status):
+    if is_rollout_complete(deployment, status):
         done = new_condition(PROGRESSING, "True", NEW_AVAILABLE, f"{of} has successfully progressed.", now)
         return with_condition(conditions, done)
     if is_progressing(deployment, status):
@@ -211,7 +211,7 @@ def seconds_until_deadline(deployment: Deployment, status: DeploymentStatus, now
     current = find_condition(status.conditions, PROGRESSING)
     if not has_progress_deadline(deployment) or current is None:
         return None
-    if is_complete(deployment, status) or current.reason == TIMED_OUT:
+    if is_rollout_complete(deployment, status) or current.reason == TIMED_OUT:
         return None
     since = current.last_update_time
     deadline = deployment.spec.progress_deadline_seconds or 0

@@ -54,13 +54,13 @@ def templates_equal_ignoring_hash(one: PodTemplateSpec, other: PodTemplateSpec) 
     return strip_hash_label(one) == strip_hash_label(other)
 
 
-def sort_by_age(sets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
+def sort_replica_sets_by_age(sets: Iterable[ReplicaSet]) -> list[ReplicaSet]:
     return sorted(sets, key=lambda each: (each.metadata.creation_timestamp or "", each.metadata.name))
 
 
 def find_new_replica_set(deployment: Deployment, sets: Iterable[ReplicaSet]) -> ReplicaSet | None:
     template = strip_hash_label(deployment.spec.template)
-    for each in sort_by_age(sets):
+    for each in sort_replica_sets_by_age(sets):
         if strip_hash_label(each.spec.template) == template:
             return each
     return None

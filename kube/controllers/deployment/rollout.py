@@ -20,10 +20,10 @@ from kube.controllers.deployment.arithmetic import (
     sum_available_after_scaling,
     sum_spec_replicas,
 )
-from kube.controllers.deployment.revisions import filter_active_replica_sets, sort_by_age
+from kube.controllers.deployment.revisions import filter_active_replica_sets, sort_replica_sets_by_age
 
 
-class ScaleStep(Struct, frozen=True):
+class ReplicaSetScaleAction(Struct, frozen=True):
     """An instruction to scale the named ReplicaSet to ``replicas``."""
 
     name: str
@@ -55,7 +55,7 @@ def is_new_replica_set_complete(deployment: Deployment, new: ReplicaSet | None) 
 
 def plan_scaling(
     deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]
-) -> list[ScaleStep]:
+) -> list[ReplicaSetScaleAction]:
     """Returns the steps that scale the active ReplicaSets, proportionally if there are several, to the
     Deployment's size. A ReplicaSet whose size stays the same also gets a step, which refreshes its replica
     annotations. Stale annotations would look like a new scaling event on every reconcile and stall the
@@ -64,13 +64,13 @@ def plan_scaling(
     single = _find_active_or_latest(new, old)
     wanted = spec_replicas(deployment)
     if single is not None:
-        return [ScaleStep(single.metadata.name, wanted)]
+        return [ReplicaSetScaleAction(single.metadata.name, wanted)]
     if is_new_replica_set_complete(deployment, new):
-        return [ScaleStep(each.metadata.name, 0) for each in filter_active_replica_sets(old)]
+        return [ReplicaSetScaleAction(each.metadata.name, 0) for each in filter_active_replica_sets(old)]
     sets = filter_active_replica_sets([*old, *([] if new is None else [new])])
     if not is_rolling_update(deployment):
-        return [ScaleStep(each.metadata.name, spec_replicas(each)) for each in sets]
-    return _scale_proportionally(deployment, sets)
+        return [ReplicaSetScaleAction(each.metadata.name, spec_replicas(each)) for each in sets]
+    return _plan_proportional_scaling(deployment, sets)
 
 
 def _find_active_or_latest(new: ReplicaSet | None, old: Sequence[ReplicaSet]) -> ReplicaSet | None:
@@ -81,16 +81,16 @@ def _find_active_or_latest(new: ReplicaSet | None, old: Sequence[ReplicaSet]) ->
         return None
     if new is not None:
         return new
-    return sort_by_age(old)[-1] if old else None
+    return sort_replica_sets_by_age(old)[-1] if old else None
 
 
-def _scale_proportionally(deployment: Deployment, sets: list[ReplicaSet]) -> list[ScaleStep]:
+def _plan_proportional_scaling(deployment: Deployment, sets: list[ReplicaSet]) -> list[ReplicaSetScaleAction]:
     """Scales the ReplicaSets proportionally, giving the remainder to the largest. On a tie, newer ReplicaSets
     grow first and older ones shrink first.
     """
     allowed = max_total_replicas(deployment) if spec_replicas(deployment) > 0 else 0
     to_add = allowed - sum_spec_replicas(sets)
-    ordered = sort_by_age(sets)
+    ordered = sort_replica_sets_by_age(sets)
     if to_add > 0:
         ordered.reverse()
     ordered.sort(key=lambda each: -spec_replicas(each))
@@ -103,23 +103,23 @@ def _scale_proportionally(deployment: Deployment, sets: list[ReplicaSet]) -> lis
     if ordered and to_add:
         first = ordered[0].metadata.name
         sizes[first] = max(sizes[first] + to_add - added, 0)
-    return [ScaleStep(name, size) for name, size in sizes.items()]
+    return [ReplicaSetScaleAction(name, size) for name, size in sizes.items()]
 
 
 def plan_new_replica_set_scaling(
     deployment: Deployment, new: ReplicaSet, old: Sequence[ReplicaSet]
-) -> list[ScaleStep]:
+) -> list[ReplicaSetScaleAction]:
     """Returns the next scaling step for the new ReplicaSet in a rolling update, or an empty list."""
     wanted, current = spec_replicas(deployment), spec_replicas(new)
     if current == wanted:
         return []
     size = wanted if current > wanted else new_replica_set_size(deployment, [*old, new], current)
-    return [ScaleStep(new.metadata.name, size)] if size != current else []
+    return [ReplicaSetScaleAction(new.metadata.name, size)] if size != current else []
 
 
 def plan_old_scale_down(
     deployment: Deployment, new: ReplicaSet, old: Sequence[ReplicaSet]
-) -> list[ScaleStep]:
+) -> list[ReplicaSetScaleAction]:
     """Returns the next scaling steps for the old ReplicaSets in a rolling update. Unavailable replicas are
     removed first.
     """
@@ -131,9 +131,9 @@ def plan_old_scale_down(
     allowed = sum_spec_replicas([*old, new]) - floor - unavailable_new
     if allowed <= 0:
         return []
-    cleanup = _plan_unhealthy_scale_down(sort_by_age(old), allowed)
+    cleanup = _plan_unhealthy_scale_down(sort_replica_sets_by_age(old), allowed)
     sizes = {each.name: each.replicas for each in cleanup}
-    left = [_apply_planned_size(each, sizes) for each in sort_by_age(old)]
+    left = [_apply_planned_size(each, sizes) for each in sort_replica_sets_by_age(old)]
     return cleanup + _plan_surplus_scale_down(left, sum_available_after_scaling([*left, new]) - floor)
 
 
@@ -144,29 +144,29 @@ def _apply_planned_size(replica_set: ReplicaSet, sizes: Mapping[str, int]) -> Re
     )
 
 
-def _plan_unhealthy_scale_down(old: Iterable[ReplicaSet], allowed: int) -> list[ScaleStep]:
+def _plan_unhealthy_scale_down(old: Iterable[ReplicaSet], allowed: int) -> list[ReplicaSetScaleAction]:
     found = []
     for each in old:
         missing = min(allowed, spec_replicas(each) - each.status.available_replicas)
         if missing > 0:
-            found.append(ScaleStep(each.metadata.name, spec_replicas(each) - missing))
+            found.append(ReplicaSetScaleAction(each.metadata.name, spec_replicas(each) - missing))
             allowed -= missing
     return found
 
 
-def _plan_surplus_scale_down(old: Iterable[ReplicaSet], surplus: int) -> list[ScaleStep]:
+def _plan_surplus_scale_down(old: Iterable[ReplicaSet], surplus: int) -> list[ReplicaSetScaleAction]:
     found = []
     for each in old:
         taken = min(surplus, spec_replicas(each))
         if taken > 0:
-            found.append(ScaleStep(each.metadata.name, spec_replicas(each) - taken))
+            found.append(ReplicaSetScaleAction(each.metadata.name, spec_replicas(each) - taken))
             surplus -= taken
     return found
 
 
-def plan_scaling_old_sets_to_zero(old: Iterable[ReplicaSet]) -> list[ScaleStep]:
+def plan_scaling_old_sets_to_zero(old: Iterable[ReplicaSet]) -> list[ReplicaSetScaleAction]:
     """Scales all old ReplicaSets to zero, as the first step of the Recreate strategy."""
-    return [ScaleStep(each.metadata.name, 0) for each in filter_active_replica_sets(old)]
+    return [ReplicaSetScaleAction(each.metadata.name, 0) for each in filter_active_replica_sets(old)]
 
 
 def are_old_pods_running(old: Sequence[ReplicaSet], pods: Iterable[Pod]) -> bool:

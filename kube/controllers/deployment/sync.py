@@ -15,7 +15,7 @@ from kube.client.workqueue import NotYetError
 from kube.controllers.deployment import progress, revisions, rollout
 from kube.controllers.deployment.arithmetic import is_rolling_update, new_replica_set_size, spec_replicas
 from kube.controllers.deployment.progress import PROGRESSING
-from kube.controllers.deployment.rollout import ScaleStep
+from kube.controllers.deployment.rollout import ReplicaSetScaleAction
 from kube.controllers.framework.interface import Environment, delete
 from kube.controllers.framework.pod_control import is_namespace_terminating
 
@@ -96,11 +96,11 @@ class DeploymentSync:
         new = new if new is not None else await self._ensure_new_replica_set()
         name = new.metadata.name
         if spec_replicas(new) != spec_replicas(self._deployment):
-            await self._apply_scale_steps([ScaleStep(name, spec_replicas(self._deployment))])
+            await self._apply_scale_steps([ReplicaSetScaleAction(name, spec_replicas(self._deployment))])
         return await self._sync_rollout_status(self._sets[name], scaled=False)
 
     async def _sync_rollout_status(self, new: ReplicaSet | None, *, scaled: bool) -> float | None:
-        if not scaled and progress.is_complete(self._deployment, self._deployment.status):
+        if not scaled and progress.is_rollout_complete(self._deployment, self._deployment.status):
             await self._delete_old_replica_sets(new)
         now = self._environment.now()
         status = progress.calculate_rollout_status(self._deployment, self._all_replica_sets(), new, now)
@@ -147,7 +147,7 @@ class DeploymentSync:
             and find_condition(status.conditions, PROGRESSING) is None
         ):
             message = f"Found new replica set {quote(found.metadata.name)}"
-            condition = self._progressing_condition("True", progress.FOUND_NEW, message)
+            condition = self._build_progressing_condition("True", progress.FOUND_NEW, message)
         await self._update_status(condition=condition, revision=revisions.get_revision(found))
         return found
 
@@ -168,7 +168,7 @@ class DeploymentSync:
         condition = None
         if progress.has_progress_deadline(deployment):
             message = f"Created new replica set {quote(name)}"
-            condition = self._progressing_condition("True", progress.NEW_REPLICA_SET, message)
+            condition = self._build_progressing_condition("True", progress.NEW_REPLICA_SET, message)
         await self._update_status(condition=condition, revision=revision)
         return created
 
@@ -190,12 +190,12 @@ class DeploymentSync:
             message = f"Failed to create new replica set {quote(name)}: {error}"
             if progress.has_progress_deadline(deployment):
                 await self._update_status(
-                    condition=self._progressing_condition("False", progress.CREATE_ERROR, message)
+                    condition=self._build_progressing_condition("False", progress.CREATE_ERROR, message)
                 )
             self._record_event(WARNING, progress.CREATE_ERROR, message)
         raise error
 
-    async def _apply_scale_steps(self, steps: Iterable[ScaleStep]) -> bool:
+    async def _apply_scale_steps(self, steps: Iterable[ReplicaSetScaleAction]) -> bool:
         """Applies the scaling steps, and returns whether any size changed."""
         changed = False
         for step in steps:
@@ -253,7 +253,7 @@ class DeploymentSync:
             replace(deployment, metadata=metadata, status=status)
         )
 
-    def _progressing_condition(self, status: str, reason: str, message: str) -> DeploymentCondition:
+    def _build_progressing_condition(self, status: str, reason: str, message: str) -> DeploymentCondition:
         return progress.new_condition(PROGRESSING, status, reason, message, self._environment.now())
 
     def _record_event(self, type_: str, reason: str, message: str) -> None:

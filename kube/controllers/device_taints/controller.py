@@ -13,21 +13,27 @@ from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import DeviceTaintRule, ResourceClaim, ResourceSlice
 from kube.apimachinery.meta.accessor import find_condition
-from kube.apimachinery.time import from_seconds, to_seconds
+from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.client.cache.lister import Lister
 from kube.client.events import NORMAL
 from kube.client.keys import meta_namespace_key
 from kube.controllers.device_taints.eviction import (
     NO_EXECUTE_EFFECT,
-    EvictionReason,
+    PodEvictionReason,
     allocated_device_pool_keys,
-    allocation_results,
     filter_newest_pool_slices,
     find_eviction_reasons,
+    get_device_allocation_results,
 )
 from kube.controllers.device_taints.progress import IN_PROGRESS, EvictionCounts, build_eviction_condition
 from kube.controllers.framework.device_users import BY_DEVICE_CLAIM, INDEX, resource_claim_keys
-from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    describe_keys_missing_from_cache,
+    own_key,
+)
 from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.nodelifecycle.pods import evict_pod
 
@@ -37,7 +43,7 @@ BY_POOL: Final = "device-taint-eviction/pool"
 """An index of ResourceSlices and allocated ResourceClaims by ``driver/pool``."""
 
 
-def _pool_key(obj: ResourceSlice) -> tuple[str, ...]:
+def _index_slice_by_pool(obj: ResourceSlice) -> tuple[str, ...]:
     return (f"{obj.spec.driver}/{obj.spec.pool.name}",)
 
 
@@ -69,13 +75,13 @@ class DeviceTaintEvictionController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Pod, self._keys_for_pod, INDEX),
+            Watch(Pod, self._queue_keys_for_pod_change, INDEX),
             Watch(ResourceClaim, self._keys_for_claim, {BY_POOL: allocated_device_pool_keys}),
-            Watch(ResourceSlice, self._keys_for_slice, {BY_POOL: _pool_key}),
+            Watch(ResourceSlice, self._queue_keys_for_slice_change, {BY_POOL: _index_slice_by_pool}),
             Watch(DeviceTaintRule, self._keys_for_rule),
         )
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Enqueues a pod that was just bound to a node, because the pod's devices may already be tainted."""
         if new is None or not new.spec.node_name or (old is not None and old.spec.node_name):
             return ()
@@ -89,11 +95,13 @@ class DeviceTaintEvictionController:
             meta_namespace_key(pod) for pod in self._pods.by_index(BY_DEVICE_CLAIM, meta_namespace_key(claim))
         ]
 
-    def _keys_for_slice(self, old: ResourceSlice | None, new: ResourceSlice | None) -> Iterable[str]:
+    def _queue_keys_for_slice_change(
+        self, old: ResourceSlice | None, new: ResourceSlice | None
+    ) -> Iterable[str]:
         tainted = [each for each in (old, new) if each is not None and _has_no_execute_taint(each)]
         if not tainted:
             return ()
-        claims = self._claims.by_index(BY_POOL, *_pool_key(tainted[0]))
+        claims = self._claims.by_index(BY_POOL, *_index_slice_by_pool(tainted[0]))
         return [key for claim in claims for key in self._pod_keys_using_claim(claim)]
 
     def _keys_for_rule(self, old: DeviceTaintRule | None, new: DeviceTaintRule | None) -> Iterable[str]:
@@ -136,12 +144,14 @@ class DeviceTaintEvictionController:
             self._environment.enqueue_after(name, STATUS_PERIOD)
         return Result()
 
-    def _find_eviction_reasons(self, pod: Pod, rules: Iterable[DeviceTaintRule]) -> Iterator[EvictionReason]:
+    def _find_eviction_reasons(
+        self, pod: Pod, rules: Iterable[DeviceTaintRule]
+    ) -> Iterator[PodEvictionReason]:
         """Yields the taints that require the pod to be evicted."""
         for key in resource_claim_keys(pod) if pod.spec.node_name else ():
             claim = self._claims.get_by_key(key)
             if claim is not None and is_reserved_for(claim, pod):
-                for result in allocation_results(claim):
+                for result in get_device_allocation_results(claim):
                     slices = self._slices.by_index(BY_POOL, f"{result.driver}/{result.pool}")
                     yield from find_eviction_reasons(result, slices, rules)
 
@@ -162,13 +172,13 @@ class DeviceTaintEvictionController:
             return Result()
         known, now = find_condition(rule.status.conditions, IN_PROGRESS), self._environment.now()
         if known is not None and known.observed_generation == rule.metadata.generation:
-            left = to_seconds(known.last_transition_time or from_seconds(now)) + STATUS_PERIOD - now
+            left = to_seconds(known.last_transition_time or time_from_unix_seconds(now)) + STATUS_PERIOD - now
             if left > 0:
                 return Result(left)
         wanted = build_eviction_condition(rule, self._count_evictions(rule))
         since = None if known is None else known.last_transition_time
         if known is None or replace(wanted, last_transition_time=since) != known:
-            wanted = replace(wanted, last_transition_time=from_seconds(now))
+            wanted = replace(wanted, last_transition_time=time_from_unix_seconds(now))
             others = tuple(each for each in rule.status.conditions if each.type != IN_PROGRESS)
             status = replace(rule.status, conditions=(*others, wanted))
             await self._client.update_status(replace(rule, status=status))
@@ -195,7 +205,7 @@ class DeviceTaintEvictionController:
         pools = {
             key: filter_newest_pool_slices(self._slices.by_index(BY_POOL, key))
             for each in self._slices
-            for key in _pool_key(each)
+            for key in _index_slice_by_pool(each)
         }
         published = sum(
             rule_selects_device(rule, each.spec.driver, each.spec.pool.name, device.name)
@@ -206,16 +216,16 @@ class DeviceTaintEvictionController:
         allocated = sum(
             rule_selects_device(rule, result.driver, result.pool, result.device)
             for claim in claims
-            for result in allocation_results(claim)
+            for result in get_device_allocation_results(claim)
         )
         return EvictionCounts(pending, evicted, published, allocated)
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys(self._evicted, self._rules)
+        return describe_keys_missing_from_cache(self._evicted, self._rules)
 
 
 def _rule_selects_claim(rule: DeviceTaintRule, claim: ResourceClaim) -> bool:
     return any(
         rule_selects_device(rule, result.driver, result.pool, result.device)
-        for result in allocation_results(claim)
+        for result in get_device_allocation_results(claim)
     )

@@ -17,7 +17,7 @@ from kube.apimachinery.time import to_seconds
 NO_EXECUTE_EFFECT = "NoExecute"
 
 
-class EvictionReason(Struct, frozen=True):
+class PodEvictionReason(Struct, frozen=True):
     """A taint that a pod tolerates until ``time`` (seconds since the epoch), and the DeviceTaintRule that
     applied it, if any.
     """
@@ -27,10 +27,10 @@ class EvictionReason(Struct, frozen=True):
 
 
 def allocated_device_pool_keys(claim: ResourceClaim) -> set[str]:
-    return {f"{result.driver}/{result.pool}" for result in allocation_results(claim)}
+    return {f"{result.driver}/{result.pool}" for result in get_device_allocation_results(claim)}
 
 
-def allocation_results(claim: ResourceClaim) -> tuple[DeviceRequestAllocationResult, ...]:
+def get_device_allocation_results(claim: ResourceClaim) -> tuple[DeviceRequestAllocationResult, ...]:
     return () if claim.status.allocation is None else claim.status.allocation.devices.results
 
 
@@ -42,7 +42,7 @@ def filter_newest_pool_slices(slices: Iterable[ResourceSlice]) -> list[ResourceS
 
 def find_eviction_reasons(
     result: DeviceRequestAllocationResult, slices: Iterable[ResourceSlice], rules: Iterable[DeviceTaintRule]
-) -> Iterator[EvictionReason]:
+) -> Iterator[PodEvictionReason]:
     """Yields the NoExecute taints of an allocated device that are not tolerated forever. ``slices`` are the
     ResourceSlices of its pool.
     """
@@ -60,7 +60,7 @@ def find_eviction_reasons(
     )
     for rule, taint in (*own, *of_rules):
         if taint.effect == NO_EXECUTE_EFFECT and (time := _toleration_expiry(result, taint)) is not None:
-            yield EvictionReason(time, rule)
+            yield PodEvictionReason(time, rule)
 
 
 def _toleration_expiry(result: DeviceRequestAllocationResult, taint: DeviceTaint) -> float | None:

@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kube.apimachinery.meta.accessor import set_condition
 from kube.apimachinery.meta.v1 import Condition, LabelSelector
-from kube.apimachinery.time import Time, from_seconds, to_seconds
+from kube.apimachinery.time import Time, time_from_unix_seconds, to_seconds
 from kube.controllers.framework.scaled import resolve_int_or_percent
 
 DELETION_TIMEOUT: Final = 120.0
@@ -92,7 +92,7 @@ def calculate_status(
         current_healthy=healthy,
         desired_healthy=desired,
         expected_pods=expected,
-        conditions=set_condition(budget.status.conditions, condition, from_seconds(now)),
+        conditions=set_condition(budget.status.conditions, condition, time_from_unix_seconds(now)),
     )
 
 
@@ -108,7 +108,7 @@ def build_fail_safe_status(
         message=str(error),
         observed_generation=status.observed_generation,
     )
-    conditions = set_condition(status.conditions, condition, from_seconds(now))
+    conditions = set_condition(status.conditions, condition, time_from_unix_seconds(now))
     return replace(status, disruptions_allowed=0, conditions=conditions)
 
 

@@ -12,9 +12,9 @@ from kube.api.helpers.pods import DISRUPTION_TARGET, is_pod_terminal, with_condi
 from kube.api.types.core_v1 import Pod, PodCondition
 from kube.api.types.policy_v1 import PodDisruptionBudget, PodDisruptionBudgetStatus
 from kube.apimachinery.errors import ApiError, is_conflict
-from kube.apimachinery.labels import SelectorError, from_label_selector, stored_selector_matches
+from kube.apimachinery.labels import SelectorError, from_label_selector, labels_match_stored_selector
 from kube.apimachinery.meta.accessor import find_condition
-from kube.apimachinery.time import from_seconds, to_seconds
+from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.disruption.budget import (
@@ -24,13 +24,13 @@ from kube.controllers.disruption.budget import (
     format_selector_like_go,
     needs_expected_pod_count,
 )
-from kube.controllers.disruption.scale import OWNERS, NoScaleError, ScaleFinder
+from kube.controllers.disruption.scale import OWNERS, ExpectedScaleFinder, NoScaleError
 from kube.controllers.framework.interface import (
     Environment,
     InvalidObjectError,
     Result,
     Watch,
-    describe_stale_keys,
+    describe_keys_missing_from_cache,
     own_key,
 )
 from kube.controllers.framework.pacing import ReconcileThrottle
@@ -54,7 +54,7 @@ class DisruptionController:
         self._now = environment.now
         self._budgets = environment.listers.lister(PodDisruptionBudget)
         self._pods = environment.listers.lister(Pod)
-        self._scale = ScaleFinder(environment.listers, environment.client)
+        self._scale = ExpectedScaleFinder(environment.listers, environment.client)
         self._pacing = ReconcileThrottle(environment.monotonic)
 
     def watches(self) -> Sequence[Watch[Any]]:
@@ -65,7 +65,7 @@ class DisruptionController:
         )
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys(self._pacing, self._budgets)
+        return describe_keys_missing_from_cache(self._pacing, self._budgets)
 
     def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         pod = old if new is None else new
@@ -83,7 +83,7 @@ class DisruptionController:
         return [
             budget
             for budget in self._budgets.list(namespace=metadata.namespace)
-            if stored_selector_matches(budget.spec.selector, metadata.labels)
+            if labels_match_stored_selector(budget.spec.selector, metadata.labels)
         ]
 
     def _warn_multiple_pdbs(self, pod: Pod, first: PodDisruptionBudget) -> None:
@@ -107,11 +107,11 @@ class DisruptionController:
         generation = budget.metadata.generation
         if (early := self._pacing.defer_if_throttled(key, generation)) is not None:
             return early
-        self._pacing.record_scan(
+        self._pacing.delay_by_scanned_pod_count(
             key, generation, len(self._pods.objects_in_namespace(budget.metadata.namespace))
         )
         try:
-            return Result(await self._sync(budget))
+            return Result(await self._sync_pdb(budget))
         except (NoScaleError, SelectorError, InvalidObjectError) as error:
             await self._update_status(budget, build_fail_safe_status(budget, error, self._now()))
             return Result()
@@ -120,7 +120,7 @@ class DisruptionController:
                 await self._update_status(budget, build_fail_safe_status(budget, error, self._now()))
             raise  # retry with backoff, unlike upstream, which waits for a change or a resync
 
-    async def _sync(self, budget: PodDisruptionBudget) -> float | None:
+    async def _sync_pdb(self, budget: PodDisruptionBudget) -> float | None:
         """Updates the status, and returns the seconds until the next requeue. Raises ApiError, NoScaleError,
         SelectorError or InvalidObjectError.
         """
@@ -179,7 +179,7 @@ class DisruptionController:
         condition = PodCondition(
             type=DISRUPTION_TARGET, status="False", observed_generation=pod.metadata.generation
         )
-        status = with_condition(pod.status, condition, from_seconds(self._now()))
+        status = with_condition(pod.status, condition, time_from_unix_seconds(self._now()))
         await self._client.update_status(replace(pod, status=status))
         return None
 

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from kube.api.types.apps_v1 import Deployment, ReplicaSet, StatefulSet
 from kube.api.types.core_v1 import Pod, ReplicationController
-from kube.apimachinery.errors import ignoring, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_not_found
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.meta.v1 import OwnerReference
 from kube.client.cache.lister import Lister
@@ -26,7 +26,7 @@ class NoScaleError(Exception):
     """Raised when the number of pods that a PodDisruptionBudget expects cannot be determined."""
 
 
-class ScaleFinder:
+class ExpectedScaleFinder:
     def __init__(self, listers: Listers, client: TypedClient) -> None:
         self._client = client
         self._owners: dict[type[Any], Lister[Any]] = {kind: listers.lister(kind) for kind in OWNERS.values()}
@@ -76,7 +76,7 @@ class ScaleFinder:
         if row.subresource("scale") is None:
             name = f"{row.plural}.{row.group}" if row.group else row.plural
             raise NoScaleError(f"{name} does not implement the scale subresource")
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             scale = await self._client.get_subresource(row, reference.name, "scale", namespace=namespace)
             if scale.metadata.uid == reference.uid:
                 return reference.uid, scale.spec.replicas

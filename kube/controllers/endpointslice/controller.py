@@ -12,9 +12,9 @@ from kube.client.events import WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.endpointslice.endpoint import (
     Ports,
-    address_types,
-    endpoint_ports,
+    build_endpoint_ports,
     get_pod_addresses,
+    get_service_ip_families,
     pod_to_endpoint,
 )
 from kube.controllers.endpointslice.membership import (
@@ -26,13 +26,18 @@ from kube.controllers.endpointslice.membership import (
     has_managed_endpoints,
     should_pod_be_in_endpoints,
 )
-from kube.controllers.endpointslice.reconciler import CONTROLLER, plan_slices, service_keys, with_trigger_time
+from kube.controllers.endpointslice.reconciler import (
+    CONTROLLER,
+    plan_slices,
+    service_keys_of_managed_slices,
+    with_trigger_time,
+)
 from kube.controllers.framework.interface import (
     Environment,
     Result,
     Watch,
     delete,
-    describe_stale_keys,
+    describe_keys_missing_from_cache,
     own_key,
 )
 from kube.controllers.framework.metrics import ControllerMetrics
@@ -44,7 +49,7 @@ NODE_RETRY: Final = 1.0
 """The seconds until a Service is requeued if the node of one of its pods is unknown."""
 
 
-_service_keys: Final = partial(service_keys, CONTROLLER)
+_service_keys: Final = partial(service_keys_of_managed_slices, CONTROLLER)
 
 
 class _PodEndpoints(Struct, frozen=True):
@@ -105,7 +110,7 @@ class EndpointSliceController:
         ]
 
     def differences(self) -> Iterable[str]:
-        yield from describe_stale_keys(self._states, self._services)
+        yield from describe_keys_missing_from_cache(self._states, self._services)
         for key, state in self._states.items():
             service = self._services.get_by_key(key)
             if service is None or not has_managed_endpoints(service):
@@ -130,24 +135,26 @@ class EndpointSliceController:
         if (early := self._pacing.defer_if_throttled(key, service.metadata.resource_version)) is not None:
             return early
         try:
-            result = await self._sync(key, service, state)
+            result = await self._sync_service_slices(key, service, state)
         except Exception:
             self._meter.inc("syncs", "error")
             raise
         self._meter.inc("syncs", "success")
         return result
 
-    async def _sync(self, key: str, service: Service, state: _ServiceState) -> Result:
+    async def _sync_service_slices(self, key: str, service: Service, state: _ServiceState) -> Result:
         pods = find_pods_for_service(self._pods, service)
-        trigger_time = self._trigger_times.compute(key, service, pods)
+        trigger_time = self._trigger_times.compute_trigger_time(key, service, pods)
         lacks_node = self._refresh_pod_endpoints(service, pods, state)
-        self._pacing.set_delay(key, service.metadata.resource_version, compute_sync_delay(len(pods)))
+        self._pacing.set_reconcile_delay(
+            key, service.metadata.resource_version, compute_sync_delay(len(pods))
+        )
         existing = [
             each
             for each in self._slices.by_index(BY_SERVICE, key)
             if each.metadata.deletion_timestamp is None
         ]
-        families = address_types(service)
+        families = get_service_ip_families(service)
         meter, added, removed = self._meter, 0, 0
         calls = [partial(self._delete_slice, each) for each in existing if each.address_type not in families]
         for family in families:
@@ -174,8 +181,8 @@ class EndpointSliceController:
             "Disabled",
             service.spec.traffic_distribution or "",
         )
-        await self._run_writes(service, calls)
-        self._trigger_times.mark_written(key)
+        await self._run_slice_writes_concurrently(service, calls)
+        self._trigger_times.mark_trigger_time_written(key)
         return Result(NODE_RETRY if lacks_node else None)
 
     def _refresh_pod_endpoints(self, service: Service, pods: Sequence[Pod], state: _ServiceState) -> bool:
@@ -185,7 +192,7 @@ class EndpointSliceController:
         Returns whether a pod was skipped because its node is unknown.
         """
         known = state.made if state.service is service else {}
-        families = address_types(service)
+        families = get_service_ip_families(service)
         publish = service.spec.publish_not_ready_addresses
         get_node = self._nodes.get
         made: dict[str, _PodEndpoints] = {}
@@ -207,7 +214,7 @@ class EndpointSliceController:
                 for family in families
                 if (addresses := get_pod_addresses(pod, family))
             ]
-            made[name] = _PodEndpoints(pod, node, endpoint_ports(service, pod), tuple(endpoints))
+            made[name] = _PodEndpoints(pod, node, build_endpoint_ports(service, pod), tuple(endpoints))
         state.service, state.made = service, made
         return lacks_node
 
@@ -222,7 +229,9 @@ class EndpointSliceController:
         if not self._slices.reached(metadata.resource_version):
             state.written[metadata.name] = metadata.resource_version
 
-    async def _run_writes(self, service: Service, calls: Sequence[Callable[[], Any]]) -> None:
+    async def _run_slice_writes_concurrently(
+        self, service: Service, calls: Sequence[Callable[[], Any]]
+    ) -> None:
         of = meta_namespace_key(service)
         for result in await self._environment.gather(calls):
             if isinstance(result, Exception):

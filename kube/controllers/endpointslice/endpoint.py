@@ -27,7 +27,7 @@ TOPOLOGY_PREFERENCES: Final = ("PreferClose", "PreferSameZone", "PreferSameNode"
 Ports = tuple[EndpointPort, ...]
 
 
-def address_types(service: Service) -> tuple[str, ...]:
+def get_service_ip_families(service: Service) -> tuple[str, ...]:
     """Returns the Service's IP families, with the primary family first."""
     if service.spec.ip_families:
         return service.spec.ip_families
@@ -37,7 +37,7 @@ def address_types(service: Service) -> tuple[str, ...]:
     return (IPV4, IPV6)
 
 
-def endpoint_ports(service: Service, pod: Pod) -> Ports:
+def build_endpoint_ports(service: Service, pod: Pod) -> Ports:
     """Resolves the Service's ports to the pod's port numbers, skipping named ports that the pod lacks."""
     found = []
     for port in service.spec.ports:

@@ -114,15 +114,15 @@ def endpoint_hostname(pod: Pod, service: Service) -> str:
 
 class TriggerTimeTracker:
     """Computes the ``endpoints.kubernetes.io/last-change-trigger-time`` annotation, which is the time of the
-    earliest change in a sync. A change stays pending until ``mark_written`` is called. Modelled on
-    TriggerTimeTracker in staging/src/k8s.io/endpointslice/util.
+    earliest change in a sync. A change stays pending until ``mark_trigger_time_written`` is called. Modelled
+    on TriggerTimeTracker in staging/src/k8s.io/endpointslice/util.
     """
 
     def __init__(self) -> None:
         self._pods: dict[str, Mapping[str, str]] = {}
         self._latest: dict[str, Mapping[str, str]] = {}
 
-    def compute(self, key: str, service: Service, pods: Iterable[Pod]) -> str:
+    def compute_trigger_time(self, key: str, service: Service, pods: Iterable[Pod]) -> str:
         """Returns the annotation value, or an empty string if no change since the last write has a timestamp."""
         before = self._pods.get(key)
         times = self._latest[key] = {}
@@ -137,8 +137,8 @@ class TriggerTimeTracker:
             return service.metadata.creation_timestamp or ""
         return min(changed, default="")
 
-    def mark_written(self, key: str) -> None:
-        """Records that the endpoints from the last ``compute`` call have been written."""
+    def mark_trigger_time_written(self, key: str) -> None:
+        """Records that the endpoints from the last ``compute_trigger_time`` call have been written."""
         self._pods[key] = self._latest.pop(key)
 
     def forget(self, key: str) -> None:

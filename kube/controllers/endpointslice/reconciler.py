@@ -25,7 +25,7 @@ TRIGGER_TIME: Final = "endpoints.kubernetes.io/last-change-trigger-time"
 _RESERVED: Final = (SERVICE_NAME, MANAGED_BY, HEADLESS)
 
 
-def service_keys(controller: str, *slices: EndpointSlice | None) -> tuple[str, ...]:
+def service_keys_of_managed_slices(controller: str, *slices: EndpointSlice | None) -> tuple[str, ...]:
     """Returns the Service keys of the slices that ``controller`` manages."""
     found: dict[str, None] = {}
     for each in slices:
@@ -57,7 +57,7 @@ def _endpoint_key(endpoint: Endpoint) -> tuple[Any, ...]:
     return (endpoint.addresses, endpoint.hostname, named)
 
 
-def slice_labels(service: Service) -> dict[str, str]:
+def build_endpoint_slice_labels(service: Service) -> dict[str, str]:
     labels = {key: value for key, value in service.metadata.labels.items() if key not in _RESERVED}
     if is_headless(service) or not service.spec.cluster_ip:
         labels[HEADLESS] = ""
@@ -77,7 +77,7 @@ def new_slice(service: Service, address_type: str, ports: Ports) -> EndpointSlic
     metadata = ObjectMeta(
         generate_name=f"{service.metadata.name}-",
         namespace=service.metadata.namespace,
-        labels=slice_labels(service),
+        labels=build_endpoint_slice_labels(service),
         owner_references=(owner_reference(service),),
     )
     return EndpointSlice(metadata=metadata, address_type=address_type, ports=ports)

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final, Generic, TypeVar
 
-from kube.apimachinery.labels import Selector, SelectorError, may_match
+from kube.apimachinery.labels import Selector, SelectorError, matches_without_validation
 from kube.apimachinery.meta.accessor import controller_of
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata, meta_namespace_key
@@ -48,7 +48,7 @@ class OwnerKeyMapper(Generic[T]):
             assert old is not None
             return self._owner_key(old)
         if old is not None:
-            return self._keys_for_update(old, new)
+            return self._owner_keys_for_update(old, new)
         return (
             self._owner_key(new) if controller_of(new.metadata) is not None else self._find_adopter_keys(new)
         )
@@ -57,7 +57,7 @@ class OwnerKeyMapper(Generic[T]):
         owner = resolve_controller_ref(obj, self._kind, self._group, self._lister)
         return () if owner is None else (meta_namespace_key(owner),)
 
-    def _keys_for_update(self, old: HasMetadata, new: HasMetadata) -> tuple[str, ...]:
+    def _owner_keys_for_update(self, old: HasMetadata, new: HasMetadata) -> tuple[str, ...]:
         if old.metadata.owner_references is new.metadata.owner_references and controller_of(new.metadata):
             return self._owner_key(new)
         relabelled = old.metadata.labels != new.metadata.labels
@@ -77,7 +77,7 @@ class OwnerKeyMapper(Generic[T]):
         values = (prefix, *[f"{prefix}{key}={value}" for key, value in labels.items()])
         owners: list[Any] = [each for value in values for each in self._lister.by_index(_BY_SELECTOR, value)]
         for owner in owners:
-            if not may_match(owner.spec.selector, labels):
+            if not matches_without_validation(owner.spec.selector, labels):
                 continue
             try:
                 selector = self._selector(owner)

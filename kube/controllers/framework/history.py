@@ -26,7 +26,7 @@ HASH_LABEL: Final = "controller-revision-hash"
 """The label that holds the revision hash on pods and on a DaemonSet's ControllerRevisions."""
 
 
-def template_patch(owner: Any) -> bytes:
+def build_template_restore_patch(owner: Any) -> bytes:
     """Returns the strategic merge patch that restores the owner's current template."""
     template: dict[str, Any] = msgspec.json.decode(serializer.encode(owner.spec.template))
     return serializer.encode({"spec": {"template": {**template, "$patch": "replace"}}})
@@ -45,8 +45,8 @@ def decode_template(revision: ControllerRevision) -> PodTemplateSpec:
 
 def matches_owner_template(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
     """Returns whether the revision holds the owner's current template. ``patch`` is the owner's
-    ``template_patch``. Comparing bytes is not enough, because another release may have written the revision
-    with a different encoding or fewer defaults.
+    ``build_template_restore_patch``. Comparing bytes is not enough, because another release may have written
+    the revision with a different encoding or fewer defaults.
     """
     if bytes(revision.data) == patch:
         return True
@@ -114,7 +114,7 @@ class RevisionHistory(msgspec.Struct, frozen=True):
         self, owner: Any
     ) -> tuple[ControllerRevision, list[ControllerRevision], list[ControllerRevision]]:
         """Returns the current revision (created if necessary), its duplicates, and the older revisions."""
-        patch = template_patch(owner)
+        patch = build_template_restore_patch(owner)
         known = await self.refs.claim(owner, parse_owner_selector(owner), self.revisions, ControllerRevision)
         same: list[ControllerRevision] = []
         old: list[ControllerRevision] = []
@@ -122,13 +122,13 @@ class RevisionHistory(msgspec.Struct, frozen=True):
             (same if matches_owner_template(each, owner, patch) else old).append(each)
         number = max((each.revision for each in old), default=0) + 1
         if not same:
-            return await self._create_revision(owner, patch, number), [], old
+            return await self._create_controller_revision(owner, patch, number), [], old
         current, *surplus = sorted(same, key=lambda each: -each.revision)
         if (wanted := bump_revision_number(current, number)) is not current:
             current = await self.client.update(wanted)
         return current, surplus, old
 
-    async def _create_revision(self, owner: Any, patch: bytes, number: int) -> ControllerRevision:
+    async def _create_controller_revision(self, owner: Any, patch: bytes, number: int) -> ControllerRevision:
         """Creates a revision. On a hash collision, increments the owner's collisionCount so that the next
         attempt uses another name.
         """

@@ -8,8 +8,8 @@ from typing import Any, Final, Generic, Protocol, TypeVar, overload
 
 from msgspec import Struct, field
 
-from kube.apimachinery.errors import ignoring, is_not_found
-from kube.base.callbacks import require_sync
+from kube.apimachinery.errors import ignoring_errors, is_not_found
+from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from kube.client.cache.lister import Lister
@@ -29,7 +29,7 @@ __all__ = [
     "Result",
     "Watch",
     "delete",
-    "describe_stale_keys",
+    "describe_keys_missing_from_cache",
     "own_key",
 ]
 
@@ -69,9 +69,9 @@ class Watch(Struct, Generic[T], frozen=True):
     """Indexes to add to the cache. The cache is shared, so start their names with the controller's name."""
 
     def __post_init__(self) -> None:
-        require_sync("the function keys of a Watch", self.keys)
+        require_non_async_function("the function keys of a Watch", self.keys)
         for function in self.indexes.values():
-            require_sync("an index function", function)
+            require_non_async_function("an index function", function)
 
 
 class Listers(Protocol):
@@ -121,7 +121,7 @@ class Controller(Protocol):
     from that of a new instance. A controller that watches all kinds defines ``watch_of(row) -> Watch |
     None``, which is called for each new custom resource. If it stores the resource, it also defines
     ``forget_kind(row)``, which is called when the kind stops being served. A controller that manages state
-    outside the API defines ``first_keys()``, which returns the keys to reconcile at startup.
+    outside the API defines ``startup_reconcile_keys()``, which returns the keys to reconcile at startup.
     """
 
     name: str
@@ -139,11 +139,11 @@ class Controller(Protocol):
 async def delete(client: TypedClient, obj: HasMetadata, **options: Any) -> None:
     """Deletes an object with the options of ``TypedClient.delete``, ignoring NotFound errors."""
     metadata = obj.metadata
-    with ignoring(is_not_found):
+    with ignoring_errors(is_not_found):
         await client.delete(type(obj), metadata.name, namespace=metadata.namespace, **options)
 
 
-def describe_stale_keys(keys: Iterable[str], lister: Lister[Any]) -> list[str]:
+def describe_keys_missing_from_cache(keys: Iterable[str], lister: Lister[Any]) -> list[str]:
     """Returns a message for each key whose object is missing from the cache. Controllers use this in
     ``differences`` to report leaked state.
     """
@@ -158,6 +158,6 @@ def own_key(old: HasMetadata | None, new: HasMetadata | None) -> tuple[str, ...]
     return (f"{namespace}/{obj.metadata.name}" if namespace else obj.metadata.name,)
 
 
-def own_key_if(test: Callable[[Any], object]) -> Callable[[Any, Any], tuple[str, ...]]:
+def make_filtered_own_key_mapper(test: Callable[[Any], object]) -> Callable[[Any, Any], tuple[str, ...]]:
     """Returns a variant of ``own_key`` that only enqueues objects for which ``test`` is true."""
     return lambda old, new: own_key(old, new) if test(old if new is None else new) else ()

@@ -9,7 +9,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kube.api.resources import Resource
-from kube.base.metrics import DEFAULT_BUCKETS, Counter, Family, Metrics
+from kube.base.metrics import DEFAULT_BUCKETS, Counter, MetricFamily, Metrics
 
 
 def _exponential_buckets(first: float, base: float, count: int) -> tuple[float, ...]:
@@ -168,7 +168,7 @@ def make_stale_sync_counter(
     @cache
     def get_counter(prefix: str) -> Counter:
         resource = next(each for each in resources if each.storage_prefix == prefix)
-        return family.child(resource.group, resource.plural)
+        return family.get_or_create_series(resource.group, resource.plural)
 
     return lambda prefix: get_counter(prefix).inc()
 
@@ -177,23 +177,23 @@ class ControllerMetrics:
     """The counters and histograms of one controller. Metrics without labels are exported from the start."""
 
     def __init__(self, metrics: Metrics, controller: str) -> None:
-        self._families: dict[str, Family[Any]] = {}
+        self._families: dict[str, MetricFamily[Any]] = {}
         for name, row in METRIC_DEFINITIONS[controller].items():
             whole = f"{controller}_{name}"
-            family: Family[Any] = (
+            family: MetricFamily[Any] = (
                 metrics.histogram(whole, row.text, row.labels, row.buckets)
                 if row.buckets
                 else metrics.counter(whole, row.text, row.labels)
             )
             self._families[name] = family
             if not row.labels:
-                family.child()
+                family.get_or_create_series()
 
     def inc(self, name: str, *labels: str, by: float = 1) -> None:
-        self._families[name].child(*labels).inc(by)
+        self._families[name].get_or_create_series(*labels).inc(by)
 
     def observe(self, name: str, value: float, *labels: str) -> None:
-        self._families[name].child(*labels).observe(value)
+        self._families[name].get_or_create_series(*labels).observe(value)
 
     def record_timed_operation(self, total: str, durations: str, seconds: float, *labels: str) -> None:
         """Counts an operation and records its duration."""

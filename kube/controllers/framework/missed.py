@@ -35,7 +35,7 @@ class FailedChangeRetrier:
     def watches_all_kinds(self) -> bool:
         return hasattr(self._controller, "watch_of")
 
-    def add_watch(self, row: Resource) -> int | None:
+    def add_watch_for_new_kind(self, row: Resource) -> int | None:
         """Adds the watch for a newly defined kind. Returns its number, or None if the controller does not need it."""
         watch: Watch[Any] | None = getattr(self._controller, "watch_of")(row)  # noqa: B009  # optional method
         if watch is None:

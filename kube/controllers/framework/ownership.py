@@ -25,7 +25,7 @@ ORPHANS: Final = "orphans"
 T = TypeVar("T", bound=HasMetadata)
 
 
-def _controller_uid(obj: HasMetadata) -> tuple[str, ...]:
+def _index_by_controller_uid(obj: HasMetadata) -> tuple[str, ...]:
     # `controller_of` is inlined for speed, because this function runs several times for every pod change.
     for owner in obj.metadata.owner_references:
         if owner.controller:
@@ -41,7 +41,7 @@ def _index_orphan_by_namespace(obj: HasMetadata) -> tuple[str, ...]:
 
 
 INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {
-    BY_CONTROLLER: _controller_uid,
+    BY_CONTROLLER: _index_by_controller_uid,
     ORPHANS: _index_orphan_by_namespace,
 }
 """The ``controller`` index holds objects by their controller's UID, and the ``orphans`` index holds ownerless
@@ -97,7 +97,7 @@ def plan_ownership(
     return OwnershipPlan(tuple(owned), adopt, tuple(release))
 
 
-def adoption_patch(owner: Any, obj: HasMetadata, finalizers: Sequence[str] = ()) -> dict[str, Any]:
+def build_adoption_patch(owner: Any, obj: HasMetadata, finalizers: Sequence[str] = ()) -> dict[str, Any]:
     """Returns a strategic merge patch that adds the owner reference. The patch includes the object's UID, so
     it fails if the object was recreated.
     """
@@ -108,7 +108,9 @@ def adoption_patch(owner: Any, obj: HasMetadata, finalizers: Sequence[str] = ())
     return {"metadata": metadata}
 
 
-def release_patch(owner: HasMetadata, obj: HasMetadata, finalizers: Sequence[str] = ()) -> dict[str, Any]:
+def build_owner_ref_removal_patch(
+    owner: HasMetadata, obj: HasMetadata, finalizers: Sequence[str] = ()
+) -> dict[str, Any]:
     metadata: dict[str, Any] = {
         "uid": obj.metadata.uid,
         "ownerReferences": [{"$patch": "delete", "uid": owner.metadata.uid}],
@@ -150,11 +152,12 @@ class ControllerRefManager(Struct, frozen=True):
             return decided.owned
         if decided.adopt:
             await self._verify_owner_exists(owner)
-        adopted = await self._patch_all(
-            kind, [(obj, adoption_patch(owner, obj, self.finalizers)) for obj in decided.adopt]
+        adopted = await self._patch_objects_concurrently(
+            kind, [(obj, build_adoption_patch(owner, obj, self.finalizers)) for obj in decided.adopt]
         )
-        await self._patch_all(
-            kind, [(obj, release_patch(owner, obj, self.finalizers)) for obj in decided.release]
+        await self._patch_objects_concurrently(
+            kind,
+            [(obj, build_owner_ref_removal_patch(owner, obj, self.finalizers)) for obj in decided.release],
         )
         return (*decided.owned, *adopted)
 
@@ -174,7 +177,9 @@ class ControllerRefManager(Struct, frozen=True):
                 f"{metadata.namespace}/{metadata.name} has just been deleted at {fresh.metadata.deletion_timestamp}"
             )
 
-    async def _patch_all(self, kind: type[T], patches: Sequence[tuple[T, dict[str, Any]]]) -> list[T]:
+    async def _patch_objects_concurrently(
+        self, kind: type[T], patches: Sequence[tuple[T, dict[str, Any]]]
+    ) -> list[T]:
         patch_one = partial(self.client.patch, kind, type="strategic")
         results = await self.gather(
             [

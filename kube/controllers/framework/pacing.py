@@ -33,15 +33,15 @@ class ReconcileThrottle:
         left = until - self._monotonic() if seen == version else 0.0
         return Result(left, deferred=True) if left > 0 else None
 
-    def set_delay(self, key: str, version: int | str, seconds: float) -> None:
+    def set_reconcile_delay(self, key: str, version: int | str, seconds: float) -> None:
         self._delays[key] = (self._monotonic() + seconds, version)
 
-    def record_scan(self, key: str, version: int, count: int, *, more: bool = False) -> None:
+    def delay_by_scanned_pod_count(self, key: str, version: int, count: int, *, more: bool = False) -> None:
         """Delays the key's next reconcile in proportion to the ``count`` pods that were scanned. There is no
         delay if ``more`` is true, which means that pods remain to be created or deleted.
         """
         if count >= MIN_PODS_TO_THROTTLE and not more:
-            self.set_delay(key, version, min(count * self._pace, self._longest))
+            self.set_reconcile_delay(key, version, min(count * self._pace, self._longest))
         else:
             self.forget(key)
 

@@ -53,7 +53,7 @@ def is_namespace_terminating(error: BaseException | None) -> bool:
     return isinstance(error, ApiError) and error.has_cause(CAUSE_NAMESPACE_TERMINATING)
 
 
-class BatchResult(Struct, frozen=True):
+class SlowStartBatchResult(Struct, frozen=True):
     """The number of successful calls, and the first error."""
 
     done: int
@@ -63,7 +63,7 @@ class BatchResult(Struct, frozen=True):
 class PodControl(Struct, frozen=True):
     environment: Environment
 
-    async def create(self, owner: Any, pods: Sequence[Pod]) -> BatchResult:
+    async def create(self, owner: Any, pods: Sequence[Pod]) -> SlowStartBatchResult:
         """Creates the pods in slow-start batches, stopping at the first failure. A terminating namespace is
         not reported as an error.
         """
@@ -73,10 +73,12 @@ class PodControl(Struct, frozen=True):
             tried += size
             done += outcome.done
             if outcome.error is not None:
-                return BatchResult(done, None if is_namespace_terminating(outcome.error) else outcome.error)
-        return BatchResult(done)
+                return SlowStartBatchResult(
+                    done, None if is_namespace_terminating(outcome.error) else outcome.error
+                )
+        return SlowStartBatchResult(done)
 
-    async def _create_batch(self, owner: Any, pods: Sequence[Pod]) -> BatchResult:
+    async def _create_batch(self, owner: Any, pods: Sequence[Pod]) -> SlowStartBatchResult:
         client, recorder = self.environment.client, self.environment.recorder
         done, first = 0, None
         for result in await self.environment.gather([partial(client.create, pod) for pod in pods]):
@@ -87,9 +89,9 @@ class PodControl(Struct, frozen=True):
             first = first or result
             if not is_namespace_terminating(result):
                 recorder.event(owner, WARNING, "FailedCreate", f"Error creating: {result}")
-        return BatchResult(done, first)
+        return SlowStartBatchResult(done, first)
 
-    async def delete(self, owner: Any, pods: Sequence[Pod]) -> BatchResult:
+    async def delete(self, owner: Any, pods: Sequence[Pod]) -> SlowStartBatchResult:
         """Deletes the pods concurrently, ignoring NotFound errors."""
         client, recorder = self.environment.client, self.environment.recorder
         results = await self.environment.gather(
@@ -105,4 +107,4 @@ class PodControl(Struct, frozen=True):
                 first = first or result
                 continue
             done += 1
-        return BatchResult(done, first)
+        return SlowStartBatchResult(done, first)

@@ -55,12 +55,12 @@ def deletion_age_ratios(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) 
     youngest ready pod.
     """
 
-    def age(pod: Pod) -> float:
+    def pod_age_seconds(pod: Pod) -> float:
         created = pod.metadata.creation_timestamp
         return 0.0 if created is None else now - to_seconds(created)
 
-    youngest = max(min(map(age, filter(is_pod_ready, pods)), default=0.0), 0.001)
-    return [int(age(pod) / youngest) for pod in doomed if is_pod_ready(pod)]
+    youngest = max(min(map(pod_age_seconds, filter(is_pod_ready, pods)), default=0.0), 0.001)
+    return [int(pod_age_seconds(pod) / youngest) for pod in doomed if is_pod_ready(pod)]
 
 
 def pods_to_delete(pods: Sequence[Pod], related: Iterable[Pod], count: int, now: float) -> list[Pod]:

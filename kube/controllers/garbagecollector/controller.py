@@ -12,9 +12,9 @@ from msgspec import Struct, field
 
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import ObjectReference
-from kube.apimachinery.errors import ApiError, ignoring, is_conflict, is_not_found
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference, Preconditions
-from kube.base.cost import items_per_slice
+from kube.base.cost import items_per_time_slice
 from kube.client.events import WARNING
 from kube.client.keys import HasMetadata
 from kube.client.typed import PropagationPolicy
@@ -38,7 +38,7 @@ class UnknownOwnerError(NotYetError):
     """The owner's kind is not served, so its existence cannot be checked."""
 
 
-class ClassifiedOwners(Struct):
+class OwnersByState(Struct):
     """An object's owner references, classified by the state of each owner."""
 
     solid: list[OwnerReference] = field(default_factory=list)
@@ -111,17 +111,21 @@ class GarbageCollector:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return [
-            Watch(row.gvr, self._make_key_func(row))
-            for row in filter_deletable_resources(self._resources.storage_resources())
+            Watch(row.gvr, self._make_graph_update_handler(row))
+            for row in filter_deletable_resources(self._resources.list_storage_version_resources())
         ]
 
     def watch_of(self, row: Resource) -> Watch[Any] | None:
         """Returns the watch for a kind that was defined after startup."""
         return next(
-            (Watch(row.gvr, self._make_key_func(row)) for row in filter_deletable_resources((row,))), None
+            (
+                Watch(row.gvr, self._make_graph_update_handler(row))
+                for row in filter_deletable_resources((row,))
+            ),
+            None,
         )
 
-    def _make_key_func(self, row: Resource) -> Callable[[Any, Any], Iterable[str]]:
+    def _make_graph_update_handler(self, row: Resource) -> Callable[[Any, Any], Iterable[str]]:
         graph, api_version, kind = self.graph, row.api_version, row.kind
 
         def update_graph(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
@@ -133,7 +137,7 @@ class GarbageCollector:
                 else:
                     keys = graph.observe_deletion(obj.metadata.uid)
             except Exception:
-                graph.forget(obj.metadata.uid)  # treat the next event as an addition
+                graph.reset_to_virtual_node(obj.metadata.uid)  # treat the next event as an addition
                 raise
             if keys:  # without keys, there are no invalid owner references to report
                 self._report_invalid_owner_refs()
@@ -143,10 +147,10 @@ class GarbageCollector:
 
     def differences(self) -> Iterable[str]:
         fresh = OwnershipGraph(self._is_namespaced)
-        for row in filter_deletable_resources(self._resources.storage_resources()):
+        for row in filter_deletable_resources(self._resources.list_storage_version_resources()):
             for obj in self._environment.listers.lister(row.gvr).list():
                 fresh.observe_object(row.api_version, row.kind, obj.metadata)
-                while fresh.link_next_owners(obj.metadata.uid) is not None:
+                while fresh.link_next_owner_reference_batch(obj.metadata.uid) is not None:
                     pass
         return self.graph.differences(fresh)
 
@@ -167,7 +171,7 @@ class GarbageCollector:
             self._environment.enqueue_after(uid, 0)
 
     async def reconcile(self, key: str) -> Result:
-        while (uids := self.graph.link_next_owners(key)) is not None:
+        while (uids := self.graph.link_next_owner_reference_batch(key)) is not None:
             self._enqueue(uids)
             self._report_invalid_owner_refs()
             await self._environment.rest()
@@ -189,7 +193,7 @@ class GarbageCollector:
         identity = node.identity
         if await self._fetch_object(identity) is not None:
             return Result(VIRTUAL_RETRY)
-        self._enqueue(self.graph.mark_absent(identity))
+        self._enqueue(self.graph.mark_object_absent(identity))
         return Result()
 
     # Background deletion
@@ -219,11 +223,11 @@ class GarbageCollector:
             node, propagation_for_finalizers(() if held is None else held.metadata.finalizers)
         )
 
-    async def _classify_owners(self, node: GraphNode) -> ClassifiedOwners | None:
+    async def _classify_owners(self, node: GraphNode) -> OwnersByState | None:
         """Classifies the owner references. Returns None for a cluster-scoped object with a namespaced owner,
         which is never collected.
         """
-        owners = ClassifiedOwners()
+        owners = OwnersByState()
         for number, reference in enumerate(node.owners, 1):
             row = self._resources.by_api_version(reference.api_version, reference.kind)
             if row is not None and row.namespaced and not node.identity.namespace:
@@ -294,7 +298,7 @@ class GarbageCollector:
 
     async def _iter_dependent_batches(self, node: GraphNode) -> AsyncIterator[list[GraphNode]]:
         """Yields the current dependents in batches, letting other tasks run in between."""
-        dependents, size = list(node.dependents.values()), items_per_slice(8)
+        dependents, size = list(node.dependents.values()), items_per_time_slice(8)
         for start in range(0, len(dependents), size):
             if start:
                 await self._environment.rest()
@@ -324,7 +328,7 @@ class GarbageCollector:
 
     async def _fetch_object(self, identity: ObjectIdentity) -> HasMetadata | None:
         """Fetches the object from the server. Returns None if it is missing or has another UID."""
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             found: HasMetadata = await self._call_client_for_object(self._client.get, identity)
             return found if found.metadata.uid == identity.uid else None
         return None
@@ -335,7 +339,7 @@ class GarbageCollector:
         """
         row = self._resources.by_api_version(identity.api_version, identity.kind)
         kind = "merge" if row is not None and row.is_custom else "strategic"
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             if kind == "merge" and (held := await self._fetch_object(identity)) is not None:
                 patch = to_merge_patch(patch, held.metadata)
             await self._call_client_for_object(self._client.patch, identity, patch, type=kind)
@@ -349,13 +353,13 @@ class GarbageCollector:
             await self._delete_with_preconditions(identity, version, policy)
         except ApiError as error:
             if is_not_found(error):
-                self._enqueue(self.graph.mark_absent(identity))
+                self._enqueue(self.graph.mark_object_absent(identity))
                 return
             if not is_conflict(error) or version is None:
                 raise
             latest = await self._fetch_object(identity)
             if latest is None:
-                self._enqueue(self.graph.mark_absent(identity))
+                self._enqueue(self.graph.mark_object_absent(identity))
                 return
             if latest.metadata.owner_references != owners:
                 raise
@@ -379,5 +383,5 @@ class GarbageCollector:
         left = [each for each in held.metadata.finalizers if each != finalizer]
         version = held.metadata.resource_version
         patch = {"metadata": {"resourceVersion": version, "uid": identity.uid, "finalizers": left}}
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             await self._call_client_for_object(self._client.patch, identity, patch, type="merge")

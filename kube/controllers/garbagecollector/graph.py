@@ -13,7 +13,7 @@ from msgspec import Struct, field
 
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.base.cache import LruCache
-from kube.base.cost import items_per_slice
+from kube.base.cost import items_per_time_slice
 
 FINALIZER_ORPHAN: Final = "orphan"
 FINALIZER_FOREGROUND: Final = "foregroundDeletion"
@@ -21,7 +21,7 @@ ABSENT_OWNER_CACHE_SIZE: Final = 500
 LINEAR_SEARCH_LIMIT: Final = 16
 """Up to this many owner references are searched linearly. Larger lists use binary search."""
 
-LINK_BATCH_SIZE: Final = items_per_slice(4)
+LINK_BATCH_SIZE: Final = items_per_time_slice(4)
 """The maximum number of owners that are linked to a dependent in one event loop iteration."""
 
 _UID: Final = attrgetter("uid")
@@ -133,7 +133,7 @@ class OwnershipGraph:
         self._update_deletion_state(node, metadata, attempts)
         return list(attempts)
 
-    def link_next_owners(self, uid: str) -> list[str] | None:
+    def link_next_owner_reference_batch(self, uid: str) -> list[str] | None:
         """Adds the next batch of an object's owner references to the graph, and returns the UIDs to
         reconcile. Returns None if no references are left to add.
         """
@@ -141,14 +141,14 @@ class OwnershipGraph:
         if references is None:
             return None
         attempts: dict[str, None] = {}
-        self._link_owner_batch(self.nodes[uid], references, attempts)
+        self._link_owner_reference_batch(self.nodes[uid], references, attempts)
         return list(attempts)
 
     def observe_deletion(self, uid: str) -> list[str]:
         node = self.nodes.get(uid)
         return [] if node is None else self._remove_node(node)
 
-    def forget(self, uid: str) -> None:
+    def reset_to_virtual_node(self, uid: str) -> None:
         """Turns an object's graph node back into a placeholder (virtual node), as if no watch had ever
         reported the object.
         """
@@ -162,12 +162,12 @@ class OwnershipGraph:
 
     def differences(self, other: "OwnershipGraph") -> Iterator[str]:
         """Yields a description of each object on which the two graphs differ, ignoring virtual nodes."""
-        mine, others = self.to_comparable(), other.to_comparable()
+        mine, others = self.to_comparable_dict(), other.to_comparable_dict()
         for uid in sorted(mine.keys() | others.keys()):
             if mine.get(uid) != others.get(uid):
                 yield f"{uid}: {mine.get(uid)}, not {others.get(uid)}"
 
-    def to_comparable(self) -> dict[str, tuple[object, ...]]:
+    def to_comparable_dict(self) -> dict[str, tuple[object, ...]]:
         return {
             uid: (
                 str(node.identity),
@@ -206,7 +206,7 @@ class OwnershipGraph:
             after = new.get(uid)
             if before.block_owner_deletion and not (after is not None and after.block_owner_deletion):
                 attempts[uid] = None
-        self._link_owner_batch(
+        self._link_owner_reference_batch(
             node, [reference for uid, reference in new.items() if uid not in old], attempts
         )
         if own in self._unlinked:
@@ -215,7 +215,7 @@ class OwnershipGraph:
             if uid not in new and (owner := self.nodes.get(uid)) is not None:
                 owner.dependents.pop(own, None)
 
-    def _link_owner_batch(
+    def _link_owner_reference_batch(
         self, node: GraphNode, references: list[OwnerReference], attempts: dict[str, None]
     ) -> None:
         for reference in references[:LINK_BATCH_SIZE]:
@@ -282,7 +282,7 @@ class OwnershipGraph:
 
     # Server responses
 
-    def mark_absent(self, identity: ObjectIdentity) -> list[str]:
+    def mark_object_absent(self, identity: ObjectIdentity) -> list[str]:
         """Records that the server has no object with this identity, and returns the UIDs to reconcile."""
         node = self.nodes.get(identity.uid)
         if node is None:

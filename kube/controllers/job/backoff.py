@@ -11,7 +11,7 @@ from kube.api.helpers.pods import POD_READY
 from kube.api.helpers.resources import is_restartable_init_container
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
-from kube.apimachinery.time import elapsed, to_seconds
+from kube.apimachinery.time import elapsed_seconds, to_seconds
 from kube.base.backoff import Backoff
 from kube.controllers.job.indexes import index_failure_count, index_ignored_failure_count
 
@@ -49,7 +49,7 @@ def _container_finish_times(pod: Pod) -> list[float]:
 
 def remaining_backoff(failures: int, last: float, now: float) -> float:
     """Returns the remaining backoff in seconds after this many consecutive failures."""
-    return max(0.0, BACKOFF.delay(failures - 1) - elapsed(last, now)) if failures else 0.0
+    return max(0.0, BACKOFF.delay(failures - 1) - elapsed_seconds(last, now)) if failures else 0.0
 
 
 def remaining_index_backoff(pod: Pod | None, now: float) -> float:

@@ -2,7 +2,7 @@ from typing import Final
 
 from kube.api.types.batch_v1 import Job, JobCondition
 from kube.apimachinery.meta.accessor import find_condition
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 
 SUSPENDED: Final = "Suspended"
 SUCCESS_CRITERIA_MET: Final = "SuccessCriteriaMet"
@@ -21,7 +21,7 @@ Conditions = tuple[JobCondition, ...]
 def new_job_condition(
     type_: str, reason: str, message: str, now: float, *, status: str = "True"
 ) -> JobCondition:
-    moment = from_seconds(now)
+    moment = time_from_unix_seconds(now)
     return JobCondition(
         type=type_,
         status=status,

@@ -6,17 +6,17 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.jobs import external_manager
+from kube.api.helpers.jobs import get_external_controller_name
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.types.batch_v1 import Job, JobCondition, JobStatus
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.accessor import controller_of
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
 from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
-from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_keys_missing_from_cache
 from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
     INDEXES,
@@ -26,7 +26,7 @@ from kube.controllers.framework.ownership import (
     validate_owner_selector,
 )
 from kube.controllers.framework.pacing import ReconcileThrottle
-from kube.controllers.framework.pod_control import BURST, BatchResult, PodControl
+from kube.controllers.framework.pod_control import BURST, PodControl, SlowStartBatchResult
 from kube.controllers.framework.replacement import shortest_delay
 from kube.controllers.job.backoff import BackoffRecord
 from kube.controllers.job.conditions import (
@@ -41,12 +41,12 @@ from kube.controllers.job.conditions import (
 )
 from kube.controllers.job.decision import PodActions, decide_pod_actions, desired_active_pod_count
 from kube.controllers.job.metrics import JobMetrics, SyncOutcome
-from kube.controllers.job.observation import FINALIZER, JobObservation, has_tracking_finalizer, observe_job
+from kube.controllers.job.observation import FINALIZER, ObservedJobState, has_tracking_finalizer, observe_job
 from kube.controllers.job.tracking import (
-    TrackingPlan,
+    FinishedPodAccountingPlan,
     build_final_status,
     move_uncounted_pods_to_counters,
-    plan_pod_tracking,
+    plan_finished_pod_accounting,
 )
 
 ORPHAN_KEY_PREFIX: Final = "~"
@@ -83,7 +83,7 @@ class JobController:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(Job, self._keys_for_job, OWNER_INDEXES),
-            Watch(Pod, self._keys_for_pod, INDEXES),
+            Watch(Pod, self._queue_keys_for_pod_change, INDEXES),
         )
 
     # Mapping changes to keys
@@ -91,7 +91,7 @@ class JobController:
     def _keys_for_job(self, old: Job | None, new: Job | None) -> Iterable[str]:
         job = old if new is None else new
         assert job is not None
-        if old is None and external_manager(job):
+        if old is None and get_external_controller_name(job):
             self._metrics.count_externally_managed_job(job)
         keys = [meta_namespace_key(job)]
         if new is None or is_finished(new):
@@ -101,7 +101,7 @@ class JobController:
             ]
         return keys
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         was, has = (
             each is not None and is_pod_terminal(each) and has_tracking_finalizer(each) for each in (old, new)
         )
@@ -120,10 +120,10 @@ class JobController:
         if reference.kind != "Job":
             return False
         job = resolve_controller_ref(pod, "Job", "batch", self._jobs)
-        return job is None or (not external_manager(job) and is_finished(job))
+        return job is None or (not get_external_controller_name(job) and is_finished(job))
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys((*self._pacing, *self._backoff), self._jobs)
+        return describe_keys_missing_from_cache((*self._pacing, *self._backoff), self._jobs)
 
     # Reconciling
 
@@ -136,16 +136,16 @@ class JobController:
             self._backoff.pop(key, None)
             self._pacing.forget(key)
             return Result()
-        if external_manager(job):
+        if get_external_controller_name(job):
             return Result()
         if (early := self._pacing.defer_if_throttled(key, job.metadata.generation)) is not None:
             return early
         since, sync = self._environment.monotonic(), SyncOutcome()
         try:
-            return Result(await self._sync(key, job, sync))
+            return Result(await self._sync_job(key, job, sync))
         except Exception as error:
             sync.failed = True
-            if _is_status_invalid(error):
+            if _is_invalid_status_error(error):
                 # The Job's status cannot be updated, so its pods will never be counted. Remove the finalizers
                 # of deleted pods anyway, because they would block namespace deletion forever.
                 pods = filter(has_tracking_finalizer, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
@@ -154,7 +154,7 @@ class JobController:
                 )
             raise
         finally:
-            self._metrics.count_sync(job, sync, self._environment.monotonic() - since)
+            self._metrics.record_sync(job, sync, self._environment.monotonic() - since)
 
     async def _remove_orphan_finalizer(self, pod: Pod | None) -> None:
         if pod is not None and has_tracking_finalizer(pod) and self._is_orphan(pod):
@@ -162,7 +162,7 @@ class JobController:
             if error is not None:
                 raise error
 
-    async def _sync(self, key: str, job: Job, sync: SyncOutcome) -> float | None:
+    async def _sync_job(self, key: str, job: Job, sync: SyncOutcome) -> float | None:
         """Syncs one Job, and returns the seconds until it is requeued."""
         selector = parse_owner_selector(job)
         validate_owner_selector(job, selector, may_be_empty=True)
@@ -177,15 +177,15 @@ class JobController:
         else:
             status, verdict, error, wait = await self._manage_job_pods(seen, sync)
             more = abs(desired_active_pod_count(seen) - len(seen.active)) > BURST
-        tracking = plan_pod_tracking(seen, status, verdict)
+        tracking = plan_finished_pod_accounting(seen, status, verdict)
         more |= not tracking.complete
-        self._pacing.record_scan(key, job.metadata.generation, len(pods), more=more)
+        self._pacing.delay_by_scanned_pod_count(key, job.metadata.generation, len(pods), more=more)
         await self._track_finished_pods(key, job, tracking, verdict, seen.backoff)
         if error is not None:
             raise error
         return wait
 
-    async def _persist_success_condition(self, job: Job, seen: JobObservation) -> Job:
+    async def _persist_success_condition(self, job: Job, seen: ObservedJobState) -> Job:
         """If the success policy is met, writes the SuccessCriteriaMet condition before the remaining pods are
         deleted.
 
@@ -200,7 +200,7 @@ class JobController:
         return await self._environment.client.update_status(replace(job, status=status))
 
     async def _delete_active_pods(
-        self, seen: JobObservation
+        self, seen: ObservedJobState
     ) -> tuple[JobStatus, JobCondition | None, Exception | None]:
         """Deletes the active pods of a Job that has finished."""
         outcome = await self._control.delete(seen.job, seen.active)
@@ -208,7 +208,7 @@ class JobController:
         return self._status_with_pod_counts(seen, -outcome.done, deleted=outcome), verdict, outcome.error
 
     async def _manage_job_pods(
-        self, seen: JobObservation, sync: SyncOutcome
+        self, seen: ObservedJobState, sync: SyncOutcome
     ) -> tuple[JobStatus, JobCondition | None, Exception | None, float | None]:
         """Creates or deletes pods until the desired number is active, and checks whether enough have succeeded."""
         job, now = seen.job, self._environment.now()
@@ -217,7 +217,7 @@ class JobController:
         if managed:
             decision = decide_pod_actions(seen, now)
             sync.action = decision.action
-        status, error = await self._apply_decision(seen, decision)
+        status, error = await self._apply_pod_actions(seen, decision)
         enough = 1 if job.spec.completions is None else job.spec.completions
         if seen.succeeded >= enough and status.active == 0:
             message = "Reached expected number of succeeded pods"
@@ -227,8 +227,8 @@ class JobController:
             status = self._update_suspended_condition(job, status, now)
         return status, None, error, shortest_delay(decision.wait, seen.deadline)
 
-    async def _apply_decision(
-        self, seen: JobObservation, decision: PodActions
+    async def _apply_pod_actions(
+        self, seen: ObservedJobState, decision: PodActions
     ) -> tuple[JobStatus, Exception | None]:
         job = seen.job
         if decision.delete:
@@ -249,7 +249,7 @@ class JobController:
 
     @staticmethod
     def _status_with_pod_counts(
-        seen: JobObservation, change: int, *, deleted: BatchResult | None = None
+        seen: ObservedJobState, change: int, *, deleted: SlowStartBatchResult | None = None
     ) -> JobStatus:
         """Returns the status with ``change`` added to the number of active pods."""
         active = len(seen.active) + change
@@ -270,11 +270,16 @@ class JobController:
             return status
         reason = "Suspended" if job.spec.suspend else "Resumed"
         self._environment.recorder.event(job, NORMAL, reason, new.message)
-        start = None if job.spec.suspend else from_seconds(now)
+        start = None if job.spec.suspend else time_from_unix_seconds(now)
         return replace(status, conditions=conditions, start_time=start)
 
     async def _track_finished_pods(
-        self, key: str, job: Job, tracking: TrackingPlan, verdict: JobCondition | None, backoff: BackoffRecord
+        self,
+        key: str,
+        job: Job,
+        tracking: FinishedPodAccountingPlan,
+        verdict: JobCondition | None,
+        backoff: BackoffRecord,
     ) -> None:
         """Records finished pods in the status, removes their finalizers, and then counts them.
 
@@ -337,7 +342,7 @@ class JobController:
         recorder.event(job, WARNING, last.reason, last.message)
 
 
-def _is_status_invalid(error: Exception) -> bool:
+def _is_invalid_status_error(error: Exception) -> bool:
     """Returns whether validation rejected the status, which happens for a Job restored from a dump with an
     invalid status.
     """

@@ -18,15 +18,15 @@ from kube.controllers.job.indexes import (
     build_indexed_template,
     get_completion_index,
     get_completion_indexes,
-    get_valid_index,
+    get_valid_completion_index,
     index_failure_count,
     index_ignored_failure_count,
-    is_indexed,
+    is_indexed_job,
     pod_prefix_with_index,
 )
 from kube.controllers.job.observation import (
     FINALIZER,
-    JobObservation,
+    ObservedJobState,
     has_tracking_finalizer,
     waits_for_pod_termination,
 )
@@ -52,7 +52,7 @@ class PodActions(Struct, frozen=True):
         return "pods_created" if self.create or self.wait is not None else "tracking"
 
 
-def desired_active_pod_count(seen: JobObservation) -> int:
+def desired_active_pod_count(seen: ObservedJobState) -> int:
     spec = seen.job.spec
     parallelism = 1 if spec.parallelism is None else spec.parallelism
     if spec.completions is None:
@@ -60,7 +60,7 @@ def desired_active_pod_count(seen: JobObservation) -> int:
     return max(0, min(parallelism, spec.completions - seen.succeeded))
 
 
-def decide_pod_actions(seen: JobObservation, now: float) -> PodActions:
+def decide_pod_actions(seen: ObservedJobState, now: float) -> PodActions:
     if seen.job.spec.suspend:
         return PodActions(delete=tuple(_select_pods_to_remove(seen, len(seen.active), now)))
     wanted = desired_active_pod_count(seen)
@@ -74,17 +74,17 @@ def decide_pod_actions(seen: JobObservation, now: float) -> PodActions:
     return replace(decision, track=track) if track else decision
 
 
-def _plan_pod_creation(seen: JobObservation, count: int, now: float) -> PodActions:
+def _plan_pod_creation(seen: ObservedJobState, count: int, now: float) -> PodActions:
     job = seen.job
     per_index = job.spec.backoff_limit_per_index is not None
     wait = 0.0 if per_index else seen.backoff.remaining_seconds(now)
     if wait > 0:
         return PodActions(wait=wait)
-    if not is_indexed(job):
+    if not is_indexed_job(job):
         return PodActions(
             create=(_add_tracking_finalizer(pod_from_template(job.spec.template, job)),) * count
         )
-    indexes = _first_pending_indexes(seen, count)
+    indexes = _first_pending_completion_indexes(seen, count)
     if per_index:
         waits = {index: remaining_index_backoff(seen.replaced.get(index), now) for index in indexes}
         indexes = [index for index in indexes if waits[index] <= 0]
@@ -93,7 +93,7 @@ def _plan_pod_creation(seen: JobObservation, count: int, now: float) -> PodActio
     return PodActions(create=tuple(_build_indexed_pod(seen, index) for index in indexes))
 
 
-def _first_pending_indexes(seen: JobObservation, count: int) -> list[int]:
+def _first_pending_completion_indexes(seen: ObservedJobState, count: int) -> list[int]:
     """Returns the lowest indexes that are unfinished and have no pod."""
     taken = seen.succeeded_indexes.with_indexes(get_completion_indexes(seen.active))
     if waits_for_pod_termination(seen.job):
@@ -101,7 +101,7 @@ def _first_pending_indexes(seen: JobObservation, count: int) -> list[int]:
             get_completion_indexes(pod for pod in seen.pods if is_pod_terminating(pod))
         )
     taken = taken.union(seen.failed_indexes or IndexSet())
-    return taken.first_missing(count, seen.job.spec.completions or 0)
+    return taken.lowest_missing_indexes(count, seen.job.spec.completions or 0)
 
 
 def _add_tracking_finalizer(pod: Pod) -> Pod:
@@ -111,7 +111,7 @@ def _add_tracking_finalizer(pod: Pod) -> Pod:
     return replace(pod, metadata=replace(pod.metadata, finalizers=(*finalizers, FINALIZER)))
 
 
-def _build_indexed_pod(seen: JobObservation, index: int) -> Pod:
+def _build_indexed_pod(seen: ObservedJobState, index: int) -> Pod:
     job = seen.job
     pod = _add_tracking_finalizer(pod_from_template(build_indexed_template(job, index), job))
     annotations = pod.metadata.annotations
@@ -133,24 +133,24 @@ def _failure_count_annotations(job: Job, before: Pod | None) -> dict[str, str]:
     return {**found, IGNORED_COUNT: str(ignored)} if ignored else found
 
 
-def _select_pods_to_remove(seen: JobObservation, at_least: int, now: float) -> list[Pod]:
+def _select_pods_to_remove(seen: ObservedJobState, at_least: int, now: float) -> list[Pod]:
     """Returns the active pods to delete. Pods with an invalid or duplicate completion index come first,
     followed by surplus pods.
     """
-    if not at_least and not _has_invalid_or_duplicate_index(seen):
+    if not at_least and not _has_invalid_or_duplicate_pod_index(seen):
         return []  # the common case needs no ranking
     removed: list[Pod] = []
     left: Sequence[Pod] = sorted(seen.active, key=lambda pod: deletion_rank(pod, 0, now))
-    if is_indexed(seen.job):
+    if is_indexed_job(seen.job):
         removed, left = _split_off_duplicate_index_pods(left, seen.job.spec.completions or 0)
     return removed + list(left[: max(0, at_least - len(removed))])
 
 
-def _has_invalid_or_duplicate_index(seen: JobObservation) -> bool:
+def _has_invalid_or_duplicate_pod_index(seen: ObservedJobState) -> bool:
     """Returns whether any active pod has an invalid or duplicate index."""
-    if not is_indexed(seen.job):
+    if not is_indexed_job(seen.job):
         return False
-    valid = {index for pod in seen.active if (index := get_valid_index(seen.job, pod)) is not None}
+    valid = {index for pod in seen.active if (index := get_valid_completion_index(seen.job, pod)) is not None}
     return len(valid) < len(seen.active)
 
 

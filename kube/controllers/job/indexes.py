@@ -64,7 +64,7 @@ class IndexSet:
             for other_first, other_last in other.intervals
         )
 
-    def first_missing(self, count: int, completions: int) -> list[int]:
+    def lowest_missing_indexes(self, count: int, completions: int) -> list[int]:
         """Returns the first ``count`` indexes below ``completions`` that are not in the set."""
         found: list[int] = []
         candidate = 0
@@ -87,7 +87,7 @@ class IndexSet:
         )
 
 
-def is_indexed(job: Job) -> bool:
+def is_indexed_job(job: Job) -> bool:
     return job.spec.completion_mode == "Indexed"
 
 
@@ -96,7 +96,7 @@ def get_completion_index(pod: Pod) -> int | None:
     return int(text) if text.isdecimal() else None
 
 
-def get_valid_index(job: Job, pod: Pod) -> int | None:
+def get_valid_completion_index(job: Job, pod: Pod) -> int | None:
     """Returns the pod's completion index, or None if it is missing or out of range."""
     index = get_completion_index(pod)
     return index if index is not None and index < (job.spec.completions or 0) else None

@@ -8,10 +8,10 @@ from kube.api.types.batch_v1 import Job, JobStatus
 from kube.api.types.core_v1 import Pod
 from kube.base.metrics import Metrics
 from kube.controllers.framework.metrics import ControllerMetrics
-from kube.controllers.framework.pod_control import BatchResult
+from kube.controllers.framework.pod_control import SlowStartBatchResult
 from kube.controllers.job.conditions import COMPLETE, FAILED, find_true_condition
-from kube.controllers.job.indexes import IndexSet, is_indexed
-from kube.controllers.job.observation import JobObservation
+from kube.controllers.job.indexes import IndexSet, is_indexed_job
+from kube.controllers.job.observation import ObservedJobState
 from kube.controllers.job.policies import match_pod_failure_policy
 
 
@@ -30,11 +30,11 @@ class JobMetrics:
     def __init__(self, metrics: Metrics) -> None:
         self._meter = ControllerMetrics(metrics, "job_controller")
 
-    def count_sync(self, job: Job, sync: SyncOutcome, seconds: float) -> None:
+    def record_sync(self, job: Job, sync: SyncOutcome, seconds: float) -> None:
         labels = (_completion_mode(job), "error" if sync.failed else "success", sync.action)
         self._meter.record_timed_operation("job_syncs_total", "job_sync_duration_seconds", seconds, *labels)
 
-    def count_created_pods(self, seen: JobObservation, outcome: BatchResult) -> None:
+    def count_created_pods(self, seen: ObservedJobState, outcome: SlowStartBatchResult) -> None:
         reason = "new"
         if seen.job.spec.pod_replacement_policy == "Failed" and seen.failed:
             reason = "recreate_failed"
@@ -74,7 +74,7 @@ class JobMetrics:
             more = getattr(job.status, result) - getattr(before, result)
             if more > 0:
                 self._meter.inc("job_pods_finished_total", _completion_mode(job), result, by=more)
-        if is_indexed(job):
+        if is_indexed_job(job):
             limit = "global" if job.spec.backoff_limit_per_index is None else "perIndex"
             for result, name in (("succeeded", "completed_indexes"), ("failed", "failed_indexes")):
                 now, then = (

@@ -11,7 +11,7 @@ from kube.api.helpers.pods import SUCCEEDED as POD_SUCCEEDED
 from kube.api.helpers.pods import active_pods, is_pod_ready, is_pod_terminating
 from kube.api.types.batch_v1 import Job, JobCondition, UncountedTerminatedPods
 from kube.api.types.core_v1 import Pod
-from kube.apimachinery.time import from_seconds, to_seconds
+from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.controllers.job.backoff import BackoffRecord, pod_finish_time
 from kube.controllers.job.conditions import (
     FAILURE_TARGET,
@@ -23,10 +23,10 @@ from kube.controllers.job.conditions import (
 from kube.controllers.job.indexes import (
     IndexSet,
     get_completion_indexes,
-    get_valid_index,
+    get_valid_completion_index,
     index_failure_count,
     index_ignored_failure_count,
-    is_indexed,
+    is_indexed_job,
 )
 from kube.controllers.job.policies import (
     get_job_failure_message,
@@ -70,7 +70,7 @@ def is_pod_failed(job: Job, pod: Pod) -> bool:
     return pod.metadata.deletion_timestamp is not None and pod.status.phase != POD_SUCCEEDED
 
 
-class JobObservation(Struct, frozen=True, kw_only=True):
+class ObservedJobState(Struct, frozen=True, kw_only=True):
     """A summary of a Job and its pods. The status of ``job`` has its start time and uncounted pod list
     initialized.
 
@@ -102,11 +102,11 @@ def initialize_status(job: Job, now: float) -> Job:
     if status.uncounted_terminated_pods is None:
         status = replace(status, uncounted_terminated_pods=UncountedTerminatedPods())
     if status.start_time is None and not job.spec.suspend:
-        status = replace(status, start_time=from_seconds(now))
+        status = replace(status, start_time=time_from_unix_seconds(now))
     return job if status is job.status else replace(job, status=status)
 
 
-def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: float) -> JobObservation:
+def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: float) -> ObservedJobState:
     job = initialize_status(job, now)
     active = tuple(active_pods(pods))
     uncounted = job.status.uncounted_terminated_pods or UncountedTerminatedPods()
@@ -121,7 +121,7 @@ def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: floa
     ]
     known, succeeded_indexes, failed_indexes = _compute_index_sets(job, pods)
     succeeded = job.status.succeeded + len(new_succeeded) + len(uncounted.succeeded)
-    if is_indexed(job):
+    if is_indexed_job(job):
         succeeded = len(succeeded_indexes)
     failed = (
         job.status.failed
@@ -142,7 +142,7 @@ def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: floa
         or _find_failure_condition(job, pods, failed, deadline, now)
         or _outcome_condition_from_indexes(job, succeeded_indexes, failed_indexes, now)
     )
-    return JobObservation(
+    return ObservedJobState(
         job=job,
         pods=tuple(pods),
         active=active,
@@ -162,19 +162,21 @@ def observe_job(job: Job, pods: Sequence[Pod], backoff: BackoffRecord, now: floa
 
 def _is_pod_uncounted(job: Job, pod: Pod) -> bool:
     """Returns whether the pod still has to be counted once it terminates."""
-    return has_tracking_finalizer(pod) and (not is_indexed(job) or get_valid_index(job, pod) is not None)
+    return has_tracking_finalizer(pod) and (
+        not is_indexed_job(job) or get_valid_completion_index(job, pod) is not None
+    )
 
 
 def _compute_index_sets(job: Job, pods: Sequence[Pod]) -> tuple[IndexSet, IndexSet, IndexSet | None]:
     """Returns the succeeded indexes recorded in the status, all succeeded indexes, and the failed indexes."""
-    if not is_indexed(job):
+    if not is_indexed_job(job):
         return IndexSet(), IndexSet(), None
     completions = job.spec.completions or 0
     known = IndexSet.parse(job.status.completed_indexes, completions)
     indexed = [
         (index, pod)
         for pod in pods
-        if has_tracking_finalizer(pod) and (index := get_valid_index(job, pod)) is not None
+        if has_tracking_finalizer(pod) and (index := get_valid_completion_index(job, pod)) is not None
     ]
     succeeded = known.with_indexes(index for index, pod in indexed if pod.status.phase == POD_SUCCEEDED)
     if job.spec.backoff_limit_per_index is None:
@@ -201,7 +203,7 @@ def _last_failed_pod_per_index(
     busy = over.with_indexes(get_completion_indexes(active))
     last: dict[int, Pod] = {}
     for pod in failed:
-        index = get_valid_index(job, pod)
+        index = get_valid_completion_index(job, pod)
         if index is None or index in busy:
             continue
         known = last.get(index)

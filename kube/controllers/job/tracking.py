@@ -19,15 +19,15 @@ from kube.controllers.job.conditions import (
     ensure_condition,
     new_job_condition,
 )
-from kube.controllers.job.indexes import get_valid_index, is_indexed
-from kube.controllers.job.observation import JobObservation, has_tracking_finalizer, is_pod_failed
+from kube.controllers.job.indexes import get_valid_completion_index, is_indexed_job
+from kube.controllers.job.observation import ObservedJobState, has_tracking_finalizer, is_pod_failed
 from kube.controllers.job.policies import match_pod_failure_policy
 
 MAX_UNCOUNTED: Final = 500
 """The maximum number of pods that one reconcile counts, so that their UIDs fit into the status."""
 
 
-class TrackingPlan(Struct, frozen=True):
+class FinishedPodAccountingPlan(Struct, frozen=True):
     """A plan for counting finished pods. ``status`` must be written before the pods in ``remove`` lose their
     tracking finalizer. ``finalizers`` holds the UIDs of all pods that have this finalizer. ``complete`` is
     False if some finished pods are left for the next reconcile.
@@ -39,7 +39,9 @@ class TrackingPlan(Struct, frozen=True):
     complete: bool
 
 
-def plan_pod_tracking(seen: JobObservation, status: JobStatus, verdict: JobCondition | None) -> TrackingPlan:
+def plan_finished_pod_accounting(
+    seen: ObservedJobState, status: JobStatus, verdict: JobCondition | None
+) -> FinishedPodAccountingPlan:
     """Plans the counting of finished pods. ``status`` already has the new number of active pods. ``verdict``
     is the SuccessCriteriaMet or FailureTarget condition, if the outcome is decided.
     """
@@ -54,17 +56,17 @@ def plan_pod_tracking(seen: JobObservation, status: JobStatus, verdict: JobCondi
     ended = frozenset(uncounted.failed)
     counted = frozenset(uncounted.succeeded)
     lost = verdict is not None and verdict.type != SUCCESS_CRITERIA_MET
-    if is_indexed(job):
-        tracked.sort(key=lambda pod: _index_sort_key(get_valid_index(job, pod)))
+    if is_indexed_job(job):
+        tracked.sort(key=lambda pod: _index_sort_key(get_valid_completion_index(job, pod)))
     complete = True
     for pod in tracked:
         if not _can_remove_finalizer(seen, pod, verdict):
             continue
         remove.append(pod)
         uid = pod.metadata.uid
-        index = get_valid_index(job, pod)
+        index = get_valid_completion_index(job, pod)
         if pod.status.phase == POD_SUCCEEDED and uid not in ended:
-            if is_indexed(job):
+            if is_indexed_job(job):
                 if index is not None and index not in seen.known_indexes:
                     new_indexes.append(index)
             elif uid not in counted:
@@ -72,7 +74,7 @@ def plan_pod_tracking(seen: JobObservation, status: JobStatus, verdict: JobCondi
         elif (
             (lost or is_pod_failed(job, pod))
             and uid not in ended
-            and (not is_indexed(job) or index is not None)
+            and (not is_indexed_job(job) or index is not None)
             and match_pod_failure_policy(job, pod).counts_as_failure
         ):
             failed.append(uid)
@@ -83,17 +85,17 @@ def plan_pod_tracking(seen: JobObservation, status: JobStatus, verdict: JobCondi
         status,
         uncounted_terminated_pods=UncountedTerminatedPods(succeeded=tuple(succeeded), failed=tuple(failed)),
     )
-    status = _update_status_indexes(seen, status, new_indexes)
+    status = _with_completed_and_failed_indexes(seen, status, new_indexes)
     if verdict is not None:
         status = replace(status, conditions=ensure_condition(status.conditions, verdict))
-    return TrackingPlan(status, tuple(remove), finalizers, complete)
+    return FinishedPodAccountingPlan(status, tuple(remove), finalizers, complete)
 
 
 def _index_sort_key(index: int | None) -> int:
     return 2**31 if index is None else index
 
 
-def _can_remove_finalizer(seen: JobObservation, pod: Pod, verdict: JobCondition | None) -> bool:
+def _can_remove_finalizer(seen: ObservedJobState, pod: Pod, verdict: JobCondition | None) -> bool:
     """Returns whether the pod's finalizer can be removed, because the pod or the Job has finished."""
     job = seen.job
     if (
@@ -104,13 +106,15 @@ def _can_remove_finalizer(seen: JobObservation, pod: Pod, verdict: JobCondition 
         return True
     if not is_pod_failed(job, pod):
         return False
-    index = get_valid_index(job, pod)
+    index = get_valid_completion_index(job, pod)
     waiting = None if index is None else seen.replaced.get(index)
     return waiting is None or waiting.metadata.uid != pod.metadata.uid
 
 
-def _update_status_indexes(seen: JobObservation, status: JobStatus, new: list[int]) -> JobStatus:
-    if not is_indexed(seen.job):
+def _with_completed_and_failed_indexes(
+    seen: ObservedJobState, status: JobStatus, new: list[int]
+) -> JobStatus:
+    if not is_indexed_job(seen.job):
         return status
     succeeded = seen.known_indexes.with_indexes(new)
     failed = None if seen.failed_indexes is None else str(seen.failed_indexes)

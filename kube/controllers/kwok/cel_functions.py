@@ -14,7 +14,7 @@ from kube.cel import arithmetic, standard
 from kube.cel.errors import EvaluationError
 from kube.cel.functions import Overload
 from kube.cel.types import DOUBLE, DYN, INT, STRING, TIMESTAMP, UINT, Type
-from kube.cel.values import DefaultMap, Timestamp
+from kube.cel.values import MapWithDefaultValue, Timestamp
 
 _OPERATORS: Final[Mapping[str, Callable[[float, float], float]]] = {
     "_*_": lambda left, right: left * right,
@@ -73,7 +73,9 @@ def convert_quantities(tree: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _convert_resource_lists(lists: Mapping[str, Any], *fields: str) -> dict[str, Any]:
-    def to_floats(given: Mapping[str, Any]) -> DefaultMap:
-        return DefaultMap({name: parse_quantity(str(amount)) / NANO for name, amount in given.items()}, 0.0)
+    def quantities_to_floats(given: Mapping[str, Any]) -> MapWithDefaultValue:
+        return MapWithDefaultValue(
+            {name: parse_quantity(str(amount)) / NANO for name, amount in given.items()}, 0.0
+        )
 
-    return {**lists, **{field: to_floats(lists.get(field) or {}) for field in fields}}
+    return {**lists, **{field: quantities_to_floats(lists.get(field) or {}) for field in fields}}

@@ -14,7 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.apiextensions.custom_object import to_json_tree
-from kube.api.helpers.nodes import addresses
+from kube.api.helpers.nodes import get_node_addresses_of_type
 from kube.api.resources import Resource
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.core_v1 import Node, Pod
@@ -24,14 +24,18 @@ from kube.apimachinery.serializer import encode, ensure_decoder
 from kube.apimachinery.time import micro_from_seconds
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import Indexer
-from kube.client.events import WARNING, reference_to
+from kube.client.events import WARNING, build_object_reference
 from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Environment, Result, Watch
 from kube.controllers.garbagecollector.controller import filter_deletable_resources
 from kube.controllers.kwok.expressions import CelEvaluator, ExpressionError, evaluate_jq
-from kube.controllers.kwok.lifecycle import EvaluatedObject, Lifecycle, compute_stage_delay
+from kube.controllers.kwok.lifecycle import StageEvaluatedObject, StageLifecycle, compute_stage_delay
 from kube.controllers.kwok.player import StageExecutor
-from kube.controllers.kwok.resource_usage import CLUSTER_RESOURCE_USAGES, RESOURCE_USAGES, UsageRules
+from kube.controllers.kwok.resource_usage import (
+    CLUSTER_RESOURCE_USAGES,
+    RESOURCE_USAGES,
+    ResourceUsageEvaluator,
+)
 from kube.controllers.kwok.stage import RESOURCE, Stage, StageSpec
 from kube.controllers.nodelifecycle.pods import BY_NODE, INDEX
 
@@ -122,7 +126,7 @@ class KwokController:
         self._resources = environment.client.resources
         self._machines = machines
         self._conditions = CelEvaluator(environment.now, environment.chance)
-        self._lifecycles: dict[tuple[str, str, str], Lifecycle] = {}
+        self._lifecycles: dict[tuple[str, str, str], StageLifecycle] = {}
         self._has_read_stages = False
         self._plans: dict[str, _ScheduledStage] = {}
         self._nodes = environment.listers.lister(Node)
@@ -130,25 +134,25 @@ class KwokController:
         self._leased: set[str] = set()
         """The nodes whose Leases this controller renews."""
         self._player = StageExecutor(environment, self._node_address)
-        self._usages = UsageRules(environment.now, environment.chance)
+        self._usages = ResourceUsageEvaluator(environment.now, environment.chance)
 
     def _node_address(self, name: str) -> str:
         node = self._nodes.get_by_key(name)
-        if node is not None and (known := addresses(node, "InternalIP")):
+        if node is not None and (known := get_node_addresses_of_type(node, "InternalIP")):
             return known[0]
         return "" if self._machines is None else self._machines.node_address(name)
 
     # Mapping changes to keys
 
     def watches(self) -> Sequence[Watch[Any]]:
-        rows = filter_deletable_resources(self._resources.storage_resources())
+        rows = filter_deletable_resources(self._resources.list_storage_version_resources())
         return [
             Watch(row.gvr, self._make_key_func(row), INDEX if row.gvr == _PODS else {})
             for row in rows
             if row.group != RESOURCE[0]
         ]
 
-    def first_keys(self) -> Iterable[str]:
+    def startup_reconcile_keys(self) -> Iterable[str]:
         """Returns the keys of all nodes that have simulated machines. They need a reconcile at startup,
         because no watch reports that a node was deleted or lost its KWOK annotation while the controller was
         down.
@@ -213,7 +217,7 @@ class KwokController:
         lifecycle = self._lifecycles.get(gvr)
         if lifecycle is None or obj.metadata.annotations.get(IGNORED[0]) == IGNORED[1]:
             return Result()
-        return await self._run_next_stage(key, gvr, obj, lifecycle)
+        return await self._run_next_kwok_stage(key, gvr, obj, lifecycle)
 
     @staticmethod
     def _is_simulated_node(node: Node | None) -> bool:
@@ -284,7 +288,7 @@ class KwokController:
         for obj in self._get_lister(RESOURCE).list():
             try:
                 spec = msgspec.convert(to_json_tree(obj)["spec"], ensure_decoder(StageSpec))
-                Lifecycle([Stage(obj.metadata.name, spec)], self._conditions)
+                StageLifecycle([Stage(obj.metadata.name, spec)], self._conditions)
             except (msgspec.ValidationError, ExpressionError) as error:
                 self._environment.recorder.event(obj, WARNING, "InvalidStage", str(error))
                 continue
@@ -296,10 +300,10 @@ class KwokController:
                 found[row.gvr].append(Stage(obj.metadata.name, spec))
         # Use a dict, because the order of a set would differ between processes.
         affected = dict.fromkeys((*found, *self._lifecycles, _NODES))
-        self._lifecycles = {gvr: Lifecycle(stages, self._conditions) for gvr, stages in found.items()}
+        self._lifecycles = {gvr: StageLifecycle(stages, self._conditions) for gvr, stages in found.items()}
         self._plans.clear()
         for gvr in affected:
-            self._requeue_all(gvr)
+            self._requeue_all_of_resource(gvr)
         return Result()
 
     def _warn_unsupported_object(self, plural: str, name: str) -> Result:
@@ -326,30 +330,30 @@ class KwokController:
             return Indexer()
         return self._environment.listers.lister(gvr)
 
-    def _requeue_all(self, gvr: tuple[str, str, str]) -> None:
+    def _requeue_all_of_resource(self, gvr: tuple[str, str, str]) -> None:
         for each in self._get_lister(gvr).list():
             self._environment.enqueue_after(f"{_key_prefix(gvr)}{meta_namespace_key(each)}", 0)
 
-    async def _evaluate_queries(self, obj: HasMetadata, lifecycle: Lifecycle) -> EvaluatedObject:
+    async def _evaluate_queries(self, obj: HasMetadata, lifecycle: StageLifecycle) -> StageEvaluatedObject:
         """Evaluates the lifecycle's jq expressions for the object. Raises TimeoutError if they take too long."""
         encoded, queries = encode(obj), lifecycle.queries
         if self._machines is None:
             found = evaluate_jq(queries.program, encoded)
         else:
             found = await self._machines.evaluate_jq(queries.program, encoded)
-        return EvaluatedObject(encoded, queries.results_by_expression(found), self._conditions)
+        return StageEvaluatedObject(encoded, queries.results_by_expression(found), self._conditions)
 
     async def _disable_slow_stages(
-        self, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: Lifecycle
+        self, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: StageLifecycle
     ) -> None:
         """Disables the Stages whose jq expressions take too long for this object."""
         if self._lifecycles.get(gvr) is not lifecycle:
             return  # the slow Stages were already disabled for another object
-        none = self._lifecycles[gvr] = Lifecycle((), self._conditions)
+        none = self._lifecycles[gvr] = StageLifecycle((), self._conditions)
         good = []
         for stage in lifecycle.stages:
             try:
-                await self._evaluate_queries(obj, Lifecycle([stage], self._conditions))
+                await self._evaluate_queries(obj, StageLifecycle([stage], self._conditions))
             except TimeoutError:
                 about = self._get_lister(RESOURCE).get_by_key(stage.name)
                 if about is not None:
@@ -357,11 +361,11 @@ class KwokController:
             else:
                 good.append(stage)
         if self._lifecycles.get(gvr) is none:
-            self._lifecycles[gvr] = Lifecycle(good, self._conditions)
-            self._requeue_all(gvr)
+            self._lifecycles[gvr] = StageLifecycle(good, self._conditions)
+            self._requeue_all_of_resource(gvr)
 
-    async def _run_next_stage(
-        self, key: str, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: Lifecycle
+    async def _run_next_kwok_stage(
+        self, key: str, gvr: tuple[str, str, str], obj: HasMetadata, lifecycle: StageLifecycle
     ) -> Result:
         """Selects the next Stage for each new version of an object, and runs it when it is due."""
         now, chance = self._environment.now(), self._environment.chance
@@ -392,7 +396,7 @@ class KwokController:
             try:
                 await self._player.execute_step(steps[plan.step], gvr, obj, subject)
             except ValueError as error:  # an invalid template or rendered output
-                about = reference_to(obj)
+                about = build_object_reference(obj)
                 message = f"Stage {plan.stage.name}: {error}"
                 self._environment.recorder.event(about, WARNING, "InvalidStage", message)
                 return Result()

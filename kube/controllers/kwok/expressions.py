@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from kube.base.cache import memoize
 from kube.base.chance import SeededRandom
-from kube.base.extras import install_command
+from kube.base.extras import build_pip_install_command
 from kube.base.on_demand import LazyModule, cached_property
 from kube.cel.environment import Environment
 from kube.cel.errors import CompileError
@@ -57,7 +57,7 @@ def _compile_jq(expression: str) -> Any:
     try:
         return jq.compile(expression)
     except ModuleNotFoundError:
-        raise ExpressionError(f"Stages need the package jq: {install_command('jq')}") from None
+        raise ExpressionError(f"Stages need the package jq: {build_pip_install_command('jq')}") from None
     except ValueError as error:
         raise ExpressionError(f"{expression}: {error}") from None
 

@@ -14,8 +14,8 @@ from kube.controllers.kwok.template_expressions import (
     MAX_STEPS,
     ExpressionParser,
     Functions,
-    RenderState,
     Step,
+    TemplateRenderState,
 )
 from kube.controllers.kwok.template_functions import TemplateError, format_like_go
 
@@ -35,7 +35,7 @@ class _Continue(Exception):  # noqa: N818  # control flow, not an error
 
 def render(template: str, data: Any, functions: Functions) -> str:
     """Renders a template. ``functions`` extend the built-in functions. Raises TemplateError."""
-    state = RenderState(data, functions)
+    state = TemplateRenderState(data, functions)
     try:
         _compile_template(template)(state)
     except (_Break, _Continue):
@@ -84,9 +84,9 @@ class _TemplateParser:
                 continue
             word, _, rest = text.partition(" ")
             if word in ("end", "else"):
-                return _combine_steps(steps), text
+                return _chain_render_functions(steps), text
             steps.append(self._parse_action(word, rest, text))
-        return _combine_steps(steps), ""
+        return _chain_render_functions(steps), ""
 
     def _parse_closed_block(self) -> tuple[Step, str]:
         """Parses a block, and raises TemplateError if it is not closed."""
@@ -116,7 +116,7 @@ class _TemplateParser:
     def _parse_conditional(self, condition: str, *, is_with: bool) -> Step:
         _, value = ExpressionParser(condition).parse_pipeline()
         body, end = self._parse_closed_block()
-        otherwise: Step = _combine_steps(())
+        otherwise: Step = _chain_render_functions(())
         if end.startswith("else"):
             word, _, rest = end.removeprefix("else").strip().partition(" ")
             if word:
@@ -124,7 +124,7 @@ class _TemplateParser:
             else:
                 otherwise, end = self._parse_closed_block()
 
-        def run(state: RenderState) -> None:
+        def run(state: TemplateRenderState) -> None:
             with _enter_scope(state, state.dot):
                 found = value(state)
                 if not found:
@@ -140,11 +140,11 @@ class _TemplateParser:
     def _parse_range(self, code: str) -> Step:
         names, value = ExpressionParser(code).parse_pipeline()
         body, end = self._parse_closed_block()
-        otherwise: Step = _combine_steps(())
+        otherwise: Step = _chain_render_functions(())
         if end == "else":
             otherwise, _ = self._parse_closed_block()
 
-        def run(state: RenderState) -> None:
+        def run(state: TemplateRenderState) -> None:
             with _enter_scope(state, state.dot) as scope:
                 items = list(_iter_range_items(value(state)))
                 if not items:
@@ -161,7 +161,7 @@ class _TemplateParser:
 
 
 @contextmanager
-def _enter_scope(state: RenderState, dot: Any) -> Iterator[dict[str, Any]]:
+def _enter_scope(state: TemplateRenderState, dot: Any) -> Iterator[dict[str, Any]]:
     """Enters a scope with its own variables and its own value of ``.``."""
     before, state.dot = state.dot, dot
     state.scopes.append({})
@@ -183,10 +183,10 @@ def _iter_range_items(value: Any) -> Iterator[tuple[Any, Any]]:
         yield from enumerate(value)
 
 
-def _combine_steps(steps: Sequence[Step]) -> Step:
-    def run(state: RenderState) -> None:
+def _chain_render_functions(steps: Sequence[Step]) -> Step:
+    def run(state: TemplateRenderState) -> None:
         for step in steps:
-            state.count_step()
+            state.enforce_render_step_limit()
             step(state)
 
     return run

@@ -16,13 +16,20 @@ from kube.apimachinery.yaml import yaml_to_json
 from kube.cel.errors import EvaluationError
 from kube.controllers.kwok.expressions import CelEvaluator, JqQueries
 from kube.controllers.kwok.go_template import render
-from kube.controllers.kwok.stage import CEL, JQ, ExpressionFrom, Finalizers, Stage, StagePatch
+from kube.controllers.kwok.stage import (
+    CelExpressionSpec,
+    ExpressionFrom,
+    JqQuerySpec,
+    Stage,
+    StageFinalizerChanges,
+    StagePatch,
+)
 from kube.controllers.kwok.template_expressions import Functions
 
 _UNSET: Final = -1
 
 
-class EvaluatedObject:
+class StageEvaluatedObject:
     """An object together with the results of the Stage expressions for it."""
 
     def __init__(
@@ -41,7 +48,7 @@ class EvaluatedObject:
         return self._conditions.evaluate(expression, self.tree)
 
 
-class Lifecycle:
+class StageLifecycle:
     """The Stages for one kind."""
 
     def __init__(self, stages: Iterable[Stage], conditions: CelEvaluator) -> None:
@@ -50,27 +57,29 @@ class Lifecycle:
         self.conditions = conditions
         queries = []
         for each in _iter_expressions(self.stages):
-            if isinstance(each, CEL):
+            if isinstance(each, CelExpressionSpec):
                 conditions.check(each.expression)
             else:
                 queries.append(each)
         self.queries = JqQueries(queries)
 
-    def select_stage(self, subject: EvaluatedObject, chance: random.Random) -> Stage | None:
+    def select_stage(self, subject: StageEvaluatedObject, chance: random.Random) -> Stage | None:
         """Picks a matching Stage at random by weight. Stages with an invalid weight are picked only as a last
         resort.
         """
         fitting = [stage for stage in self.stages if _stage_matches(stage, subject)]
         if len(fitting) < 2:
             return fitting[0] if fitting else None
-        weights = [_compute_weight(stage, subject) for stage in fitting]
+        weights = [_compute_stage_weight(stage, subject) for stage in fitting]
         if not any(weight > 0 for weight in weights):
             known = [stage for stage, weight in zip(fitting, weights, strict=True) if weight != _UNSET]
             return chance.choice(known or fitting)
         return chance.choices(fitting, [max(weight, 0) for weight in weights])[0]
 
 
-def compute_stage_delay(stage: Stage, subject: EvaluatedObject, now: float, chance: random.Random) -> float:
+def compute_stage_delay(
+    stage: Stage, subject: StageEvaluatedObject, now: float, chance: random.Random
+) -> float:
     """Returns the seconds until the Stage runs."""
     spec = stage.spec.delay
     shortest = _resolve_duration(spec.duration_milliseconds or 0, spec.duration_from, subject, now)
@@ -86,7 +95,7 @@ def compute_stage_delay(stage: Stage, subject: EvaluatedObject, now: float, chan
     return max(longest if longest <= shortest else chance.uniform(shortest, longest), 0.0)
 
 
-def render_patch(patch: StagePatch, subject: EvaluatedObject, functions: Functions) -> Any:
+def render_patch(patch: StagePatch, subject: StageEvaluatedObject, functions: Functions) -> Any:
     """Renders the patch template and nests it under ``patch.root``. Raises TemplateError or YamlError."""
     found = msgspec.json.decode(
         yaml_to_json(render(patch.template.strip(), subject.tree, functions).encode())
@@ -98,18 +107,18 @@ def render_patch(patch: StagePatch, subject: EvaluatedObject, functions: Functio
     return {patch.root: found}
 
 
-def apply_finalizer_changes(finalizers: Finalizers, present: Sequence[str]) -> list[str]:
+def apply_finalizer_changes(finalizers: StageFinalizerChanges, present: Sequence[str]) -> list[str]:
     removed = {each.value for each in finalizers.remove}
     kept = [] if finalizers.empty else [each for each in present if each not in removed]
     return [*kept, *[each.value for each in finalizers.add if each.value not in kept]]
 
 
-def _iter_expressions(stages: Iterable[Stage]) -> Iterator[str | CEL]:
+def _iter_expressions(stages: Iterable[Stage]) -> Iterator[str | CelExpressionSpec]:
     """Yields all expressions in the Stages, with jq expressions as strings."""
     for stage in stages:
         spec = stage.spec
         for each in () if spec.selector is None else spec.selector.match_expressions:
-            yield each.cel or each.condition.key
+            yield each.cel or each.as_jq_requirement.key
         for source in (spec.weight_from, spec.delay.duration_from, spec.delay.jitter_duration_from):
             if source is not None:
                 yield source.cel or _jq_expression(source)
@@ -119,7 +128,7 @@ def _jq_expression(source: ExpressionFrom) -> str:
     return source.expression_from if source.jq is None else source.jq.expression
 
 
-def _stage_matches(stage: Stage, subject: EvaluatedObject) -> bool:
+def _stage_matches(stage: Stage, subject: StageEvaluatedObject) -> bool:
     selector = stage.spec.selector
     assert selector is not None
     metadata: Mapping[str, Any] = subject.tree["metadata"]
@@ -127,7 +136,7 @@ def _stage_matches(stage: Stage, subject: EvaluatedObject) -> bool:
         selector.match_labels.items() <= metadata.get("labels", {}).items()
         and selector.match_annotations.items() <= metadata.get("annotations", {}).items()
         and all(
-            _jq_condition_holds(each.condition, subject)
+            _jq_condition_holds(each.as_jq_requirement, subject)
             if each.cel is None
             else _cel_condition_holds(each.cel.expression, subject)
             for each in selector.match_expressions
@@ -135,14 +144,14 @@ def _stage_matches(stage: Stage, subject: EvaluatedObject) -> bool:
     )
 
 
-def _cel_condition_holds(expression: str, subject: EvaluatedObject) -> bool:
+def _cel_condition_holds(expression: str, subject: StageEvaluatedObject) -> bool:
     try:
         return subject.evaluate_cel(expression) is True
     except EvaluationError:
         return False
 
 
-def _jq_condition_holds(condition: JQ, subject: EvaluatedObject) -> bool:
+def _jq_condition_holds(condition: JqQuerySpec, subject: StageEvaluatedObject) -> bool:
     found = subject.jq_results(condition.key) or ()
     texts = [str(value).lower() if isinstance(value, bool) else str(value) for value in found]
     match condition.operator:
@@ -155,7 +164,7 @@ def _jq_condition_holds(condition: JQ, subject: EvaluatedObject) -> bool:
     return not texts
 
 
-def _compute_weight(stage: Stage, subject: EvaluatedObject) -> int:
+def _compute_stage_weight(stage: Stage, subject: StageEvaluatedObject) -> int:
     spec = stage.spec
     if spec.weight_from is None:
         return spec.weight
@@ -168,7 +177,7 @@ def _compute_weight(stage: Stage, subject: EvaluatedObject) -> int:
         return _UNSET
 
 
-def _evaluate_expression_from(source: ExpressionFrom, subject: EvaluatedObject) -> Any:
+def _evaluate_expression_from(source: ExpressionFrom, subject: StageEvaluatedObject) -> Any:
     """Returns the expression's value, or None if it has no result or fails."""
     if source.cel is not None:
         with suppress(EvaluationError):
@@ -178,7 +187,7 @@ def _evaluate_expression_from(source: ExpressionFrom, subject: EvaluatedObject) 
 
 
 def _resolve_duration(
-    milliseconds: int | None, source: ExpressionFrom | None, subject: EvaluatedObject, now: float
+    milliseconds: int | None, source: ExpressionFrom | None, subject: StageEvaluatedObject, now: float
 ) -> float | None:
     """Returns a delay in seconds, from a fixed duration or from an expression that gives a duration or
     timestamp. Returns None if there is no value.

@@ -8,14 +8,14 @@ import msgspec
 
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.events import NORMAL
 from kube.client.interface import Patch
 from kube.client.typed import PATCH_TYPES
 from kube.controllers.framework.interface import Environment
 from kube.controllers.kwok.addresses import PodIPAllocator
-from kube.controllers.kwok.lifecycle import EvaluatedObject, apply_finalizer_changes, render_patch
-from kube.controllers.kwok.stage import StagePatch, Step
+from kube.controllers.kwok.lifecycle import StageEvaluatedObject, apply_finalizer_changes, render_patch
+from kube.controllers.kwok.stage import StagePatch, StageStep
 
 VERSION: Final = "v0.8.0"
 """The version of KWOK whose Stages are known to work."""
@@ -42,12 +42,12 @@ class StageExecutor:
         self._client = environment.client
         self._resources = environment.client.resources
         self._get_node_ip = of_node
-        self._started = from_seconds(environment.now())
+        self._started = time_from_unix_seconds(environment.now())
         listers = environment.listers
         self.addresses = PodIPAllocator(listers.lister(Node), listers.lister(Pod), of_node)
 
     async def execute_step(
-        self, step: Step, gvr: tuple[str, str, str], obj: Any, subject: EvaluatedObject
+        self, step: StageStep, gvr: tuple[str, str, str], obj: Any, subject: StageEvaluatedObject
     ) -> None:
         """Executes one step. Raises ApiError, or ValueError for an invalid template."""
         metadata, client = obj.metadata, self._client
@@ -62,11 +62,11 @@ class StageExecutor:
         if step.delete:
             await client.delete(gvr, metadata.name, namespace=metadata.namespace, grace_period_seconds=0)
         elif step.patch is not None:
-            body = render_patch(step.patch, subject, self._template_functions(obj))
+            body = render_patch(step.patch, subject, self._build_template_functions(obj))
             await self._patch_object(gvr, metadata, step.patch, body)
         elif step.apply is not None:
             await self._apply_object(
-                step.apply, render_patch(step.apply, subject, self._template_functions(obj)), metadata
+                step.apply, render_patch(step.apply, subject, self._build_template_functions(obj)), metadata
             )
 
     async def _patch_object(
@@ -97,10 +97,10 @@ class StageExecutor:
             force=True,
         )
 
-    def _template_functions(self, obj: Any) -> dict[str, Callable[..., Any]]:
+    def _build_template_functions(self, obj: Any) -> dict[str, Callable[..., Any]]:
         name, of_pod = obj.metadata.name, self.addresses.get_pod_ip
         return {
-            "Now": lambda: from_seconds(self._environment.now()),
+            "Now": lambda: time_from_unix_seconds(self._environment.now()),
             "StartTime": lambda: self._started,
             "Version": lambda: VERSION,
             "NodeConditions": lambda: _CONDITIONS,

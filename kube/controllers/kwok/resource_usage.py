@@ -43,7 +43,7 @@ class UsageValue(Struct, frozen=True):
     expression: str | None = None
 
 
-class Usage(Struct, frozen=True):
+class ContainerUsageSpec(Struct, frozen=True):
     """The usage per resource for the named containers. If ``containers`` is empty, it applies to all
     containers without their own entry.
     """
@@ -52,7 +52,7 @@ class Usage(Struct, frozen=True):
     usage: Mapping[str, UsageValue] = EMPTY_MAP
 
 
-class Selector(Struct, frozen=True, rename="camel"):
+class ResourceUsageSelector(Struct, frozen=True, rename="camel"):
     match_namespaces: tuple[str, ...] = ()
     match_names: tuple[str, ...] = ()
 
@@ -60,11 +60,11 @@ class Selector(Struct, frozen=True, rename="camel"):
 class UsageSpec(Struct, frozen=True):
     """The spec of a ResourceUsage or ClusterResourceUsage. Only the latter has a selector."""
 
-    selector: Selector = Selector()
-    usages: tuple[Usage, ...] = ()
+    selector: ResourceUsageSelector = ResourceUsageSelector()
+    usages: tuple[ContainerUsageSpec, ...] = ()
 
 
-class UsageRules:
+class ResourceUsageEvaluator:
     """Computes container usage, in CPU cores and bytes."""
 
     def __init__(self, now: Callable[[], float], chance: SeededRandom) -> None:
@@ -160,7 +160,7 @@ def _to_dict_with_defaults(obj: Struct) -> dict[str, Any]:
     """Returns the object as a dict in which unset fields, including nested ones, have zero values, so that
     expressions can refer to them.
     """
-    zero = _zero_values(obj.__class__)
+    zero = _zero_values_by_json_field(obj.__class__)
     tree: dict[str, Any] = msgspec.json.decode(encode(obj))
     return zero | {
         name: zero[name] | value if isinstance(zero[name], dict) else value for name, value in tree.items()
@@ -168,10 +168,10 @@ def _to_dict_with_defaults(obj: Struct) -> dict[str, Any]:
 
 
 @cache
-def _zero_values(kind: type[Struct]) -> dict[str, Any]:
+def _zero_values_by_json_field(kind: type[Struct]) -> dict[str, Any]:
     empty = kind()
     return {
-        name: _zero_values(value.__class__)
+        name: _zero_values_by_json_field(value.__class__)
         if isinstance(value, Struct)
         else msgspec.json.decode(encode(value))
         for name, value in zip(kind.__struct_encode_fields__, astuple(empty), strict=True)

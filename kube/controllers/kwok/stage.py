@@ -13,7 +13,7 @@ from kube.apimachinery.meta.struct import EMPTY_MAP
 RESOURCE: Final = ("kwok.x-k8s.io", "v1alpha1", "stages")
 
 
-class JQ(Struct, frozen=True):
+class JqQuerySpec(Struct, frozen=True):
     """A jq query, which is either a condition (``key``) or the source of a value (``expression``)."""
 
     expression: str = ""
@@ -22,13 +22,13 @@ class JQ(Struct, frozen=True):
     values: tuple[str, ...] = ()
 
 
-class CEL(Struct, frozen=True):
+class CelExpressionSpec(Struct, frozen=True):
     expression: str
 
 
 class ExpressionFrom(Struct, frozen=True, rename="camel"):
-    cel: CEL | None = None
-    jq: JQ | None = None
+    cel: CelExpressionSpec | None = None
+    jq: JqQuerySpec | None = None
     expression_from: str = ""
     """The legacy form of the ``jq`` field."""
 
@@ -36,24 +36,24 @@ class ExpressionFrom(Struct, frozen=True, rename="camel"):
 class MatchExpression(Struct, frozen=True):
     """A selector condition. ``key``, ``operator`` and ``values`` are the legacy form of the ``jq`` field."""
 
-    cel: CEL | None = None
-    jq: JQ | None = None
+    cel: CelExpressionSpec | None = None
+    jq: JqQuerySpec | None = None
     key: str = ""
     operator: str = ""
     values: tuple[str, ...] = ()
 
     @property
-    def condition(self) -> JQ:
-        return self.jq or JQ(key=self.key, operator=self.operator, values=self.values)
+    def as_jq_requirement(self) -> JqQuerySpec:
+        return self.jq or JqQuerySpec(key=self.key, operator=self.operator, values=self.values)
 
 
-class Selector(Struct, frozen=True, rename="camel"):
+class StageSelector(Struct, frozen=True, rename="camel"):
     match_labels: Mapping[str, str] = EMPTY_MAP
     match_annotations: Mapping[str, str] = EMPTY_MAP
     match_expressions: tuple[MatchExpression, ...] = ()
 
 
-class Delay(Struct, frozen=True, rename="camel"):
+class StageDelay(Struct, frozen=True, rename="camel"):
     """The delay before a Stage runs, chosen at random between the duration and the jitter duration. If the
     jitter duration is the shorter of the two, it is used as is.
     """
@@ -70,13 +70,13 @@ class StageEvent(Struct, frozen=True):
     message: str = ""
 
 
-class Finalizer(Struct, frozen=True):
+class FinalizerItem(Struct, frozen=True):
     value: str = ""
 
 
-class Finalizers(Struct, frozen=True):
-    add: tuple[Finalizer, ...] = ()
-    remove: tuple[Finalizer, ...] = ()
+class StageFinalizerChanges(Struct, frozen=True):
+    add: tuple[FinalizerItem, ...] = ()
+    remove: tuple[FinalizerItem, ...] = ()
     empty: bool = False
 
 
@@ -89,9 +89,9 @@ class StagePatch(Struct, frozen=True):
     type: Literal["json", "merge", "strategic", "apply", ""] = ""
 
 
-class Step(Struct, frozen=True):
+class StageStep(Struct, frozen=True):
     event: StageEvent | None = None
-    finalizers: Finalizers | None = None
+    finalizers: StageFinalizerChanges | None = None
     delete: bool = False
     patch: StagePatch | None = None
     apply: StagePatch | None = None
@@ -102,19 +102,19 @@ class StageNext(Struct, frozen=True, rename="camel"):
     """The legacy form of a Stage's ``steps``."""
 
     event: StageEvent | None = None
-    finalizers: Finalizers | None = None
+    finalizers: StageFinalizerChanges | None = None
     delete: bool = False
     patches: tuple[StagePatch, ...] = ()
     status_template: str = ""
     status_subresource: str = "status"
 
     @property
-    def steps(self) -> tuple[Step, ...]:
+    def steps(self) -> tuple[StageStep, ...]:
         patches = self.patches
         if self.status_template:
             patches = (StagePatch(self.status_template, "status", self.status_subresource), *patches)
-        first = Step(self.event, self.finalizers, self.delete)
-        return (first, *([] if self.delete else [Step(patch=patch) for patch in patches]))
+        first = StageStep(self.event, self.finalizers, self.delete)
+        return (first, *([] if self.delete else [StageStep(patch=patch) for patch in patches]))
 
 
 class ResourceRef(Struct, frozen=True, rename={"api_group": "apiGroup"}):
@@ -125,17 +125,17 @@ class ResourceRef(Struct, frozen=True, rename={"api_group": "apiGroup"}):
 
 class StageSpec(Struct, frozen=True, rename="camel"):
     resource_ref: ResourceRef
-    selector: Selector | None = None
+    selector: StageSelector | None = None
     """A Stage without a selector matches no objects."""
     weight: int = 0
     weight_from: ExpressionFrom | None = None
-    delay: Delay = Delay()
+    delay: StageDelay = StageDelay()
     next: StageNext | None = None
-    steps: tuple[Step, ...] = ()
+    steps: tuple[StageStep, ...] = ()
     immediate_next_stage: bool = False
 
     @property
-    def all_steps(self) -> tuple[Step, ...]:
+    def all_steps(self) -> tuple[StageStep, ...]:
         return (*(() if self.next is None else self.next.steps), *self.steps)
 
 

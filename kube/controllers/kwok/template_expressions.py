@@ -23,7 +23,7 @@ _TOKEN: Final = re.compile(
 )
 
 
-class RenderState:
+class TemplateRenderState:
     """The state of one rendering. ``scopes`` holds the variables, with the innermost scope last."""
 
     def __init__(self, data: Any, functions: Functions) -> None:
@@ -40,7 +40,7 @@ class RenderState:
             raise TemplateError(f"the template writes more than {MAX_OUTPUT} characters")
         self.output.append(text)
 
-    def count_step(self) -> None:
+    def enforce_render_step_limit(self) -> None:
         self._steps += 1
         if self._steps > MAX_STEPS:
             raise TemplateError(f"the template takes more than {MAX_STEPS} steps")
@@ -53,8 +53,8 @@ class RenderState:
         raise TemplateError(f"undefined variable {name}")
 
 
-Value = Callable[[RenderState], Any]
-Step = Callable[[RenderState], None]
+Value = Callable[[TemplateRenderState], Any]
+Step = Callable[[TemplateRenderState], None]
 
 
 class ExpressionParser:
@@ -89,13 +89,13 @@ class ExpressionParser:
             return [], value
         declares = names.pop() == ":="
 
-        def assign(state: RenderState) -> Any:
+        def assign_variable(state: TemplateRenderState) -> Any:
             found = value(state)
             scope = state.scopes[-1] if declares else state.find_variable_scope(names[-1])
             scope[names[-1]] = found
             return found
 
-        return names, assign
+        return names, assign_variable
 
     def _parse_assignment(self) -> list[str]:
         """Parses a prefix such as ``$a, $b :=``. Returns the names followed by the operator, or an empty list
@@ -185,7 +185,7 @@ def _parse_constant(kind: str, text: str) -> Any:
 def _compile_field_access(value: Value, name: str) -> Value:
     key = name[1:]
 
-    def read_field(state: RenderState) -> Any:
+    def read_field(state: TemplateRenderState) -> Any:
         found = value(state)
         if found is None or isinstance(found, dict):
             return None if found is None else found.get(key)
@@ -197,7 +197,7 @@ def _compile_field_access(value: Value, name: str) -> Value:
 def _compile_call(name: str, arguments: Sequence[Value]) -> Value:
     if name in ("and", "or"):
 
-        def short_circuit(state: RenderState) -> Any:
+        def evaluate_and_or(state: TemplateRenderState) -> Any:
             found = None
             for argument in arguments:
                 found = argument(state)
@@ -205,17 +205,17 @@ def _compile_call(name: str, arguments: Sequence[Value]) -> Value:
                     break
             return found
 
-        return short_circuit
+        return evaluate_and_or
 
-    def call(state: RenderState) -> Any:
+    def call_template_function(state: TemplateRenderState) -> Any:
         function = state.functions.get(name) or FUNCTIONS.get(name)
         if function is None:
             raise TemplateError(f"function {name} is not defined")
-        state.count_step()
+        state.enforce_render_step_limit()
         values = [argument(state) for argument in arguments]
         try:
             return function(*values)
         except (TypeError, ValueError, LookupError, ArithmeticError, AttributeError) as error:
             raise TemplateError(f"error calling {name}: {error}") from None
 
-    return call
+    return call_template_function

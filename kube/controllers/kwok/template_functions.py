@@ -34,12 +34,12 @@ def format_like_go(value: Any) -> str:
     return str(value)
 
 
-def quote(value: Any) -> str:
+def quote_template_value(value: Any) -> str:
     """Implements KWOK's ``Quote``, which always produces a JSON string."""
     return json.dumps(value if isinstance(value, str) else json.dumps(value, separators=(",", ":")))
 
 
-def yaml(value: Any, indent: int = 0) -> str:
+def to_single_line_yaml(value: Any, indent: int = 0) -> str:
     """Implements KWOK's ``YAML`` by emitting JSON, which is valid YAML and fits on one line."""
     text = json.dumps(value)
     return f"\n{'  ' * indent}{text}" if indent > 0 else text
@@ -64,7 +64,7 @@ def _printf(form: str, *values: Any) -> str:
     return re.sub(r"%([-+ 0#]*\d*(?:\.\d+)?)([a-zA-Z%])", format_verb, form)
 
 
-def _index(value: Any, *keys: Any) -> Any:
+def _index_nested_value(value: Any, *keys: Any) -> Any:
     for key in keys:
         if value is None:
             return None
@@ -107,14 +107,14 @@ FUNCTIONS: Final[Mapping[str, Callable[..., Any]]] = {
     "gt": lambda first, second: first > second,
     "ge": lambda first, second: first >= second,
     "len": len,
-    "index": _index,
+    "index": _index_nested_value,
     "slice": lambda value, start=0, end=None: value[start:end],
     "print": lambda *values: "".join(map(format_like_go, values)),
     "println": lambda *values: " ".join(map(format_like_go, values)) + "\n",
     "printf": _printf,
     # KWOK functions
-    "Quote": quote,
-    "YAML": yaml,
+    "Quote": quote_template_value,
+    "YAML": to_single_line_yaml,
     # sprig functions
     "default": lambda default, value=None: value or default,
     "empty": lambda value: not value,

@@ -10,12 +10,12 @@ from msgspec.structs import replace
 from kube.api.helpers.nodes import NODE_READY, is_node_ready, zone_key
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node, ObjectReference, Pod
-from kube.apimachinery.errors import ignoring, is_conflict, is_forbidden, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_conflict, is_forbidden, is_not_found
 from kube.apimachinery.meta.accessor import find_condition
-from kube.apimachinery.time import Time, from_seconds
+from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.base.logging import get_logger
 from kube.client.events import NORMAL, WARNING
-from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys
+from kube.controllers.framework.interface import Environment, Result, Watch, describe_keys_missing_from_cache
 from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.framework.replacement import shortest_delay
 from kube.controllers.nodelifecycle.health import (
@@ -29,17 +29,17 @@ from kube.controllers.nodelifecycle.pods import (
     INDEX,
     filter_pods_to_mark_not_ready,
     not_ready_condition,
-    patch_status,
+    patch_pod_status,
 )
 from kube.controllers.nodelifecycle.roster import NodeTracker, ObservedNode
 from kube.controllers.nodelifecycle.taints import (
     Changes,
-    immediate_taint_changes,
+    compute_immediate_taint_changes,
+    compute_readiness_taint_changes,
     plan_no_execute_removal,
-    readiness_taint_changes,
     write_taints,
 )
-from kube.controllers.nodelifecycle.zones import EvictionRates, Zone, update_zones
+from kube.controllers.nodelifecycle.zones import EvictionRates, ZoneHealthTracker, update_zones
 
 _LOG: Final = get_logger(__name__)
 
@@ -84,7 +84,7 @@ class NodeLifecycleController:
         self._leases = environment.listers.lister(Lease)
         self._roster = NodeTracker(self._config.steady_nodes)
         self._known = self._roster.nodes
-        self._zones: dict[str, Zone] = {}
+        self._zones: dict[str, ZoneHealthTracker] = {}
         self._to_mark: dict[str, None] = {}
         """The nodes whose pods still have to be marked as not ready."""
         self._last_pass = float("-inf")
@@ -93,7 +93,7 @@ class NodeLifecycleController:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(Node, self._keys_for_node),
-            Watch(Pod, self._keys_for_pod, INDEX),
+            Watch(Pod, self._queue_keys_for_pod_change, INDEX),
             Watch(Lease, self._on_lease_change),
         )
 
@@ -123,7 +123,7 @@ class NodeLifecycleController:
             return ()
         return (key,) if is_node_ready(old) == is_node_ready(new) else (MONITOR, key)
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _queue_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         if new is None or not new.spec.node_name:
             return ()
         if old is not None and old.spec.node_name == new.spec.node_name:
@@ -135,7 +135,7 @@ class NodeLifecycleController:
 
     def differences(self) -> Iterable[str]:
         waiting = [name for zone in self._zones.values() for name in zone]
-        return describe_stale_keys({**self._known, **dict.fromkeys(waiting)}, self._nodes)
+        return describe_keys_missing_from_cache({**self._known, **dict.fromkeys(waiting)}, self._nodes)
 
     async def reconcile(self, key: str) -> Result:
         if key == MONITOR:
@@ -144,14 +144,14 @@ class NodeLifecycleController:
             return await self._apply_queued_taints()
         if key.startswith(NODE_PREFIX):
             if (node := self._nodes.get("", key.removeprefix(NODE_PREFIX))) is not None:
-                await self._update_taints(immediate_taint_changes, node)
+                await self._update_taints(compute_immediate_taint_changes, node)
         else:
             await self._sync_bound_pod(key.removeprefix(POD_PREFIX))
         return Result()
 
     @property
     def _now(self) -> Time:
-        return from_seconds(self._environment.now())
+        return time_from_unix_seconds(self._environment.now())
 
     async def _sync_bound_pod(self, key: str) -> None:
         pod = self._pods.get_by_key(key)
@@ -201,9 +201,9 @@ class NodeLifecycleController:
             [partial(self._mark_node_unknown, known) for known in self._find_overdue_nodes(now)]
         )
         unsettled = [self._known[name] for name in self._roster.unsettled]
-        to_taint = [known.node for known in unsettled if self._queue_or_replace_taint(known)]
+        to_taint = [known.node for known in unsettled if self._queue_taint_or_needs_change_now(known)]
         await self._gather_and_log_errors(
-            [partial(self._update_taints, readiness_taint_changes, node) for node in to_taint]
+            [partial(self._update_taints, compute_readiness_taint_changes, node) for node in to_taint]
         )
         await self._gather_and_log_errors(
             [partial(self._mark_node_pods_not_ready, name) for name in tuple(self._to_mark)]
@@ -240,10 +240,10 @@ class NodeLifecycleController:
         message = f"Node {node.metadata.name} event: {what}"
         self._environment.recorder.event(_node_reference(node), NORMAL, reason, message)
 
-    def _get_or_create_zone(self, key: str) -> Zone:
+    def _get_or_create_zone(self, key: str) -> ZoneHealthTracker:
         zone = self._zones.get(key)
         if zone is None:
-            zone = self._zones[key] = Zone(self._config.rates, self._environment.monotonic())
+            zone = self._zones[key] = ZoneHealthTracker(self._config.rates, self._environment.monotonic())
             self._meter.inc("evictions_total", key, by=0)
         return zone
 
@@ -264,7 +264,7 @@ class NodeLifecycleController:
         before = known.health
         # In older clusters, RBAC may forbid this controller to get Leases. The cached Lease is used in that
         # case.
-        with ignoring(is_not_found), ignoring(is_forbidden):
+        with ignoring_errors(is_not_found), ignoring_errors(is_forbidden):
             lease = await self._client.get(Lease, known.node.metadata.name, namespace=NODE_LEASES)
             known.health = update_health(before, before.ready, lease, self._environment.monotonic())
         return known.health is not before
@@ -291,12 +291,12 @@ class NodeLifecycleController:
             self._environment.recorder.event(_node_reference(node), NORMAL, "NodeNotReady", message)
             self._to_mark[name] = None
 
-    def _queue_or_replace_taint(self, known: ObservedNode) -> bool:
+    def _queue_taint_or_needs_change_now(self, known: ObservedNode) -> bool:
         """Returns whether the node's NoExecute taint must be removed or replaced immediately. If the node
         needs its first such taint, it is added to its zone's rate-limited queue instead.
         """
         name, zone = known.node.metadata.name, self._get_or_create_zone(known.zone)
-        add, remove = readiness_taint_changes(known.node)
+        add, remove = compute_readiness_taint_changes(known.node)
         if known.is_ready:
             zone.remove_node(name)
             if not remove:
@@ -319,7 +319,7 @@ class NodeLifecycleController:
         condition = not_ready_condition(self._now)
 
         async def mark_not_ready(pod: Pod) -> None:
-            if await patch_status(self._client, pod, condition):
+            if await patch_pod_status(self._client, pod, condition):
                 self._environment.recorder.event(pod, WARNING, "NodeNotReady", "Node is not ready")
 
         for result in await self._gather_and_log_errors([partial(mark_not_ready, pod) for pod in marked]):
@@ -328,7 +328,7 @@ class NodeLifecycleController:
 
     async def _update_zone_disruption_states(self, now: float) -> None:
         ready: dict[str, list[bool]] = {}
-        populated: dict[str, Zone] = {}
+        populated: dict[str, ZoneHealthTracker] = {}
         for (key, is_counted, is_ready), nodes in self._roster.shares.items():
             populated[key] = self._get_or_create_zone(key)
             if is_counted:
@@ -359,7 +359,7 @@ class NodeLifecycleController:
                     zone.remove_node(name)
                     continue
                 try:
-                    await self._update_taints(readiness_taint_changes, node)
+                    await self._update_taints(compute_readiness_taint_changes, node)
                     self._meter.inc("evictions_total", zone_key(node.metadata.labels))
                 except Exception:
                     zone.remove_node(name)

@@ -5,10 +5,10 @@ from typing import Any, Final
 
 from kube.api.helpers.pods import DISRUPTION_TARGET, POD_READY
 from kube.api.types.core_v1 import Pod
-from kube.apimachinery.errors import ignoring, is_conflict, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import Preconditions
-from kube.apimachinery.time import Time, from_seconds
+from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.client.typed import TypedClient
 from kube.controllers.framework.interface import delete
 
@@ -23,7 +23,9 @@ def _index_by_node_name(pod: Pod) -> Iterable[str]:
 INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_NODE: _index_by_node_name}
 
 
-async def patch_status(client: TypedClient, pod: Pod, condition: Mapping[str, Any], **status: Any) -> bool:
+async def patch_pod_status(
+    client: TypedClient, pod: Pod, condition: Mapping[str, Any], **status: Any
+) -> bool:
     """Patches a condition and other status fields of the pod. Returns False if the pod was deleted. The UID
     in the patch protects a recreated pod of the same name.
     """
@@ -31,7 +33,7 @@ async def patch_status(client: TypedClient, pod: Pod, condition: Mapping[str, An
     if condition:
         status["conditions"] = [dict(condition)]
     patch = {"metadata": {"uid": metadata.uid}, "status": status}
-    with ignoring(is_not_found):
+    with ignoring_errors(is_not_found):
         await client.patch(
             Pod, metadata.name, patch, type="strategic", namespace=metadata.namespace, subresource="status"
         )
@@ -47,11 +49,11 @@ async def evict_pod(client: TypedClient, pod: Pod, reason: str, message: str, no
         "observedGeneration": pod.metadata.generation,
         "reason": reason,
         "message": message,
-        "lastTransitionTime": from_seconds(now),
+        "lastTransitionTime": time_from_unix_seconds(now),
     }
-    if not await patch_status(client, pod, condition):
+    if not await patch_pod_status(client, pod, condition):
         return
-    with ignoring(is_conflict):
+    with ignoring_errors(is_conflict):
         await delete(client, pod, preconditions=Preconditions(uid=pod.metadata.uid))
 
 

@@ -84,7 +84,7 @@ class NodeTracker:
         """Yields the nodes that were added or changed since the previous call. A call that is not iterated to
         the end does not count.
         """
-        yield from _changed_elements(nodes, self._listed)
+        yield from _iter_replaced_elements(nodes, self._listed)
         self._listed = nodes
 
     def record_heartbeat(
@@ -108,7 +108,7 @@ class NodeTracker:
         return [known for known in self._monitored.values() if known.health.probe < moment]
 
 
-def _changed_elements(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
+def _iter_replaced_elements(now: Sequence[T], before: Sequence[T]) -> Iterator[T]:
     """Yields each element of ``now`` that is not identical to the element at the same index in ``before``."""
     if len(now) != len(before):
         return iter(now)

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers import nodes, taints
 from kube.api.types.core_v1 import Node, Taint
-from kube.apimachinery.errors import ApiError, ignoring, is_conflict, is_not_found
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_conflict, is_not_found
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.serializer import enc_hook
 from kube.apimachinery.time import Time
@@ -59,7 +59,7 @@ def plan_no_execute_taints(node: Node, ready: str) -> Changes:
     return add, tuple(taint for taint in held if taint.key != wanted)
 
 
-def readiness_taint_changes(node: Node) -> Changes:
+def compute_readiness_taint_changes(node: Node) -> Changes:
     """Returns the NoExecute taint changes required by the node's Ready condition."""
     condition = find_condition(node.status.conditions, nodes.NODE_READY)
     return ((), ()) if condition is None else plan_no_execute_taints(node, condition.status)
@@ -70,7 +70,7 @@ def plan_no_execute_removal(node: Node) -> Changes:
     return (), plan_no_execute_taints(node, "True")[1]
 
 
-def immediate_taint_changes(node: Node) -> Changes:
+def compute_immediate_taint_changes(node: Node) -> Changes:
     """Returns the taint changes that are not rate-limited: all NoSchedule changes, and the removal of
     NoExecute taints from a ready node. Both are applied together, because pods scheduled in between would be
     evicted.
@@ -98,7 +98,7 @@ async def write_taints(
     node, or None if it was deleted. Raises ApiError.
     """
     name, uid = node.metadata.name, node.metadata.uid
-    with ignoring(is_not_found):
+    with ignoring_errors(is_not_found):
         for attempt in range(ATTEMPTS):
             wanted = apply_taint_changes(node.spec.taints, *changes(node), now)
             if wanted == node.spec.taints:

@@ -33,7 +33,7 @@ class EvictionRates(Struct, frozen=True):
         return self.normal
 
 
-def zone_state(ready: Sequence[bool], rates: EvictionRates) -> str:
+def compute_zone_disruption_state(ready: Sequence[bool], rates: EvictionRates) -> str:
     """Returns a zone's disruption state, given the readiness of each of its nodes."""
     healthy = sum(ready)
     unhealthy = len(ready) - healthy
@@ -74,7 +74,7 @@ class TokenBucket:
         self._at = now
 
 
-class Zone:
+class ZoneHealthTracker:
     """A zone's disruption state and its queue of nodes to taint."""
 
     def __init__(self, rates: EvictionRates, now: float) -> None:
@@ -114,7 +114,7 @@ class Zone:
         return self.limiter.seconds_until_token(now) if self._waiting else None
 
 
-class DisruptionTransition(Struct, frozen=True):
+class FullDisruptionTransition(Struct, frozen=True):
     """A change in the cluster's disruption state. ``entered_full`` means that all nodes have become
     unhealthy, so tainting stops. ``left_full`` means that some nodes have recovered from that state.
     """
@@ -124,16 +124,19 @@ class DisruptionTransition(Struct, frozen=True):
 
 
 def update_zones(
-    zones: Mapping[str, Zone], ready: Mapping[str, Sequence[bool]], rates: EvictionRates, now: float
-) -> DisruptionTransition:
+    zones: Mapping[str, ZoneHealthTracker],
+    ready: Mapping[str, Sequence[bool]],
+    rates: EvictionRates,
+    now: float,
+) -> FullDisruptionTransition:
     """Sets each zone's state and eviction rate from the readiness of its nodes."""
     if not ready:
-        return DisruptionTransition()
-    states = {name: zone_state(nodes, rates) for name, nodes in ready.items()}
+        return FullDisruptionTransition()
+    states = {name: compute_zone_disruption_state(nodes, rates) for name, nodes in ready.items()}
     all_are = all(state == FULL for state in states.values())
     all_were = all(zones[name].state == FULL for name in states)
     if all_are and all_were:
-        return DisruptionTransition()
+        return FullDisruptionTransition()
     for name, state in states.items():
         zone = zones[name]
         if all_are:
@@ -141,4 +144,4 @@ def update_zones(
         elif all_were or zone.state != state:
             zone.limiter.set_rate(rates.rate_for_zone(state, len(ready[name])), now)
         zone.state = state
-    return DisruptionTransition(entered_full=all_are, left_full=all_were)
+    return FullDisruptionTransition(entered_full=all_are, left_full=all_were)

@@ -18,12 +18,18 @@ from kube.api.types.autoscaling_v2 import (
 )
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, is_conflict
-from kube.apimachinery.labels import Selector, SelectorError, parse
+from kube.apimachinery.labels import Selector, SelectorError, parse_label_selector
 from kube.apimachinery.meta.accessor import find_condition, has_condition, set_condition
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key
-from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    describe_keys_missing_from_cache,
+    own_key,
+)
 from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.podautoscaler.rules import (
     ScalingHistory,
@@ -32,9 +38,9 @@ from kube.controllers.podautoscaler.rules import (
     stabilize_recommendation,
 )
 from kube.controllers.podautoscaler.sources import (
+    MetricEvaluationContext,
     MetricEvaluationError,
-    MetricQuery,
-    MetricResult,
+    MetricReplicaProposal,
     TargetPods,
     compute_replicas_for_metric,
 )
@@ -56,7 +62,7 @@ class NoScaleError(Exception):
     """The autoscaler's target has no scale subresource."""
 
 
-class _Evaluation:
+class _AutoscalerStatusBuilder:
     """Collects the status during one evaluation of an autoscaler."""
 
     def __init__(self, autoscaler: HorizontalPodAutoscaler, now: float, monotonic: float) -> None:
@@ -75,7 +81,7 @@ class _Evaluation:
         condition = HorizontalPodAutoscalerCondition(
             type=type_, status=str(status), reason=reason, message=message
         )
-        self.conditions = set_condition(self.conditions, condition, from_seconds(self.now))
+        self.conditions = set_condition(self.conditions, condition, time_from_unix_seconds(self.now))
         last = find_condition(self.autoscaler.status.conditions, type_)
         return last is None or (last.status, last.message) != (condition.status, message)
 
@@ -87,7 +93,7 @@ class _Evaluation:
             observed_generation=self.autoscaler.metadata.generation,
             current_replicas=current,
             desired_replicas=last.desired_replicas if desired is None else desired,
-            last_scale_time=from_seconds(self.now) if rescaled else last.last_scale_time,
+            last_scale_time=time_from_unix_seconds(self.now) if rescaled else last.last_scale_time,
             current_metrics=self.metrics,
             conditions=self.conditions,
         )
@@ -122,7 +128,7 @@ class HorizontalPodAutoscalerController:
         return Watch(HorizontalPodAutoscaler, _keys_for_autoscaler), Watch(Pod, lambda _old, _new: ())
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys(self._histories, self._autoscalers)
+        return describe_keys_missing_from_cache(self._histories, self._autoscalers)
 
     async def reconcile(self, key: str) -> Result:
         autoscaler = self._autoscalers.get_by_key(key)
@@ -130,7 +136,7 @@ class HorizontalPodAutoscalerController:
             self._histories.pop(key, None)
             self._selectors.pop(key, None)
             return Result()
-        look = _Evaluation(autoscaler, self._environment.now(), self._environment.monotonic())
+        look = _AutoscalerStatusBuilder(autoscaler, self._environment.now(), self._environment.monotonic())
         try:
             status = await self._reconcile_autoscaler(key, look)
         except Exception:
@@ -145,7 +151,9 @@ class HorizontalPodAutoscalerController:
             await self._client.update_status(replace(autoscaler, status=status))
         return Result(PERIOD)
 
-    async def _reconcile_autoscaler(self, key: str, look: _Evaluation) -> HorizontalPodAutoscalerStatus:
+    async def _reconcile_autoscaler(
+        self, key: str, look: _AutoscalerStatusBuilder
+    ) -> HorizontalPodAutoscalerStatus:
         spec = look.autoscaler.spec
         try:
             row, scale = await self._get_target_scale(look.autoscaler)
@@ -162,7 +170,7 @@ class HorizontalPodAutoscalerController:
         )
         current = scale.spec.replicas
         history = self._histories.setdefault(key, ScalingHistory([(look.monotonic, current)]))
-        history.drop_before(look.monotonic - history_retention_seconds(spec))
+        history.drop_history_before(look.monotonic - history_retention_seconds(spec))
         least = 1 if spec.min_replicas is None else spec.min_replicas
         if not current and not _can_scale_from_zero(look.autoscaler, least):
             message = "scaling is disabled since the replica count of the target is zero"
@@ -184,7 +192,7 @@ class HorizontalPodAutoscalerController:
                 why = _BELOW_MINIMUM
         if wanted == current:
             return look.build_status(current, current)
-        return await self._rescale(look, row, scale, wanted, why)
+        return await self._update_target_scale(look, row, scale, wanted, why)
 
     async def _get_target_scale(self, autoscaler: HorizontalPodAutoscaler) -> tuple[Resource, Scale]:
         """Returns the target's resource and its Scale. Raises ApiError or NoScaleError."""
@@ -202,8 +210,8 @@ class HorizontalPodAutoscalerController:
         scale: Scale = await self._client.get_subresource(row, target.name, "scale", namespace=namespace)
         return row, scale
 
-    async def _rescale(
-        self, look: _Evaluation, row: Resource, scale: Scale, wanted: int, why: str
+    async def _update_target_scale(
+        self, look: _AutoscalerStatusBuilder, row: Resource, scale: Scale, wanted: int, why: str
     ) -> HorizontalPodAutoscalerStatus:
         """Updates the target's Scale and returns the new status. Raises ApiError on a conflict."""
         autoscaler, current = look.autoscaler, scale.spec.replicas
@@ -241,8 +249,8 @@ class HorizontalPodAutoscalerController:
     # Metrics
 
     async def _compute_replicas_for_metrics(
-        self, key: str, look: _Evaluation, scale: Scale
-    ) -> MetricResult | None:
+        self, key: str, look: _AutoscalerStatusBuilder, scale: Scale
+    ) -> MetricReplicaProposal | None:
         """Returns the result of the metric that needs the most replicas, or None if failed metrics prevent a
         decision.
         """
@@ -251,8 +259,8 @@ class HorizontalPodAutoscalerController:
         if found is None:
             return None
         pods = TargetPods(found, scale.status.selector, scale.spec.replicas, scale.status.replicas)
-        question = MetricQuery(self._client, autoscaler, pods, look.now)
-        answers: list[MetricResult] = []
+        question = MetricEvaluationContext(self._client, autoscaler, pods, look.now)
+        answers: list[MetricReplicaProposal] = []
         failures: dict[int, MetricEvaluationError] = {}
         statuses: list[MetricStatus] = []
         for number, metric in enumerate(autoscaler.spec.metrics):
@@ -283,7 +291,9 @@ class HorizontalPodAutoscalerController:
         look.update_condition(ACTIVE, True, "ValidMetricFound", message)
         return best
 
-    def _report_metric_failures(self, look: _Evaluation, failures: Sequence[MetricEvaluationError]) -> None:
+    def _report_metric_failures(
+        self, look: _AutoscalerStatusBuilder, failures: Sequence[MetricEvaluationError]
+    ) -> None:
         first = failures[0]
         message = f"the HPA was unable to compute the replica count: {first.cause}"
         if look.update_condition(ACTIVE, False, first.reason, message):
@@ -294,7 +304,9 @@ class HorizontalPodAutoscalerController:
             text = f"invalid metrics ({count}), first error is: {first}"
             say(look.autoscaler, WARNING, "FailedComputeMetricsReplicas", text)
 
-    def _select_target_pods(self, key: str, look: _Evaluation, text: str) -> Sequence[Pod] | None:
+    def _select_target_pods(
+        self, key: str, look: _AutoscalerStatusBuilder, text: str
+    ) -> Sequence[Pod] | None:
         """Returns the pods that match the Scale's selector. Returns None if the selector is missing or
         invalid, or if another autoscaler selects the same pods.
         """
@@ -306,7 +318,7 @@ class HorizontalPodAutoscalerController:
                 self._record_failure_events(look, "SelectorRequired", "selector is required")
             return None
         try:
-            selector = self._selectors[key] = parse(text)
+            selector = self._selectors[key] = parse_label_selector(text)
         except SelectorError as error:
             message = f"couldn't convert selector into a corresponding internal selector object: {error}"
             self._report_selector_error(look, "InvalidSelector", message)
@@ -323,11 +335,11 @@ class HorizontalPodAutoscalerController:
             return None
         return pods
 
-    def _report_selector_error(self, look: _Evaluation, reason: str, message: str) -> None:
+    def _report_selector_error(self, look: _AutoscalerStatusBuilder, reason: str, message: str) -> None:
         if look.update_condition(ACTIVE, False, reason, message):
             self._record_failure_events(look, reason, message)
 
-    def _record_failure_events(self, look: _Evaluation, reason: str, message: str) -> None:
+    def _record_failure_events(self, look: _AutoscalerStatusBuilder, reason: str, message: str) -> None:
         for each in (reason, "FailedComputeMetricsReplicas"):
             self._recorder.event(look.autoscaler, WARNING, each, message)
 
@@ -345,7 +357,9 @@ def _action_label(current: int, wanted: int) -> str:
     return "scale_up" if wanted > current else "scale_down"
 
 
-def _normalize_desired_replicas(look: _Evaluation, history: ScalingHistory, current: int, wanted: int) -> int:
+def _normalize_desired_replicas(
+    look: _AutoscalerStatusBuilder, history: ScalingHistory, current: int, wanted: int
+) -> int:
     spec = look.autoscaler.spec
     stable, reason = stabilize_recommendation(history, current, wanted, spec, look.monotonic)
     look.update_condition(ABLE_TO_SCALE, True, *reason)

@@ -11,22 +11,27 @@ from kube.api.resources.extension import CUSTOM_METRICS, EXTERNAL_METRICS, Metri
 from kube.api.types.autoscaling_v2 import CrossVersionObjectReference, MetricIdentifier
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.labels import SelectorError, from_label_selector
-from kube.client.interface import Options, Request
+from kube.client.interface import Request, RequestOptions
 from kube.client.typed import TypedClient
-from kube.controllers.podautoscaler.metrics import NO_RESOURCE, MetricError, Usage, quantity_to_milli
+from kube.controllers.podautoscaler.metrics import (
+    NO_RESOURCE,
+    MetricError,
+    PodMetricSample,
+    quantity_to_milli,
+)
 
 _NOT_REGISTERED = "no custom metrics API (custom.metrics.k8s.io) registered"
 
 
 async def get_pods_metric(
     client: TypedClient, namespace: str, selector: str, metric: MetricIdentifier
-) -> dict[str, Usage]:
+) -> dict[str, PodMetricSample]:
     """Returns the metric's value for each pod, by pod name. Raises MetricError."""
-    options = Options(label_selector=selector, metric_label_selector=_format_metric_selector(metric))
+    options = RequestOptions(label_selector=selector, metric_label_selector=_format_metric_selector(metric))
     values = await _query_custom_metrics(client, namespace, f"pods/*/{metric.name}", options)
     if not values:
         raise MetricError("no metrics returned from custom metrics API")
-    return {each.described_object.name: Usage(quantity_to_milli(each.value)) for each in values}
+    return {each.described_object.name: PodMetricSample(quantity_to_milli(each.value)) for each in values}
 
 
 async def get_object_metric(
@@ -45,7 +50,7 @@ async def get_object_metric(
             raise MetricError(_format_fetch_error("custom", f"unable to map kind {kind} to resource: {why}"))
         place = f"{row.group_resource}/{described.name}/{metric.name}"
     values = await _query_custom_metrics(
-        client, namespace, place, Options(metric_label_selector=_format_metric_selector(metric))
+        client, namespace, place, RequestOptions(metric_label_selector=_format_metric_selector(metric))
     )
     if len(values) != 1:
         count = f"{len(values)} results when we asked for exactly one"
@@ -58,7 +63,7 @@ async def get_external_metric(client: TypedClient, namespace: str, metric: Metri
     row = replace(EXTERNAL_METRICS, place=metric.name)
     try:
         values = await _list_metric_values(
-            client, row, namespace, Options(label_selector=_format_metric_selector(metric))
+            client, row, namespace, RequestOptions(label_selector=_format_metric_selector(metric))
         )
     except ApiError as error:
         why = error.message
@@ -71,7 +76,7 @@ async def get_external_metric(client: TypedClient, namespace: str, metric: Metri
 
 
 async def _query_custom_metrics(
-    client: TypedClient, namespace: str, place: str, options: Options
+    client: TypedClient, namespace: str, place: str, options: RequestOptions
 ) -> Sequence[Any]:
     """Queries the newest version of the custom metrics API that the server supports. Raises MetricError."""
     for row in CUSTOM_METRICS:
@@ -84,7 +89,7 @@ async def _query_custom_metrics(
 
 
 async def _list_metric_values(
-    client: TypedClient, row: MetricValues, namespace: str, options: Options
+    client: TypedClient, row: MetricValues, namespace: str, options: RequestOptions
 ) -> Sequence[Any]:
     request = Request(
         verb="list",

@@ -9,8 +9,8 @@ from msgspec import Struct
 
 from kube.api.resources.extension import POD_METRICS, POD_METRICS_V1
 from kube.api.types.metrics_v1beta1 import PodMetrics
-from kube.apimachinery.errors import ApiError, ignoring, is_not_found
-from kube.apimachinery.quantity import Format, Quantity, from_nano, parse_quantity
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_not_found
+from kube.apimachinery.quantity import Quantity, QuantityFormat, from_nano, parse_quantity
 from kube.apimachinery.time import duration_seconds, to_seconds
 from kube.client.typed import TypedClient
 
@@ -30,7 +30,7 @@ class MetricError(Exception):
         self.context = context
 
 
-class Usage(Struct, frozen=True):
+class PodMetricSample(Struct, frozen=True):
     """One pod's usage in milli-units, measured over the ``window`` seconds before ``time``."""
 
     value: int
@@ -48,12 +48,14 @@ def nano_to_milli(nano: int) -> int:
 
 
 def milli_to_quantity(amount: int, resource: str = "") -> Quantity:
-    return from_nano(amount * _MILLI, Format.BINARY_SI if resource == "memory" else Format.DECIMAL_SI)
+    return from_nano(
+        amount * _MILLI, QuantityFormat.BINARY_SI if resource == "memory" else QuantityFormat.DECIMAL_SI
+    )
 
 
 async def get_resource_usage(
     client: TypedClient, namespace: str, selector: str, resource: str, container: str = ""
-) -> dict[str, Usage]:
+) -> dict[str, PodMetricSample]:
     """Returns each pod's usage by pod name, for one container or summed over all. Raises MetricError."""
     prefix = f"unable to get metrics for resource {resource}"
     try:
@@ -70,17 +72,17 @@ async def get_resource_usage(
 
 async def _list_pod_metrics(client: TypedClient, namespace: str, selector: str) -> Sequence[PodMetrics]:
     """Lists PodMetrics from v1beta1, falling back to v1, which has the same fields. Raises ApiError."""
-    with ignoring(is_not_found):
+    with ignoring_errors(is_not_found):
         return (await client.list(POD_METRICS, namespace=namespace, label_selector=selector)).items
     return (await client.list(POD_METRICS_V1, namespace=namespace, label_selector=selector)).items
 
 
 def _sum_container_usage(
     found: Iterable[PodMetrics], resource: str, container: str
-) -> Iterable[tuple[str, Usage]]:
+) -> Iterable[tuple[str, PodMetricSample]]:
     for each in found:
         amounts = [one.usage.get(resource) for one in each.containers if container in ("", one.name)]
         used = [quantity_to_milli(amount) for amount in amounts if amount is not None]
         if used and len(used) == len(amounts):
             time = 0.0 if each.timestamp is None else to_seconds(each.timestamp)
-            yield each.metadata.name, Usage(sum(used), time, duration_seconds(each.window))
+            yield each.metadata.name, PodMetricSample(sum(used), time, duration_seconds(each.window))

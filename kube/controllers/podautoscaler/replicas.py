@@ -13,7 +13,12 @@ from kube.api.helpers.resources import is_pod_level_requests_set, is_restartable
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.time import to_seconds
-from kube.controllers.podautoscaler.metrics import MetricError, Usage, nano_to_milli, quantity_to_milli
+from kube.controllers.podautoscaler.metrics import (
+    MetricError,
+    PodMetricSample,
+    nano_to_milli,
+    quantity_to_milli,
+)
 
 CPU_INITIALIZATION: Final = 300.0
 """For this many seconds after a pod starts, its CPU usage counts only if it was measured while the pod was ready."""
@@ -23,7 +28,7 @@ MAX_REPLICAS: Final = 2**31 - 1
 _NO_PODS: Final = "no pods returned by selector while calculating replica count"
 
 
-class ScalingTarget(Struct, frozen=True):
+class MetricTargetWithTolerance(Struct, frozen=True):
     """A metric target, given as either ``utilization`` in percent of requests or an ``average`` per pod.
     ``resource`` is empty for non-resource metrics. ``down`` and ``up`` are the relative deviations from the
     target that cause no scaling.
@@ -54,7 +59,7 @@ class _PodsByReadiness(Struct):
     missing: list[str]
 
 
-def _is_cpu_sample_from_startup(pod: Pod, usage: Usage, now: float) -> bool:
+def _is_cpu_sample_from_startup(pod: Pod, usage: PodMetricSample, now: float) -> bool:
     """Returns whether the pod is still starting, so that its CPU usage must be ignored."""
     condition, started = find_condition(pod.status.conditions, POD_READY), pod.status.start_time
     if condition is None or started is None:
@@ -66,7 +71,7 @@ def _is_cpu_sample_from_startup(pod: Pod, usage: Usage, now: float) -> bool:
 
 
 def _group_pods(
-    pods: Iterable[Pod], usages: Mapping[str, Usage], resource: str, now: float
+    pods: Iterable[Pod], usages: Mapping[str, PodMetricSample], resource: str, now: float
 ) -> _PodsByReadiness:
     groups = _PodsByReadiness({}, [], [])
     for pod in pods:
@@ -84,7 +89,7 @@ def _group_pods(
     return groups
 
 
-def get_resource_request(pod: Pod, target: ScalingTarget) -> int:
+def get_resource_request(pod: Pod, target: MetricTargetWithTolerance) -> int:
     """Returns the resource request of the pod, or of the target container. Raises MetricError if a request is
     missing.
     """
@@ -108,7 +113,11 @@ def get_resource_request(pod: Pod, target: ScalingTarget) -> int:
 
 
 def propose_replicas(
-    pods: Sequence[Pod], usages: Mapping[str, Usage], current: int, target: ScalingTarget, now: float
+    pods: Sequence[Pod],
+    usages: Mapping[str, PodMetricSample],
+    current: int,
+    target: MetricTargetWithTolerance,
+    now: float,
 ) -> ReplicaProposal:
     """Computes the replica count from per-pod usage. For pods without metrics, a usage is assumed that makes
     the scaling step smaller. Raises MetricError.
@@ -162,7 +171,7 @@ def propose_replicas(
 
 
 def replicas_for_value_target(
-    pods: Sequence[Pod], value: int, whole: int, current: int, target: ScalingTarget
+    pods: Sequence[Pod], value: int, whole: int, current: int, target: MetricTargetWithTolerance
 ) -> int:
     """Returns the replica count that would bring a metric from its current ``value`` to the target value
     ``whole``. Raises MetricError.
@@ -178,7 +187,9 @@ def replicas_for_value_target(
     return min(ceil(ratio * ready), MAX_REPLICAS)
 
 
-def replicas_for_average_target(value: int, existing: int, target: ScalingTarget) -> ReplicaProposal:
+def replicas_for_average_target(
+    value: int, existing: int, target: MetricTargetWithTolerance
+) -> ReplicaProposal:
     """Computes the replica count for a total ``value`` that is averaged over ``existing`` pods."""
     replicas = existing
     if not existing or not target.is_within_tolerance(value / (target.average * existing)):

@@ -34,7 +34,7 @@ class ScalingHistory(Struct):
     recommendations: list[tuple[float, int]] = field(default_factory=list)
     changes: list[tuple[float, int]] = field(default_factory=list)
 
-    def drop_before(self, before: float) -> None:
+    def drop_history_before(self, before: float) -> None:
         self.recommendations = [each for each in self.recommendations if each[0] >= before]
         self.changes = [each for each in self.changes if each[0] >= before]
 

@@ -33,8 +33,8 @@ from kube.controllers.podautoscaler.metrics import (
     quantity_to_milli,
 )
 from kube.controllers.podautoscaler.replicas import (
+    MetricTargetWithTolerance,
     ReplicaProposal,
-    ScalingTarget,
     propose_replicas,
     replicas_for_average_target,
     replicas_for_value_target,
@@ -63,13 +63,13 @@ class MetricEvaluationError(Exception):
         self.cause = str(error)
 
 
-class MetricResult(Struct, frozen=True):
+class MetricReplicaProposal(Struct, frozen=True):
     replicas: int
     name: str
     status: MetricStatus
 
 
-class MetricQuery(Struct, frozen=True):
+class MetricEvaluationContext(Struct, frozen=True):
     client: TypedClient
     autoscaler: HorizontalPodAutoscaler
     pods: TargetPods
@@ -79,7 +79,9 @@ class MetricQuery(Struct, frozen=True):
     def namespace(self) -> str:
         return self.autoscaler.metadata.namespace
 
-    def build_target(self, wanted: MetricTarget, resource: str = "", container: str = "") -> ScalingTarget:
+    def build_target(
+        self, wanted: MetricTarget, resource: str = "", container: str = ""
+    ) -> MetricTargetWithTolerance:
         behavior, average = self.autoscaler.spec.behavior, wanted.average_value
         amounts = (
             wanted.average_utilization,
@@ -87,7 +89,7 @@ class MetricQuery(Struct, frozen=True):
         )
         if not any(amounts):
             raise MetricError("invalid metric source: no target value was set")
-        return ScalingTarget(
+        return MetricTargetWithTolerance(
             resource=resource,
             container=container,
             utilization=wanted.average_utilization if average is None else None,
@@ -104,26 +106,30 @@ def _get_tolerance(rules: HPAScalingRules | None) -> float:
 # Each of the following functions evaluates one metric type, and raises MetricError on failure.
 
 
-async def _evaluate_resource_metric(ask: MetricQuery, source: Any) -> MetricResult:
+async def _evaluate_resource_metric(ask: MetricEvaluationContext, source: Any) -> MetricReplicaProposal:
     target = ask.build_target(source.target, source.name)
     proposal = await _propose_replicas_from_usage(ask, target)
-    status = ResourceMetricStatus(name=source.name, current=_usage_status(source.name, proposal))
-    return MetricResult(
+    status = ResourceMetricStatus(name=source.name, current=_build_usage_metric_status(source.name, proposal))
+    return MetricReplicaProposal(
         proposal.replicas, _describe_target(target), MetricStatus(type="Resource", resource=status)
     )
 
 
-async def _evaluate_container_metric(ask: MetricQuery, source: Any) -> MetricResult:
+async def _evaluate_container_resource_metric(
+    ask: MetricEvaluationContext, source: Any
+) -> MetricReplicaProposal:
     target = ask.build_target(source.target, source.name, source.container)
     proposal = await _propose_replicas_from_usage(ask, target)
     status = ContainerResourceMetricStatus(
-        name=source.name, container=source.container, current=_usage_status(source.name, proposal)
+        name=source.name,
+        container=source.container,
+        current=_build_usage_metric_status(source.name, proposal),
     )
     found = MetricStatus(type="ContainerResource", container_resource=status)
-    return MetricResult(proposal.replicas, _describe_target(target), found)
+    return MetricReplicaProposal(proposal.replicas, _describe_target(target), found)
 
 
-async def _evaluate_pods_metric(ask: MetricQuery, source: Any) -> MetricResult:
+async def _evaluate_pods_metric(ask: MetricEvaluationContext, source: Any) -> MetricReplicaProposal:
     metric, pods = source.metric, ask.pods
     try:
         values = await custom_metrics.get_pods_metric(ask.client, ask.namespace, pods.selector, metric)
@@ -131,12 +137,12 @@ async def _evaluate_pods_metric(ask: MetricQuery, source: Any) -> MetricResult:
         raise MetricError(f"unable to get metric {metric.name}: {error}") from error
     proposal = propose_replicas(pods.found, values, pods.wanted, ask.build_target(source.target), ask.now)
     status = PodsMetricStatus(metric=metric, current=_average_value_status(proposal))
-    return MetricResult(
+    return MetricReplicaProposal(
         proposal.replicas, f"pods metric {metric.name}", MetricStatus(type="Pods", pods=status)
     )
 
 
-async def _evaluate_object_metric(ask: MetricQuery, source: Any) -> MetricResult:
+async def _evaluate_object_metric(ask: MetricEvaluationContext, source: Any) -> MetricReplicaProposal:
     metric, described, wanted = source.metric, source.described_object, source.target
     shared = wanted.value is None
     try:
@@ -146,13 +152,13 @@ async def _evaluate_object_metric(ask: MetricQuery, source: Any) -> MetricResult
         context = f"failed to get {metric.name} object metric: " if shared else ""
         message = f"unable to get metric {metric.name} on {what}: {error}"
         raise MetricError(message, context) from error
-    replicas, current = _propose_replicas_from_value(ask, wanted, value)
+    replicas, current = _propose_replicas_from_metric_value(ask, wanted, value)
     name = _describe_external_metric(metric) if shared else f"{described.kind} metric {metric.name}"
     status = ObjectMetricStatus(metric=metric, described_object=described, current=current)
-    return MetricResult(replicas, name, MetricStatus(type="Object", object=status))
+    return MetricReplicaProposal(replicas, name, MetricStatus(type="Object", object=status))
 
 
-async def _evaluate_external_metric(ask: MetricQuery, source: Any) -> MetricResult:
+async def _evaluate_external_metric(ask: MetricEvaluationContext, source: Any) -> MetricReplicaProposal:
     metric, wanted = source.metric, source.target
     try:
         value = await custom_metrics.get_external_metric(ask.client, ask.namespace, metric)
@@ -161,16 +167,22 @@ async def _evaluate_external_metric(ask: MetricQuery, source: Any) -> MetricResu
         shared = f"{metric.name} external metric: "
         context = f"failed to get {shared if wanted.value is None else f'external metric {metric.name}: '}"
         raise MetricError(f"unable to get external metric {what}: {error}", context) from error
-    replicas, current = _propose_replicas_from_value(ask, wanted, value)
+    replicas, current = _propose_replicas_from_metric_value(ask, wanted, value)
     status = ExternalMetricStatus(metric=metric, current=current)
-    return MetricResult(
+    return MetricReplicaProposal(
         replicas, _describe_external_metric(metric), MetricStatus(type="External", external=status)
     )
 
 
-_TYPES: Final[Mapping[str, tuple[str, str, Callable[[MetricQuery, Any], Awaitable[MetricResult]]]]] = {
+_TYPES: Final[
+    Mapping[str, tuple[str, str, Callable[[MetricEvaluationContext, Any], Awaitable[MetricReplicaProposal]]]]
+] = {
     "Resource": ("resource", "{0.name} resource", _evaluate_resource_metric),
-    "ContainerResource": ("container_resource", "{0.container} container", _evaluate_container_metric),
+    "ContainerResource": (
+        "container_resource",
+        "{0.container} container",
+        _evaluate_container_resource_metric,
+    ),
     "Pods": ("pods", "pods", _evaluate_pods_metric),
     "Object": ("object", "object", _evaluate_object_metric),
     "External": ("external", "{0.metric.name} external", _evaluate_external_metric),
@@ -178,7 +190,9 @@ _TYPES: Final[Mapping[str, tuple[str, str, Callable[[MetricQuery, Any], Awaitabl
 """Maps each metric type to its MetricSpec field, its name format for messages, and its evaluation function."""
 
 
-async def compute_replicas_for_metric(question: MetricQuery, metric: MetricSpec) -> MetricResult:
+async def compute_replicas_for_metric(
+    question: MetricEvaluationContext, metric: MetricSpec
+) -> MetricReplicaProposal:
     """Computes the desired replica count for one metric. Raises ``MetricEvaluationError``."""
     if metric.type not in _TYPES or getattr(metric, _TYPES[metric.type][0]) is None:
         unknown = MetricError(f'unknown metric source type "{metric.type}"')
@@ -191,7 +205,9 @@ async def compute_replicas_for_metric(question: MetricQuery, metric: MetricSpec)
         raise MetricEvaluationError(f"FailedGet{metric.type}Metric", name.format(source), error) from error
 
 
-async def _propose_replicas_from_usage(ask: MetricQuery, target: ScalingTarget) -> ReplicaProposal:
+async def _propose_replicas_from_usage(
+    ask: MetricEvaluationContext, target: MetricTargetWithTolerance
+) -> ReplicaProposal:
     pods = ask.pods
     try:
         used = await get_resource_usage(
@@ -203,8 +219,8 @@ async def _propose_replicas_from_usage(ask: MetricQuery, target: ScalingTarget) 
         raise MetricError(f"failed to get {target.resource} {kind}: {error}") from error
 
 
-def _propose_replicas_from_value(
-    ask: MetricQuery, wanted: MetricTarget, value: int
+def _propose_replicas_from_metric_value(
+    ask: MetricEvaluationContext, wanted: MetricTarget, value: int
 ) -> tuple[int, MetricValueStatus]:
     """Returns the replica count and the status value for an object or external metric."""
     pods, target = ask.pods, ask.build_target(wanted)
@@ -217,7 +233,7 @@ def _propose_replicas_from_value(
     return replicas, MetricValueStatus(value=milli_to_quantity(value))
 
 
-def _usage_status(resource: str, proposal: ReplicaProposal) -> MetricValueStatus:
+def _build_usage_metric_status(resource: str, proposal: ReplicaProposal) -> MetricValueStatus:
     return MetricValueStatus(
         average_utilization=proposal.utilization, average_value=milli_to_quantity(proposal.average, resource)
     )
@@ -227,7 +243,7 @@ def _average_value_status(proposal: ReplicaProposal) -> MetricValueStatus:
     return MetricValueStatus(average_value=milli_to_quantity(proposal.average))
 
 
-def _describe_target(target: ScalingTarget) -> str:
+def _describe_target(target: MetricTargetWithTolerance) -> str:
     if target.utilization is None:
         return f"{target.resource} resource"
     kind = "container resource" if target.container else "resource"

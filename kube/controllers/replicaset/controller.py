@@ -11,7 +11,13 @@ from kube.apimachinery.meta.accessor import controller_of
 from kube.client.cache.lister import Lister
 from kube.controllers.framework import pod_ranking
 from kube.controllers.framework.dependents import OWNER_INDEXES, OwnerKeyMapper
-from kube.controllers.framework.interface import Environment, Result, Watch, describe_stale_keys, own_key
+from kube.controllers.framework.interface import (
+    Environment,
+    Result,
+    Watch,
+    describe_keys_missing_from_cache,
+    own_key,
+)
 from kube.controllers.framework.metrics import ControllerMetrics
 from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
@@ -56,7 +62,7 @@ class ReplicaSetController:
         )
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys((*self._pacing, *self._replacements), self._owners)
+        return describe_keys_missing_from_cache((*self._pacing, *self._replacements), self._owners)
 
     async def reconcile(self, key: str) -> Result:
         owner = self._owners.get_by_key(key)
@@ -87,7 +93,7 @@ class ReplicaSetController:
             self._kind, owner, active, terminating, error=error, now=self._environment.now()
         )
         more = abs(len(active) - (owner.spec.replicas or 0)) > BURST
-        self._pacing.record_scan(key, owner.metadata.generation, len(pods), more=more)
+        self._pacing.delay_by_scanned_pod_count(key, owner.metadata.generation, len(pods), more=more)
         if status != owner.status:
             await self._environment.client.update_status(replace(owner, status=status))
         if error is not None:

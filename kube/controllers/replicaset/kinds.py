@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetCondition
 from kube.api.types.core_v1 import ReplicationController, ReplicationControllerCondition
-from kube.apimachinery.labels import Selector, from_set
+from kube.apimachinery.labels import Selector, selector_from_set
 from kube.controllers.framework.ownership import parse_owner_selector
 
 
@@ -40,7 +40,7 @@ REPLICATION_CONTROLLER: Final = ReplicaOwnerKind(
     type=ReplicationController,
     kind="ReplicationController",
     group="",
-    selector=lambda owner: from_set(owner.spec.selector),
+    selector=lambda owner: selector_from_set(owner.spec.selector),
     condition=ReplicationControllerCondition,
     counts_terminating=False,
 )

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import POD_READY
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition, remove_condition, set_condition
-from kube.apimachinery.time import elapsed, from_seconds, to_seconds
+from kube.apimachinery.time import elapsed_seconds, time_from_unix_seconds, to_seconds
 from kube.controllers.replicaset.kinds import ReplicaOwnerKind
 
 REPLICA_FAILURE: Final = "ReplicaFailure"
@@ -46,7 +46,7 @@ def calculate_status(
         left = 0.0
         if min_ready > 0:
             since = condition.last_transition_time
-            left = min_ready if since is None else min_ready - elapsed(to_seconds(since), now)
+            left = min_ready if since is None else min_ready - elapsed_seconds(to_seconds(since), now)
         if left <= 0:
             available += 1
         elif wait is None or left < wait:
@@ -59,13 +59,13 @@ def calculate_status(
         ready_replicas=ready,
         available_replicas=available,
         observed_generation=owner.metadata.generation,
-        conditions=_update_failure_condition(kind, owner, len(active), error, now),
+        conditions=_update_replica_failure_condition(kind, owner, len(active), error, now),
         **counts,
     )
     return status, wait
 
 
-def _update_failure_condition(
+def _update_replica_failure_condition(
     kind: ReplicaOwnerKind, owner: Any, active: int, error: Exception | None, now: float
 ) -> Any:
     """Adds or removes the ReplicaFailure condition, which keeps its first message for as long as the failure lasts."""
@@ -77,4 +77,4 @@ def _update_failure_condition(
         return conditions
     reason = "FailedCreate" if active < (owner.spec.replicas or 0) else "FailedDelete"
     condition = kind.condition(type=REPLICA_FAILURE, status="True", reason=reason, message=str(error))
-    return set_condition(conditions, condition, from_seconds(now))
+    return set_condition(conditions, condition, time_from_unix_seconds(now))

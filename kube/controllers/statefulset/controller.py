@@ -21,7 +21,7 @@ from kube.controllers.framework.interface import (
     Result,
     Watch,
     delete,
-    describe_stale_keys,
+    describe_keys_missing_from_cache,
     own_key,
 )
 from kube.controllers.framework.ownership import (
@@ -46,7 +46,7 @@ from kube.controllers.statefulset.plan import (
     StatefulSetSnapshot,
     calculate_status,
     get_pod_revision,
-    plan_next_step,
+    plan_next_pod_actions,
     seconds_until_available,
 )
 from kube.controllers.statefulset.retention import (
@@ -92,12 +92,12 @@ class StatefulSetController:
         observe = partial(OwnerKeyMapper, "StatefulSet", "apps", self._sets, parse_owner_selector)
         return (
             Watch(StatefulSet, own_key, OWNER_INDEXES),
-            Watch(Pod, partial(self._keys_for_pod, observe()), INDEXES),
+            Watch(Pod, partial(self._set_keys_for_pod_change, observe()), INDEXES),
             Watch(ControllerRevision, make_revision_key_func(observe()), INDEXES),
             Watch(PersistentVolumeClaim, self._keys_for_pvc),
         )
 
-    def _keys_for_pod(
+    def _set_keys_for_pod_change(
         self, observe: OwnerKeyMapper[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
         """Enqueues a pod's StatefulSet. When a pod without an owner is deleted, enqueues the StatefulSet that
@@ -130,7 +130,9 @@ class StatefulSetController:
         ]
 
     def differences(self) -> Iterable[str]:
-        return describe_stale_keys((*self._pacing, *self._replacements, *self._evicted), self._sets)
+        return describe_keys_missing_from_cache(
+            (*self._pacing, *self._replacements, *self._evicted), self._sets
+        )
 
     async def reconcile(self, key: str) -> Result:
         stateful_set = self._sets.get_by_key(key)
@@ -141,9 +143,9 @@ class StatefulSetController:
             return Result()
         if (early := self._pacing.defer_if_throttled(key, stateful_set.metadata.generation)) is not None:
             return early
-        return Result(await self._sync(key, stateful_set))
+        return Result(await self._sync_stateful_set(key, stateful_set))
 
-    async def _sync(self, key: str, stateful_set: StatefulSet) -> float | None:
+    async def _sync_stateful_set(self, key: str, stateful_set: StatefulSet) -> float | None:
         """Syncs one StatefulSet, and returns the seconds until it is requeued."""
         selector = parse_owner_selector(stateful_set)
         validate_owner_selector(stateful_set, selector)
@@ -162,10 +164,10 @@ class StatefulSetController:
             stateful_set, numbered, current.metadata.name, update.metadata.name, self._environment.now()
         )
         templates = {each.metadata.name: decode_template(each) for each in (current, update)}
-        step = plan_next_step(view)
+        step = plan_next_pod_actions(view)
         wait = self._apply_replacement_backoff(key, step)
         revised, error = await self._apply_plan(view, step, templates)
-        self._pacing.record_scan(key, stateful_set.metadata.generation, len(pods))
+        self._pacing.delay_by_scanned_pod_count(key, stateful_set.metadata.generation, len(pods))
         status = calculate_status(view, revised)
         if status != replace(stateful_set.status, conditions=()):
             await self._client.update_status(replace(stateful_set, status=status))
@@ -219,20 +221,20 @@ class StatefulSetController:
             if self._pod_needs_repair(stateful_set, pod)
         ]
         calls += [partial(self._update_pvc_owners, stateful_set, pod) for pod in step.scaled_down]
-        error = await self._run_with_slow_start(calls)
+        error = await self._run_in_slow_start_batches(calls)
         if error is None:
             doomed = (*step.ended, *step.delete)[:BURST]
-            error = await self._run_with_slow_start(
+            error = await self._run_in_slow_start_batches(
                 [partial(self._delete_pod, stateful_set, pod) for pod in doomed]
             )
         if error is None:
-            error = await self._run_with_slow_start(
+            error = await self._run_in_slow_start_batches(
                 [partial(self._delete_pod, stateful_set, pod) for pod in step.revise]
             )
             return len(step.revise), error
         return 0, error
 
-    async def _run_with_slow_start(
+    async def _run_in_slow_start_batches(
         self, calls: Sequence[Callable[[], Awaitable[object]]]
     ) -> Exception | None:
         """Runs the calls in slow-start batches, and returns the first error without starting further batches."""

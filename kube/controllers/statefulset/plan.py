@@ -10,7 +10,7 @@ from msgspec import Struct, field
 from kube.api.helpers.pods import is_pod_available, is_pod_ready, pod_ready_since
 from kube.api.types.apps_v1 import StatefulSet, StatefulSetStatus
 from kube.api.types.core_v1 import Pod
-from kube.apimachinery.time import elapsed, to_seconds
+from kube.apimachinery.time import elapsed_seconds, to_seconds
 from kube.controllers.framework.history import HASH_LABEL
 from kube.controllers.framework.pod_control import BURST
 from kube.controllers.framework.scaled import resolve_int_or_percent
@@ -67,7 +67,7 @@ class StatefulSetSnapshot(Struct, frozen=True):
         return self.current if is_old else self.update
 
 
-def plan_next_step(view: StatefulSetSnapshot) -> StatefulSetPlan:
+def plan_next_pod_actions(view: StatefulSetSnapshot) -> StatefulSetPlan:
     """Plans the next actions. Unless the policy is Parallel, each pod must be available before the next is touched."""
     found = StatefulSetPlan()
     if view.stateful_set.metadata.deletion_timestamp is None:
@@ -182,5 +182,5 @@ def seconds_until_available(view: StatefulSetSnapshot) -> float | None:
         if not is_pod_available(pod, min_ready, view.now):
             since = pod_ready_since(pod)
             if since is not None:
-                waits.append(max(0.0, min_ready - elapsed(to_seconds(since), view.now)))
+                waits.append(max(0.0, min_ready - elapsed_seconds(to_seconds(since), view.now)))
     return min(waits, default=None)

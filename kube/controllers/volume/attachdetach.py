@@ -12,7 +12,7 @@ from kube.api.helpers.nodes import ATTACH_DETACH_ANNOTATION
 from kube.api.helpers.volumes import BOUND, iter_pod_pvcs
 from kube.api.types.core_v1 import AttachedVolume, Node, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import CSIDriver, VolumeAttachment
-from kube.apimachinery.errors import ignoring, is_already_exists
+from kube.apimachinery.errors import ignoring_errors, is_already_exists
 from kube.apimachinery.time import to_seconds
 from kube.client.cache.lister import Lister
 from kube.client.events import NORMAL, WARNING
@@ -22,7 +22,7 @@ from kube.controllers.framework.interface import (
     Result,
     Watch,
     delete,
-    describe_stale_keys,
+    describe_keys_missing_from_cache,
     own_key,
 )
 from kube.controllers.framework.metrics import ControllerMetrics
@@ -33,16 +33,16 @@ from kube.controllers.volume.attachment import (
     attach_failed_message,
     attach_succeeded_message,
     attach_timeout_message,
+    attachment_volume_key,
     build_volume_attachment,
     has_attach_result,
     inline_volumes_by_name,
     is_created_by_controller,
     multi_attach_message,
     unique_volume_name,
-    volume_key,
 )
-from kube.controllers.volume.mounted import MAX_WAIT_FOR_UNMOUNT, MountedVolumes
-from kube.controllers.volume.pods import BY_CLAIM, INDEX, is_terminated
+from kube.controllers.volume.mounted import MAX_WAIT_FOR_UNMOUNT, NodeMountedVolumeTracker
+from kube.controllers.volume.pods import BY_CLAIM, INDEX, is_pod_terminated
 
 MAX_WAIT_FOR_ATTACHER: Final = 120.0
 """The seconds after which pods get a warning that the driver's external-attacher has not responded."""
@@ -82,23 +82,29 @@ class AttachDetachController:
         self._attachments: Lister[VolumeAttachment] = lister(VolumeAttachment)
         self._since: dict[str, Waits] = {}
         """For each volume, the times at which the controller began to wait for it to be attached or unmounted."""
-        self._mounted = MountedVolumes(self._nodes)
+        self._mounted = NodeMountedVolumeTracker(self._nodes)
         self._warned: dict[str, dict[str, str]] = {}
         """The last warning for each volume and node."""
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(Pod, self._keys_for_pod, {**INDEX, **NODE_INDEX, BY_DISK: inline_volumes_by_name}),
-            Watch(PersistentVolumeClaim, _keys_for_pvc),
+            Watch(
+                Pod,
+                self._volume_keys_for_pod_change,
+                {**INDEX, **NODE_INDEX, BY_DISK: inline_volumes_by_name},
+            ),
+            Watch(PersistentVolumeClaim, _volume_keys_for_pvc_change),
             Watch(PersistentVolume, own_key),
             Watch(
-                VolumeAttachment, _keys_for_attachment, {OF_VOLUME: volume_key, OF_NODE: _index_by_node_name}
+                VolumeAttachment,
+                _keys_for_attachment,
+                {OF_VOLUME: attachment_volume_key, OF_NODE: _index_by_node_name},
             ),
             Watch(Node, self._keys_for_node),
             Watch(CSIDriver),
         )
 
-    def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
+    def _volume_keys_for_pod_change(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
         """Enqueues the volumes of a pod that was bound to a node or has terminated."""
         pod = old if new is None else new
         assert pod is not None
@@ -118,7 +124,7 @@ class AttachDetachController:
             self._mounted.record_deleted_node(old)
         if new is not None and _is_controller_managed(new) and not _is_controller_managed(old):
             pods = self._pods.by_index(BY_NODE, new.metadata.name)
-            return [name for pod in pods for name in self._keys_for_pod(None, pod)]
+            return [name for pod in pods for name in self._volume_keys_for_pod_change(None, pod)]
         if old is None or (
             new is not None
             and old.status.volumes_in_use == new.status.volumes_in_use
@@ -126,16 +132,16 @@ class AttachDetachController:
         ):
             return ()
         attachments = self._attachments.by_index(OF_NODE, old.metadata.name)
-        return [name for attachment in attachments for name in volume_key(attachment)]
+        return [name for attachment in attachments for name in attachment_volume_key(attachment)]
 
     async def reconcile(self, key: str) -> Result:
         """Detaches before attaching, because most volumes can be attached to only one node."""
         volume = self._find_csi_volume(key)
-        users = {} if volume is None else self._find_pods_by_node(key, volume)
+        users = {} if volume is None else self._group_volume_users_by_node(key, volume)
         attachments = {each.spec.node_name: each for each in self._attachments.by_index(OF_VOLUME, key)}
         leaving = {node for node, each in attachments.items() if each.metadata.deletion_timestamp is not None}
         for attachment in self._find_unused_attachments(key, volume, users, attachments, leaving):
-            await self._detach(volume, attachment)
+            await self._detach_volume(volume, attachment)
             leaving.add(attachment.spec.node_name)
         warned = self._warned.pop(key, {})
         if volume is not None:
@@ -168,7 +174,7 @@ class AttachDetachController:
             return None if spec is None else PersistentVolume(spec=spec)
         return None
 
-    def _find_pods_by_node(self, key: str, volume: PersistentVolume) -> Users:
+    def _group_volume_users_by_node(self, key: str, volume: PersistentVolume) -> Users:
         source, reference = volume.spec.csi, volume.spec.claim_ref
         driver = None if source is None else self._drivers.get("", source.driver)
         if source is None or (driver is not None and driver.spec.attach_required is False):
@@ -230,7 +236,7 @@ class AttachDetachController:
         self._mounted.prune_deleted_nodes(lambda name: not any(self._attachments.by_index(OF_NODE, name)))
         return unused
 
-    async def _detach(self, volume: PersistentVolume | None, attachment: VolumeAttachment) -> None:
+    async def _detach_volume(self, volume: PersistentVolume | None, attachment: VolumeAttachment) -> None:
         if volume is not None:
             await self._update_volumes_attached(volume, attachment.spec.node_name, is_attached=False)
         await delete(self._client, attachment)
@@ -276,7 +282,7 @@ class AttachDetachController:
         if attachment is None:
             assert volume.spec.csi is not None
             attachments[node] = made = build_volume_attachment(volume, volume.spec.csi, node)
-            with ignoring(is_already_exists):
+            with ignoring_errors(is_already_exists):
                 await self._client.create(made)
         elif attachment.status.attached:
             if await self._update_volumes_attached(volume, node, is_attached=True):
@@ -333,7 +339,7 @@ class AttachDetachController:
         checked, because their state is removed with their VolumeAttachments.
         """
         for known in (self._since, self._warned):
-            yield from describe_stale_keys(
+            yield from describe_keys_missing_from_cache(
                 {key: known[key] for key in known if "^" not in key}, self._volumes
             )
 
@@ -344,10 +350,12 @@ def _is_controller_managed(node: Node | None) -> bool:
 
 
 def _needs_volumes_attached(pod: Pod) -> bool:
-    return bool(pod.spec.node_name) and not is_terminated(pod)
+    return bool(pod.spec.node_name) and not is_pod_terminated(pod)
 
 
-def _keys_for_pvc(old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None) -> Iterable[str]:
+def _volume_keys_for_pvc_change(
+    old: PersistentVolumeClaim | None, new: PersistentVolumeClaim | None
+) -> Iterable[str]:
     claim = old if new is None else new
     return (claim.spec.volume_name,) if claim is not None and claim.spec.volume_name else ()
 
@@ -358,4 +366,4 @@ def _index_by_node_name(attachment: VolumeAttachment) -> tuple[str, ...]:
 
 def _keys_for_attachment(old: VolumeAttachment | None, new: VolumeAttachment | None) -> Iterable[str]:
     attachment = old if new is None else new
-    return () if attachment is None else volume_key(attachment)
+    return () if attachment is None else attachment_volume_key(attachment)

@@ -37,7 +37,7 @@ def build_volume_attachment(
     )
 
 
-def volume_key(attachment: VolumeAttachment) -> tuple[str, ...]:
+def attachment_volume_key(attachment: VolumeAttachment) -> tuple[str, ...]:
     """Returns the PersistentVolume's name, or the unique name of an inline volume."""
     source = attachment.spec.source
     if source.persistent_volume_name is not None:

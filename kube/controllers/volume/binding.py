@@ -9,7 +9,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.helpers.csi_migration import DRIVERS
-from kube.api.helpers.default_class import DEFAULT_STORAGE_CLASS, default_class
+from kube.api.helpers.default_class import DEFAULT_STORAGE_CLASS, find_default_class_name
 from kube.api.helpers.volumes import (
     AVAILABLE,
     BIND_COMPLETED,
@@ -25,14 +25,14 @@ from kube.api.helpers.volumes import (
     STORAGE_PROVISIONER,
     WAIT_FOR_FIRST_CONSUMER,
     get_mismatch_reason,
+    get_pvc_storage_class_name,
     is_binding_candidate,
     is_bound_to,
-    pvc_storage_class,
     storage_capacity,
 )
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 from kube.api.types.storage_v1 import StorageClass
-from kube.apimachinery.quantity import Quantity, QuantityError, canonicalize
+from kube.apimachinery.quantity import Quantity, QuantityError, canonicalize_quantity
 from kube.client.events import NORMAL, WARNING
 from kube.controllers.volume.migration import IN_TREE
 
@@ -47,7 +47,7 @@ PRE_RESIZE_CAPACITY: Final = "volume.alpha.kubernetes.io/pre-resize-capacity"
 """The annotation that holds a volume's old size after an expansion, until a node has resized the file system."""
 
 
-class PVCBindingStep(Struct, frozen=True, kw_only=True):
+class PVCBindingAction(Struct, frozen=True, kw_only=True):
     """The next step for a PVC, which is to bind it to ``volume``, assign a ``storage_class``, request a
     volume from a ``provisioner``, or set its ``phase``.
     """
@@ -93,31 +93,31 @@ def next_pvc_binding_step(
     volumes: Iterable[PersistentVolume],
     classes: Sequence[StorageClass],
     waiting: Sequence[str],
-) -> PVCBindingStep:
+) -> PVCBindingAction:
     """Decides the next step for a PVC. ``named`` is the volume in its spec.volumeName, and ``volumes`` are
     the candidates. ``waiting`` holds the names of unscheduled pods that use the PVC.
     """
     if BIND_COMPLETED in claim.metadata.annotations:
-        return _next_step_for_bound_pvc(claim, named)
+        return _next_action_for_bound_pvc(claim, named)
     if claim.spec.volume_name:
         return _next_step_for_prebound_pvc(claim, named)
-    name = pvc_storage_class(claim)
+    name = get_pvc_storage_class_name(claim)
     of_claim = next((each for each in classes if each.metadata.name == name), None)
     delayed = of_claim is not None and of_claim.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
     volume = find_best_volume(claim, volumes, delayed=delayed)
     if volume is not None:
-        return PVCBindingStep(volume=volume)
+        return PVCBindingAction(volume=volume)
     has_class = claim.spec.storage_class_name is not None or STORAGE_CLASS in claim.metadata.annotations
     if not has_class and (
-        default := default_class((each.metadata for each in classes), DEFAULT_STORAGE_CLASS)
+        default := find_default_class_name((each.metadata for each in classes), DEFAULT_STORAGE_CLASS)
     ):
-        return PVCBindingStep(storage_class=default)
+        return PVCBindingAction(storage_class=default)
     if delayed and SELECTED_NODE not in claim.metadata.annotations:
-        return PVCBindingStep(phase=PENDING, event=_delayed_binding_event(waiting))
+        return PVCBindingAction(phase=PENDING, event=_delayed_binding_event(waiting))
     if name:
         return _plan_provisioning(name, of_claim)
     message = "no persistent volumes available for this claim and no storage class is set"
-    return PVCBindingStep(phase=PENDING, event=(NORMAL, "FailedBinding", message))
+    return PVCBindingAction(phase=PENDING, event=(NORMAL, "FailedBinding", message))
 
 
 def _delayed_binding_event(waiting: Sequence[str]) -> EventText:
@@ -128,13 +128,13 @@ def _delayed_binding_event(waiting: Sequence[str]) -> EventText:
     return NORMAL, "WaitForPodScheduled", f"waiting for {pods} to be scheduled"
 
 
-def _plan_provisioning(name: str, storage_class: StorageClass | None) -> PVCBindingStep:
+def _plan_provisioning(name: str, storage_class: StorageClass | None) -> PVCBindingAction:
     if storage_class is None:
         message = f'storageclass.storage.k8s.io "{name}" not found'
-        return PVCBindingStep(event=(WARNING, "ProvisioningFailed", message))
+        return PVCBindingAction(event=(WARNING, "ProvisioningFailed", message))
     provisioner = DRIVERS.get(storage_class.provisioner, storage_class.provisioner)
     if provisioner.startswith(IN_TREE):
-        return PVCBindingStep(
+        return PVCBindingAction(
             event=(WARNING, "ProvisioningFailed", f"no volume plugin matched name: {provisioner}")
         )
     message = (
@@ -142,32 +142,34 @@ def _plan_provisioning(name: str, storage_class: StorageClass | None) -> PVCBind
         "system administrator. If volume creation is delayed, please verify that the provisioner is running and "
         "correctly registered."
     )
-    return PVCBindingStep(provisioner=provisioner, event=(NORMAL, "ExternalProvisioning", message))
+    return PVCBindingAction(provisioner=provisioner, event=(NORMAL, "ExternalProvisioning", message))
 
 
 def _next_step_for_prebound_pvc(
     claim: PersistentVolumeClaim, volume: PersistentVolume | None
-) -> PVCBindingStep:
+) -> PVCBindingAction:
     """Returns the next step for a PVC that requests a specific volume."""
     if volume is None:
-        return PVCBindingStep(phase=PENDING)
+        return PVCBindingAction(phase=PENDING)
     if is_bound_to(volume, claim):
-        return PVCBindingStep(volume=volume)
+        return PVCBindingAction(volume=volume)
     if volume.spec.claim_ref is not None:
         message = f'volume "{volume.metadata.name}" already bound to a different claim.'
-        return PVCBindingStep(phase=PENDING, event=(WARNING, "FailedBinding", message))
+        return PVCBindingAction(phase=PENDING, event=(WARNING, "FailedBinding", message))
     fault = get_mismatch_reason(volume, claim)
     if fault:
         message = f'Cannot bind to requested volume "{volume.metadata.name}": {fault}'
-        return PVCBindingStep(phase=PENDING, event=(WARNING, "VolumeMismatch", message))
-    return PVCBindingStep(volume=volume)
+        return PVCBindingAction(phase=PENDING, event=(WARNING, "VolumeMismatch", message))
+    return PVCBindingAction(volume=volume)
 
 
-def _next_step_for_bound_pvc(claim: PersistentVolumeClaim, volume: PersistentVolume | None) -> PVCBindingStep:
+def _next_action_for_bound_pvc(
+    claim: PersistentVolumeClaim, volume: PersistentVolume | None
+) -> PVCBindingAction:
     if volume is not None and (
         volume.spec.claim_ref is None or volume.spec.claim_ref.uid == claim.metadata.uid
     ):
-        return PVCBindingStep(volume=volume)
+        return PVCBindingAction(volume=volume)
     if not claim.spec.volume_name or volume is None:
         what = "its" if claim.spec.volume_name else "reference to"
         reason, message = (
@@ -178,7 +180,7 @@ def _next_step_for_bound_pvc(claim: PersistentVolumeClaim, volume: PersistentVol
         reason = "ClaimMisbound"
         message = "Two claims are bound to the same volume, this one is bound incorrectly"
     event = None if claim.status.phase == LOST else (WARNING, reason, message)
-    return PVCBindingStep(phase=LOST, event=event)
+    return PVCBindingAction(phase=LOST, event=event)
 
 
 def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
@@ -277,6 +279,6 @@ def set_claim_phase(
 def _usable_capacity(volume: PersistentVolume) -> Mapping[str, Quantity]:
     size = volume.metadata.annotations.get(PRE_RESIZE_CAPACITY)
     try:
-        return volume.spec.capacity if size is None else {"storage": Quantity(canonicalize(size))}
+        return volume.spec.capacity if size is None else {"storage": Quantity(canonicalize_quantity(size))}
     except QuantityError:
         return volume.spec.capacity

@@ -19,7 +19,7 @@ from kube.api.helpers.volumes import (
     SELECTED_NODE,
     STORAGE_PROVISIONER,
     WAIT_FOR_FIRST_CONSUMER,
-    pvc_storage_class,
+    get_pvc_storage_class_name,
     requested_storage,
     storage_capacity,
 )
@@ -36,11 +36,11 @@ from kube.api.types.core_v1 import (
     VolumeNodeAffinity,
 )
 from kube.api.types.storage_v1 import StorageClass
-from kube.apimachinery.errors import ignoring, is_already_exists
+from kube.apimachinery.errors import ignoring_errors, is_already_exists
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import parse_quantity
 from kube.client.cache.lister import Lister
-from kube.client.events import NORMAL, WARNING, reference_to
+from kube.client.events import NORMAL, WARNING, build_object_reference
 from kube.controllers.framework.interface import Environment, Result, Watch, delete, own_key
 
 PROVISIONER: Final = "rancher.io/local-path"
@@ -93,12 +93,12 @@ def build_volume(
         spec=PersistentVolumeSpec(
             access_modes=spec.access_modes,
             capacity={"storage": spec.resources.requests["storage"]},
-            claim_ref=reference_to(claim),
+            claim_ref=build_object_reference(claim),
             host_path=HostPathVolumeSource(path=path, type="DirectoryOrCreate"),
             mount_options=storage_class.mount_options,
             node_affinity=affinity,
             persistent_volume_reclaim_policy=storage_class.reclaim_policy or "Delete",
-            storage_class_name=pvc_storage_class(claim),
+            storage_class_name=get_pvc_storage_class_name(claim),
             volume_mode=spec.volume_mode,
         ),
     )
@@ -152,11 +152,11 @@ class LocalPathProvisioner:
     async def _create_default_storage_class(self) -> None:
         """Creates the default StorageClass, unless the cluster already has one or more classes."""
         if not any(True for _ in self._classes):
-            with ignoring(is_already_exists):
+            with ignoring_errors(is_already_exists):
                 await self._client.create(STANDARD)
 
     async def _sync_pvc(self, claim: PersistentVolumeClaim) -> None:
-        storage_class = self._classes.get("", pvc_storage_class(claim))
+        storage_class = self._classes.get("", get_pvc_storage_class_name(claim))
         volume = self._volumes.get("", f"pvc-{claim.metadata.uid}")
         if volume is None and storage_class is not None and should_provision(claim, storage_class):
             await self._provision_volume(claim, storage_class)
@@ -172,7 +172,7 @@ class LocalPathProvisioner:
             await self._clear_selected_node(claim, selected)
             return
         volume = build_volume(claim, storage_class, node)
-        with ignoring(is_already_exists):
+        with ignoring_errors(is_already_exists):
             await self._client.create(volume)
         text = f"Successfully provisioned volume {volume.metadata.name}"
         self._recorder.event(claim, NORMAL, "ProvisioningSucceeded", text)

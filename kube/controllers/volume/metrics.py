@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Any, Final
 
-from kube.api.helpers.volumes import BOUND, pvc_storage_class
+from kube.api.helpers.volumes import BOUND, get_pvc_storage_class_name
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim
 from kube.base.metrics import Metrics
 from kube.client.cache.lister import Lister
@@ -20,7 +20,7 @@ _PLUGINS: Final = {
 """The plugin name for each non-CSI volume source."""
 
 
-def _plugin_name(volume: PersistentVolume) -> str:
+def _volume_plugin_name(volume: PersistentVolume) -> str:
     spec = volume.spec
     if spec.csi is not None:
         return f"kubernetes.io/csi:{spec.csi.driver}"
@@ -33,7 +33,7 @@ def _volume_metric_labels(volume: PersistentVolume) -> tuple[str]:
 
 def _pvc_metric_labels(claim: PersistentVolumeClaim) -> tuple[str, str, str]:
     attributes = claim.spec.volume_attributes_class_name or ""
-    return claim.metadata.namespace, pvc_storage_class(claim), attributes
+    return claim.metadata.namespace, get_pvc_storage_class_name(claim), attributes
 
 
 def _count_by_labels(
@@ -53,7 +53,7 @@ def register_volume_metrics(
             "total_pv_count",
             "Persistent volumes.",
             volumes,
-            lambda volume: (_plugin_name(volume), volume.spec.volume_mode or "Filesystem"),
+            lambda volume: (_volume_plugin_name(volume), volume.spec.volume_mode or "Filesystem"),
             ("plugin_name", "volume_mode"),
             None,
         ),

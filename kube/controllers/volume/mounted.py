@@ -12,7 +12,7 @@ MAX_WAIT_FOR_UNMOUNT: Final = 360.0
 """The seconds after which a volume is force-detached from a node that is not ready or was deleted."""
 
 
-class MountedVolumes:
+class NodeMountedVolumeTracker:
     def __init__(self, nodes: Lister[Node]) -> None:
         self._nodes = nodes
         self._of_deleted: dict[str, tuple[str, ...]] = {}

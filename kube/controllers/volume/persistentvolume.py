@@ -13,15 +13,15 @@ from kube.api.helpers.volumes import (
     FAILED,
     PENDING,
     RELEASED,
+    get_pvc_storage_class_name,
     has_same_volume_mode,
     is_fully_bound,
     pv_storage_class,
-    pvc_storage_class,
     with_claim_ref,
 )
 from kube.api.types.core_v1 import ObjectReference, PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import StorageClass
-from kube.apimachinery.errors import ignoring, is_not_found
+from kube.apimachinery.errors import ignoring_errors, is_not_found
 from kube.client.events import NORMAL, WARNING
 from kube.client.keys import meta_namespace_key, object_key
 from kube.client.workqueue import NotYetError
@@ -42,7 +42,7 @@ from kube.controllers.volume.migration import (
     with_pvc_migration_annotation,
     with_volume_migration_metadata,
 )
-from kube.controllers.volume.pods import BY_CLAIM, INDEX, find_pods_using_claim, is_terminated
+from kube.controllers.volume.pods import BY_CLAIM, INDEX, find_pods_using_claim, is_pod_terminated
 
 UNBOUND = "unbound"
 """An index of unbound PVCs by their requested volume name, or else by their StorageClass."""
@@ -55,7 +55,7 @@ RETRY_SECONDS = 15.0
 
 
 def _index_unbound_claim(claim: PersistentVolumeClaim) -> Iterable[str]:
-    return () if is_fully_bound(claim) else (claim.spec.volume_name or pvc_storage_class(claim),)
+    return () if is_fully_bound(claim) else (claim.spec.volume_name or get_pvc_storage_class_name(claim),)
 
 
 def _claim_key(volume: PersistentVolume) -> tuple[str, ...]:
@@ -91,7 +91,7 @@ class PersistentVolumeController:
             Watch(PersistentVolumeClaim, self._keys_for_pvc, {UNBOUND: _index_unbound_claim}),
             Watch(
                 PersistentVolume,
-                self._keys_for_volume,
+                self._queue_keys_for_volume_change,
                 {OF_CLAIM: _claim_key, FREE: _index_unclaimed_by_class},
             ),
             Watch(StorageClass, self._keys_for_storage_class),
@@ -106,7 +106,9 @@ class PersistentVolumeController:
             return (key,)
         return [volume.metadata.name for volume in self._volumes.by_index(OF_CLAIM, key)]
 
-    def _keys_for_volume(self, old: PersistentVolume | None, new: PersistentVolume | None) -> Iterable[str]:
+    def _queue_keys_for_volume_change(
+        self, old: PersistentVolume | None, new: PersistentVolume | None
+    ) -> Iterable[str]:
         volume = old if new is None else new
         assert volume is not None
         name = volume.metadata.name
@@ -144,12 +146,12 @@ class PersistentVolumeController:
         step = next_pvc_binding_step(
             claim,
             self._volumes.get("", claim.spec.volume_name),
-            (*find(OF_CLAIM, meta_namespace_key(claim)), *find(FREE, pvc_storage_class(claim))),
+            (*find(OF_CLAIM, meta_namespace_key(claim)), *find(FREE, get_pvc_storage_class_name(claim))),
             self._classes.list(),
             [pod.metadata.name for pod in find_pods_using_claim(claim, self._pods) if not pod.spec.node_name],
         )
         if step.volume is not None:
-            await self._bind(claim, step.volume)
+            await self._bind_claim_to_volume(claim, step.volume)
         elif step.storage_class:
             await self._assign_default_class(claim, step.storage_class)
         elif step.provisioner:
@@ -168,7 +170,7 @@ class PersistentVolumeController:
             self._meter.inc("errors_total")
             raise
 
-    async def _bind(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
+    async def _bind_claim_to_volume(self, claim: PersistentVolumeClaim, volume: PersistentVolume) -> None:
         """Binds the PVC and the volume. Each write is idempotent, so a retry resumes after a failure."""
         volume = await self._update_if_changed(volume, with_claim_ref(volume, claim))
         await self._set_phase(volume, BOUND)
@@ -187,7 +189,7 @@ class PersistentVolumeController:
         elif phase == RELEASED:
             if volume.status.phase not in (RELEASED, FAILED):
                 volume = await self._set_phase(volume, RELEASED)
-            await self._reclaim(volume)
+            await self._reclaim_volume(volume)
         elif phase == AVAILABLE and claim is not None:
             await self._unbind(volume)
         else:
@@ -209,7 +211,7 @@ class PersistentVolumeController:
     async def _fetch_claim(self, reference: ObjectReference) -> PersistentVolumeClaim | None:
         if not reference.name:
             raise NotYetError("the claimRef has a uid, but no name")
-        with ignoring(is_not_found):
+        with ignoring_errors(is_not_found):
             return await self._client.get(
                 PersistentVolumeClaim, reference.name, namespace=reference.namespace
             )
@@ -229,12 +231,12 @@ class PersistentVolumeController:
     async def _unbind(self, volume: PersistentVolume) -> None:
         await self._set_phase(await self._update_if_changed(volume, clear_claim_ref(volume)), AVAILABLE)
 
-    async def _reclaim(self, volume: PersistentVolume) -> None:
+    async def _reclaim_volume(self, volume: PersistentVolume) -> None:
         if MIGRATED_TO in volume.metadata.annotations:
             return  # the CSI driver's provisioner reclaims the volume
         policy = volume.spec.persistent_volume_reclaim_policy
         if policy == "Recycle":
-            await self._recycle(volume)
+            await self._recycle_volume(volume)
         elif policy == "Delete" and volume.metadata.deletion_timestamp is None:
             fault = get_deletion_error(volume)
             if fault:
@@ -242,7 +244,7 @@ class PersistentVolumeController:
             elif fault is not None:
                 await delete(self._client, volume)
 
-    async def _recycle(self, volume: PersistentVolume) -> None:
+    async def _recycle_volume(self, volume: PersistentVolume) -> None:
         """Recycles a volume without running a recycler pod, because simulated volumes have no content."""
         users = self._find_leftover_pods(volume)
         if users:
@@ -266,7 +268,9 @@ class PersistentVolumeController:
         if self._claims.get_by_key(key) is not None:
             return []
         return sorted(
-            meta_namespace_key(pod) for pod in self._pods.by_index(BY_CLAIM, key) if not is_terminated(pod)
+            meta_namespace_key(pod)
+            for pod in self._pods.by_index(BY_CLAIM, key)
+            if not is_pod_terminated(pod)
         )
 
     # Writes

@@ -15,7 +15,7 @@ BY_CLAIM: Final = "claim"
 INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_CLAIM: pod_pvc_keys}
 
 
-def is_terminated(pod: Pod) -> bool:
+def is_pod_terminated(pod: Pod) -> bool:
     """Returns whether the pod has terminated, or is being deleted and has no running containers."""
     if is_pod_terminal(pod):
         return True
@@ -34,7 +34,7 @@ def is_terminated(pod: Pod) -> bool:
 
 def find_pods_using_claim(claim: PersistentVolumeClaim, pods: Lister[Pod]) -> list[Pod]:
     found = pods.by_index(BY_CLAIM, meta_namespace_key(claim))
-    return [pod for pod in found if not is_terminated(pod)]
+    return [pod for pod in found if not is_pod_terminated(pod)]
 
 
 def have_containers_stopped(pod: Pod) -> bool:

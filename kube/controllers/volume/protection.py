@@ -20,13 +20,13 @@ from kube.api.types.core_v1 import (
     Pod,
 )
 from kube.api.types.storage_v1 import VolumeAttributesClass
-from kube.apimachinery.errors import ignoring, is_forbidden
+from kube.apimachinery.errors import ignoring_errors, is_forbidden
 from kube.apimachinery.meta.accessor import find_condition, is_controlled_by, set_condition
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.cache.lister import Lister
 from kube.client.keys import HasMetadata
 from kube.controllers.framework.interface import NOT_CACHED, Environment, Result, Watch, own_key
-from kube.controllers.volume.pods import BY_CLAIM, INDEX, have_containers_stopped, is_terminated
+from kube.controllers.volume.pods import BY_CLAIM, INDEX, have_containers_stopped, is_pod_terminated
 
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
@@ -91,7 +91,7 @@ class ClaimProtection:
             return pod_pvc_keys(pod)
         if old.metadata.uid != new.metadata.uid:
             return (*pod_pvc_keys(old), *pod_pvc_keys(new))
-        return pod_pvc_keys(new) if have_containers_stopped(new) or is_terminated(new) else ()
+        return pod_pvc_keys(new) if have_containers_stopped(new) or is_pod_terminated(new) else ()
 
     async def reconcile(self, key: str) -> Result:
         claim = self._claims.get_by_key(key)
@@ -119,9 +119,11 @@ class ClaimProtection:
         wanted = _IN_USE if is_used else _UNUSED
         held = find_condition(claim.status.conditions, wanted.type)
         if held is None or held.status != wanted.status:
-            conditions = set_condition(claim.status.conditions, wanted, from_seconds(self._environment.now()))
+            conditions = set_condition(
+                claim.status.conditions, wanted, time_from_unix_seconds(self._environment.now())
+            )
             # On a cluster that does not support the Unused condition, RBAC forbids this update.
-            with ignoring(is_forbidden):
+            with ignoring_errors(is_forbidden):
                 await self._client.update_status(
                     replace(claim, status=replace(claim.status, conditions=conditions))
                 )
@@ -129,7 +131,7 @@ class ClaimProtection:
 
 def _pod_needs_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
     """Returns whether the pod needs the PVC now or later. Unscheduled pods count, but terminated pods do not."""
-    return not is_terminated(pod) and any(
+    return not is_pod_terminated(pod) and any(
         name == claim.metadata.name and (not is_ephemeral or is_controlled_by(claim, pod))
         for name, is_ephemeral in iter_pod_pvcs(pod)
     )
@@ -185,8 +187,8 @@ class AttributesClassProtection:
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(VolumeAttributesClass, _make_finalizer_key_func(CLASS_FINALIZER)),
-            Watch(PersistentVolumeClaim, _keys_for_unreferenced_classes),
-            Watch(PersistentVolume, _keys_for_unreferenced_classes),
+            Watch(PersistentVolumeClaim, _keys_for_released_class_names),
+            Watch(PersistentVolume, _keys_for_released_class_names),
         )
 
     async def reconcile(self, key: str) -> Result:
@@ -194,19 +196,23 @@ class AttributesClassProtection:
         if found is None or not _make_finalizer_key_func(CLASS_FINALIZER)(None, found):
             return Result()
         if found.metadata.deletion_timestamp is not None:
-            if any(key in _referenced_class_names(user) for cache in self._users for user in cache):
+            if any(
+                key in _referenced_attributes_class_names(user) for cache in self._users for user in cache
+            ):
                 return Result()
             claims = await self._client.list(PersistentVolumeClaim)
             volumes = await self._client.list(PersistentVolume)
             if any(
-                key in _referenced_class_names(user) for listed in (claims, volumes) for user in listed.items
+                key in _referenced_attributes_class_names(user)
+                for listed in (claims, volumes)
+                for user in listed.items
             ):
                 return NOT_CACHED
         await self._client.update(_with_desired_finalizer(found, CLASS_FINALIZER))
         return Result()
 
 
-def _referenced_class_names(user: PersistentVolume | PersistentVolumeClaim) -> set[str]:
+def _referenced_attributes_class_names(user: PersistentVolume | PersistentVolumeClaim) -> set[str]:
     """Returns the VolumeAttributesClasses that a volume or PVC refers to in its spec or status."""
     names = {user.spec.volume_attributes_class_name}
     if isinstance(user, PersistentVolumeClaim):
@@ -216,9 +222,12 @@ def _referenced_class_names(user: PersistentVolume | PersistentVolumeClaim) -> s
     return {name for name in names if name}
 
 
-def _keys_for_unreferenced_classes(old: Any, new: Any) -> Iterable[str]:
+def _keys_for_released_class_names(old: Any, new: Any) -> Iterable[str]:
     return (
         ()
         if old is None
-        else sorted(_referenced_class_names(old) - (set() if new is None else _referenced_class_names(new)))
+        else sorted(
+            _referenced_attributes_class_names(old)
+            - (set() if new is None else _referenced_attributes_class_names(new))
+        )
     )

@@ -7,7 +7,7 @@ retries them. The deadlines and connection parameters come from k8s.io/cri-clien
 from collections.abc import AsyncIterator
 from typing import Any, Final
 
-from kube.base.extras import install_command
+from kube.base.extras import build_pip_install_command
 from kube.cri.containerd.messages import encode_fields
 from kube.cri.interface import NotFoundError, RuntimeServiceError
 
@@ -15,7 +15,9 @@ try:
     import grpc
     import grpc.aio
 except ImportError:
-    raise ImportError(f"CRI's gRPC API needs grpcio: {install_command('grpcio')}", name="grpc") from None
+    raise ImportError(
+        f"CRI's gRPC API needs grpcio: {build_pip_install_command('grpcio')}", name="grpc"
+    ) from None
 
 REQUEST_SECONDS: Final = 120.0
 """The kubelet's runtimeRequestTimeout."""

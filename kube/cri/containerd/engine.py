@@ -19,7 +19,7 @@ from kube.base.clock import Clock
 from kube.cri.containerd.pause_image import PAUSE, has_static_busybox, write_pause_image
 from kube.cri.host import programs
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.registries import RegistrySettings
 
 assert sys.platform == "linux", "only Linux has namespaces"
@@ -102,7 +102,7 @@ _NETWORK: Final = {
 """The CNI configuration template. containerd fills in the subnet when it receives the node's pod CIDR."""
 
 
-def missing_programs() -> list[str]:
+def find_missing_executables() -> list[str]:
     """Returns the programs that containerd needs and that are not installed on this host."""
     names = programs.find_missing_programs(
         "containerd", "ctr", programs.ENGINE, path=os.environ.get("PATH", "")
@@ -119,7 +119,7 @@ def _find_cni_plugin_dir() -> str:
 
 
 class ContainerdDaemon:
-    def __init__(self, machine: Machine, clock: Clock, volumes: Path | None = None) -> None:
+    def __init__(self, machine: NodeLinuxNamespaces, clock: Clock, volumes: Path | None = None) -> None:
         """``volumes`` is the directory that holds the data of PVCs."""
         self.machine = machine
         self._volumes = volumes

@@ -61,7 +61,7 @@ class ContainerEvents:
                             known.pop(event.container_id, None)
                         else:
                             known[event.container_id] = event.pod_uid, event.type
-                        self._notify(event)
+                        self._notify_listener(event)
             except CRICallError as error:
                 has_events = error.code != "Unimplemented"
             await self._clock.sleep(RELIST_SECONDS)
@@ -80,12 +80,12 @@ class ContainerEvents:
         now = self._clock.now()
         for container_id, (pod_uid, type_) in found.items():
             if known.get(container_id) != (pod_uid, type_):
-                self._notify(ContainerEvent(type_, container_id, pod_uid, now))
+                self._notify_listener(ContainerEvent(type_, container_id, pod_uid, now))
         for container_id, (pod_uid, _) in known.items():
             if container_id not in found:
-                self._notify(ContainerEvent(EventType.DELETED, container_id, pod_uid, now))
+                self._notify_listener(ContainerEvent(EventType.DELETED, container_id, pod_uid, now))
         return found
 
-    def _notify(self, event: ContainerEvent) -> None:
+    def _notify_listener(self, event: ContainerEvent) -> None:
         if self._listener is not None:
             self._listener(event)

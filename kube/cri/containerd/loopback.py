@@ -16,11 +16,11 @@ from kube.cri.relay import start_proxy_task
 
 assert sys.platform == "linux", "only Linux has namespaces"
 
-from kube.cri.machine import Machine  # noqa: E402  # must follow the platform check
+from kube.cri.machine import NodeLinuxNamespaces  # noqa: E402  # must follow the platform check
 
 
-class LoopbackRegistries:
-    def __init__(self, machine: Machine) -> None:
+class LoopbackRegistryForwarder:
+    def __init__(self, machine: NodeLinuxNamespaces) -> None:
         self._machine = machine
         self._servers: dict[tuple[str, int], asyncio.Server] = {}
         # Errors are ignored, because containerd reports a failed connection.

@@ -30,21 +30,23 @@ Path = tuple[int, ...]
 _NANOSECONDS: Final = 10**9
 
 
-class _Field(NamedTuple):
+class _ProtobufField(NamedTuple):
     name: str
     type: Any
     paths: tuple[Path, ...]
 
 
 @cache
-def _field_specs(kind: type[msgspec.Struct]) -> tuple[_Field, ...]:
+def _field_specs(kind: type[msgspec.Struct]) -> tuple[_ProtobufField, ...]:
     types = {field.name: field.type for field in msgspec.structs.fields(kind)}
     if kind in FIELDS:
         row = dict(cell.split("=") for cell in FIELDS[kind].split())
     else:
         row = {name: str(number) for number, name in enumerate(types, 1)}
     return tuple(
-        _Field(name, types[name], tuple(tuple(map(int, path.split("."))) for path in paths.split(",")))
+        _ProtobufField(
+            name, types[name], tuple(tuple(map(int, path.split("."))) for path in paths.split(","))
+        )
         for name, paths in row.items()
     )
 

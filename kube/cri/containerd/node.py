@@ -8,7 +8,7 @@ from pathlib import Path
 
 from kube.api.helpers.images import parse_image_name
 from kube.base.clock import SystemClock
-from kube.base.outgoing.proxy import from_environment
+from kube.base.outgoing.proxy import proxy_url_from_environment
 from kube.cri.containerd.client import ContainerdClient
 from kube.cri.containerd.images import CRIImages
 from kube.cri.containerd.pause_image import PAUSE
@@ -17,35 +17,35 @@ from kube.cri.containerd.streams import CRIStreams
 from kube.cri.host import programs
 from kube.cri.interface import ContainerConfig, ImageSpec, PodSandboxConfig, RuntimeServiceError
 from kube.cri.linux import LinuxPodSandboxConfig
-from kube.cri.node_runtime import TRIAL_LIMITS, NodeOptions
+from kube.cri.node_runtime import TRIAL_LIMITS, NodeRuntimeOptions
 from kube.cri.registries import RegistrySettings
 from kube.cri.stream_client import Dial
 
 assert sys.platform == "linux", "only Linux has namespaces"
 
-from kube.cri.containerd.engine import ContainerdDaemon, missing_programs  # noqa: E402  # must follow the platform check
-from kube.cri.containerd.loopback import LoopbackRegistries  # noqa: E402  # must follow the platform check
-from kube.cri.machine import Machine  # noqa: E402  # must follow the platform check
+from kube.cri.containerd.engine import ContainerdDaemon, find_missing_executables  # noqa: E402  # must follow the platform check
+from kube.cri.containerd.loopback import LoopbackRegistryForwarder  # noqa: E402  # must follow the platform check
+from kube.cri.machine import NodeLinuxNamespaces  # noqa: E402  # must follow the platform check
 from kube.cri.network.node_network import NodeNetwork  # noqa: E402  # must follow the platform check
 
 
 class ContainerdNode:
     """Implements NodeRuntime. Without ``options.endpoint``, the node gets its own Linux namespaces and containerd."""
 
-    def __init__(self, options: NodeOptions) -> None:
+    def __init__(self, options: NodeRuntimeOptions) -> None:
         self._endpoint = options.endpoint
         self._lasting = options.lasting
         self._engine: ContainerdDaemon | None = None
-        self.machine = Machine(options.name, options.root, lasting=options.lasting)
+        self.machine = NodeLinuxNamespaces(options.name, options.root, lasting=options.lasting)
         """The node's Linux namespaces, which are created only if the node runs its own containerd. An
         external runtime cannot yet see volumes that need a mount.
         """
         self.cgroup_root = self.node_ip = ""
         self._network = options.network
-        self.resolv_conf = options.network.resolv_conf
+        self.build_resolv_conf = options.network.resolv_conf
         self._number = options.number
         self._settings = options.registries or RegistrySettings()
-        self._registries = LoopbackRegistries(self.machine)
+        self._registries = LoopbackRegistryForwarder(self.machine)
         self._ips: tuple[str, ...] = ()
         dial: Dial = asyncio.open_connection
         if not self._endpoint:
@@ -56,13 +56,13 @@ class ContainerdNode:
         self.runtime = CRIRuntime(
             self._client, options.clock, None if self._endpoint else self._route_pod_cidrs
         )
-        self.images = CRIImages(self._client, None if self._endpoint else self._prepare_registry)
+        self.images = CRIImages(self._client, None if self._endpoint else self._configure_registry_for_image)
         self.streams = CRIStreams(self._client, self.runtime, options.clock, dial)
 
     def _route_pod_cidrs(self, pod_cidrs: tuple[str, ...]) -> Awaitable[None]:
         return self._network.route_pod_cidrs(pod_cidrs, self._ips)
 
-    async def _prepare_registry(self, image: str) -> None:
+    async def _configure_registry_for_image(self, image: str) -> None:
         """Writes containerd's settings for the image's registry, and forwards any loopback ports that it needs."""
         name = parse_image_name(image)
         if name is None or self._engine is None:
@@ -71,7 +71,7 @@ class ContainerdNode:
         try:
             self._engine.configure_registry(registry, self._settings)
             for root in self._settings.base_urls(registry):
-                await self._registries.forward_port(from_environment(root, os.environ) or root)
+                await self._registries.forward_port(proxy_url_from_environment(root, os.environ) or root)
         except (OSError, ValueError) as error:
             raise RuntimeServiceError(f'failed to pull image "{image}": {error}') from None
 
@@ -81,7 +81,7 @@ class ContainerdNode:
             self._endpoint = self._engine.endpoint
             self._ips = await self._network.connect_node(self.machine, self._number)
             self.node_ip = self._ips[0]
-            await self._engine.install_resolv_conf(self.resolv_conf())
+            await self._engine.install_resolv_conf(self.build_resolv_conf())
         self._client.open(self._endpoint)
         await self.runtime.start()
         if self._engine is not None and await self.images.image_status(ImageSpec(PAUSE)) is None:
@@ -99,11 +99,13 @@ class ContainerdNode:
 make = ContainerdNode
 
 
-async def trial(folder: Path) -> str:
-    programs.require_programs(missing_programs())
+async def run_containerd_smoke_test(folder: Path) -> str:
+    programs.require_host_executables(find_missing_executables())
     network = NodeNetwork(folder / "network")
     node = ContainerdNode(
-        NodeOptions(name="trial", root=folder / "node", clock=SystemClock(), images=folder, network=network)
+        NodeRuntimeOptions(
+            name="trial", root=folder / "node", clock=SystemClock(), images=folder, network=network
+        )
     )
     try:
         await network.start()

@@ -85,19 +85,21 @@ class CRIRuntime:
         """Queries the runtime's version and handlers. Raises RuntimeServiceError if the socket does not serve
         CRI v1.
         """
-        found = decode(VersionResponse, await self._call("Version", "v1"))
+        found = decode(VersionResponse, await self._call_cri_method("Version", "v1"))
         self.name, self.version = found.runtime_name, found.runtime_version
 
-        self.handlers = decode(StatusResponse, await self._call("Status")).handlers
+        self.handlers = decode(StatusResponse, await self._call_cri_method("Status")).handlers
 
     @property
-    def recursive_read_only(self) -> bool:
+    def supports_recursive_read_only(self) -> bool:
         return any(each.recursive_read_only_mounts for each in self.handlers if not each.name)
 
     async def aclose(self) -> None:
         await self._events.aclose()
 
-    async def _call(self, method: str, *arguments: Any, seconds: float | None = REQUEST_SECONDS) -> bytes:
+    async def _call_cri_method(
+        self, method: str, *arguments: Any, seconds: float | None = REQUEST_SECONDS
+    ) -> bytes:
         return await self._client.call(f"RuntimeService/{method}", *arguments, seconds=seconds)
 
     def listen(self, listener: EventListener | None) -> None:
@@ -110,13 +112,13 @@ class CRIRuntime:
         if self._pod_cidr:
             if self._on_range is not None:
                 await self._on_range(tuple(self._pod_cidr.split(",")))
-            await self._call("UpdateRuntimeConfig", encode_fields(encode_fields(self._pod_cidr)))
+            await self._call_cri_method("UpdateRuntimeConfig", encode_fields(encode_fields(self._pod_cidr)))
             self._pod_cidr = ""
 
     async def status(self) -> str:
         try:
             await self._send_pod_cidr()  # the network is not ready without a pod CIDR
-            status = decode_first_field(bytes, await self._call("Status"))
+            status = decode_first_field(bytes, await self._call_cri_method("Status"))
         except CRICallError:
             return "container runtime is down"
         for condition in decode_first_field(tuple[RuntimeCondition, ...], status):
@@ -128,7 +130,7 @@ class CRIRuntime:
 
     async def list_pod_sandboxes(self) -> Mapping[str, str]:
         found: tuple[PodSandbox, ...] = decode_first_field(
-            tuple[PodSandbox, ...], await self._call("ListPodSandbox")
+            tuple[PodSandbox, ...], await self._call_cri_method("ListPodSandbox")
         )
         self.sandboxes = {each.uid: each.id for each in sorted(found, key=lambda each: each.created_at)}
         return dict(self.sandboxes)
@@ -138,18 +140,20 @@ class CRIRuntime:
             require_user_namespace_support(self.handlers, runtime_handler)
         await self._send_pod_cidr()
         config = _with_pod_labels(config)
-        response = await self._call("RunPodSandbox", config, runtime_handler, seconds=2 * REQUEST_SECONDS)
+        response = await self._call_cri_method(
+            "RunPodSandbox", config, runtime_handler, seconds=2 * REQUEST_SECONDS
+        )
         sandbox_id: str = decode_first_field(str, response)
         self.sandboxes[config.uid] = sandbox_id
         return sandbox_id
 
     async def stop_pod_sandbox(self, sandbox_id: str) -> None:
         with suppress(NotFoundError):
-            await self._call("StopPodSandbox", sandbox_id)
+            await self._call_cri_method("StopPodSandbox", sandbox_id)
 
     async def remove_pod_sandbox(self, sandbox_id: str) -> None:
         with suppress(NotFoundError):
-            await self._call("RemovePodSandbox", sandbox_id)
+            await self._call_cri_method("RemovePodSandbox", sandbox_id)
         self.sandboxes = {uid: each for uid, each in self.sandboxes.items() if each != sandbox_id}
         for container_id in [key for key, each in self._sandbox_of.items() if each == sandbox_id]:
             self._forget_container(container_id)
@@ -161,8 +165,8 @@ class CRIRuntime:
             return NO_STATUS
         sandbox_id, selected = self.sandboxes[pod_uid], encode_fields(None, None, None, {POD_UID: pod_uid})
         sandbox, response = await asyncio.gather(
-            self._call("PodSandboxStatus", sandbox_id),
-            self._call("ListContainers", selected),
+            self._call_cri_method("PodSandboxStatus", sandbox_id),
+            self._call_cri_method("ListContainers", selected),
         )
         listed: tuple[Container, ...] = decode_first_field(tuple[Container, ...], response)
         self._sandbox_of.update(dict.fromkeys([each.id for each in listed], sandbox_id))
@@ -176,7 +180,7 @@ class CRIRuntime:
     async def _container_status(self, container_id: str) -> ContainerStatus | None:
         """Returns the container's status, or None if it has been removed."""
         try:
-            response = await self._call("ContainerStatus", container_id)
+            response = await self._call_cri_method("ContainerStatus", container_id)
         except NotFoundError:
             self._forget_container(container_id)
             return None
@@ -196,8 +200,8 @@ class CRIRuntime:
                 replace(each, uid_mappings=users.uids, gid_mappings=users.gids) for each in config.mounts
             ]
             config = replace(config, mounts=tuple(mapped))
-        with _strip_grpc_status():
-            response = await self._call(
+        with _strip_grpc_status_from_errors():
+            response = await self._call_cri_method(
                 "CreateContainer",
                 sandbox_id,
                 replace(config, labels=labels),
@@ -207,16 +211,18 @@ class CRIRuntime:
         return container_id
 
     async def start_container(self, container_id: str) -> None:
-        with _strip_grpc_status():
-            await self._call("StartContainer", container_id)
+        with _strip_grpc_status_from_errors():
+            await self._call_cri_method("StartContainer", container_id)
 
     async def stop_container(self, container_id: str, timeout: float) -> None:  # noqa: ASYNC109  # CRI defines this parameter
         with suppress(NotFoundError):
-            await self._call("StopContainer", container_id, ceil(timeout), seconds=REQUEST_SECONDS + timeout)
+            await self._call_cri_method(
+                "StopContainer", container_id, ceil(timeout), seconds=REQUEST_SECONDS + timeout
+            )
 
     async def remove_container(self, container_id: str) -> None:
         with suppress(NotFoundError):
-            await self._call("RemoveContainer", container_id)
+            await self._call_cri_method("RemoveContainer", container_id)
         self._forget_container(container_id)
 
     def _forget_container(self, container_id: str) -> None:
@@ -226,7 +232,9 @@ class CRIRuntime:
     async def exec_sync(self, container_id: str, cmd: Sequence[str], timeout: float) -> ExecSyncResponse:  # noqa: ASYNC109  # CRI defines this parameter
         seconds = REQUEST_SECONDS + timeout if timeout else None
         try:
-            response = await self._call("ExecSync", container_id, list(cmd), ceil(timeout), seconds=seconds)
+            response = await self._call_cri_method(
+                "ExecSync", container_id, list(cmd), ceil(timeout), seconds=seconds
+            )
         except CRICallError as error:
             if error.code != "DeadlineExceeded":
                 raise
@@ -237,13 +245,13 @@ class CRIRuntime:
         return decode(ExecSyncResponse, response)
 
     async def update_container_resources(self, container_id: str, resources: LinuxContainerResources) -> None:
-        await self._call("UpdateContainerResources", container_id, resources)
+        await self._call_cri_method("UpdateContainerResources", container_id, resources)
 
     async def reopen_container_log(self, container_id: str) -> None:
-        await self._call("ReopenContainerLog", container_id)
+        await self._call_cri_method("ReopenContainerLog", container_id)
 
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
-        response = await self._call("ListPodSandboxStats")
+        response = await self._call_cri_method("ListPodSandboxStats")
         found: tuple[PodSandboxStats, ...] = decode_first_field(tuple[PodSandboxStats, ...], response)
         return found
 
@@ -257,7 +265,7 @@ def _with_pod_labels(config: PodSandboxConfig) -> PodSandboxConfig:
 
 
 @contextmanager
-def _strip_grpc_status() -> Iterator[None]:
+def _strip_grpc_status_from_errors() -> Iterator[None]:
     """Strips the gRPC status code from errors raised in the block. For container errors, the kubelet shows
     only the runtime's own message.
     """

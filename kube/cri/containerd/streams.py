@@ -15,7 +15,7 @@ from kube.cri.containerd.client import ContainerdClient
 from kube.cri.containerd.messages import decode_first_field
 from kube.cri.containerd.runtime import CRIRuntime
 from kube.cri.interface import ContainerState, NotFoundError, RuntimeServiceError
-from kube.cri.log_file import LogFile
+from kube.cri.log_file import ContainerLogFile
 from kube.cri.relay import PodPortRelay
 from kube.cri.stream_client import (
     COMMANDS,
@@ -24,7 +24,7 @@ from kube.cri.stream_client import (
     Streams,
     forward_port,
     open_spdy_channels,
-    run_command,
+    run_remote_command,
 )
 from kube.cri.streaming import ContainerLog, Terminal
 
@@ -55,25 +55,25 @@ class CRIStreams:
             status = containers.get(container_id)
             return status is not None and status.state is not ContainerState.EXITED
 
-        return LogFile(Path(containers[container_id].log_path), is_running, self._clock.sleep)
+        return ContainerLogFile(Path(containers[container_id].log_path), is_running, self._clock.sleep)
 
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
         stdin, tty = terminal.has_stdin, terminal.is_tty
         stdout, stderr = True, not tty
-        return await self._run_stream(
+        return await self._run_exec_or_attach_stream(
             terminal, "Exec", container_id, list(command), tty, stdin, stdout, stderr
         )
 
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         stdin, tty = terminal.has_stdin, terminal.is_tty
         stdout, stderr = True, not tty
-        await self._run_stream(terminal, "Attach", container_id, stdin, tty, stdout, stderr)
+        await self._run_exec_or_attach_stream(terminal, "Attach", container_id, stdin, tty, stdout, stderr)
 
-    async def _run_stream(self, terminal: Terminal, method: str, *arguments: object) -> int:
+    async def _run_exec_or_attach_stream(self, terminal: Terminal, method: str, *arguments: object) -> int:
         url = decode_first_field(str, await self._client.call(f"RuntimeService/{method}", *arguments))
         try:
             async with open_spdy_channels(url, COMMANDS, dial=self.dial) as channels:
-                return await run_command(channels, terminal)
+                return await run_remote_command(channels, terminal)
         except TimeoutError:
             raise RuntimeServiceError(f"the runtime's streaming server does not respond at {url}") from None
 

@@ -32,7 +32,7 @@ def require_cgroup_controllers() -> None:
     in it again.
     """
     if is_cgroup_v2():
-        folders = dict.fromkeys(_read_cgroup_file("cgroup.controllers"), ROOT)
+        folders = dict.fromkeys(_read_cgroup_file_words("cgroup.controllers"), ROOT)
     else:
         folders = {
             name: ROOT / name for name in _REQUIRED_CONTROLLERS if (ROOT / name / "cgroup.procs").exists()
@@ -49,7 +49,7 @@ def require_cgroup_controllers() -> None:
             " or run kube as an ordinary user, whose containers have no limits"
         )
         raise UnsupportedHostError(HostFinding(f"root can't create cgroups in {ROOT}", remedy))
-    if is_nested and _read_cgroup_file("cgroup.procs"):
+    if is_nested and _read_cgroup_file_words("cgroup.procs"):
         text = "the cgroup of this container has processes, so the kernel allows no limits below it"
         raise UnsupportedHostError(HostFinding(text, "Move them into a group of their own", _MOVE_PROCESSES))
 
@@ -59,15 +59,15 @@ def restore_controllers_on_exit() -> Iterator[None]:
     """Restores the root cgroup's set of enabled v2 controllers when the block exits. This is needed because
     OCI runtimes enable all controllers.
     """
-    before = _read_cgroup_file("cgroup.subtree_control")
+    before = _read_cgroup_file_words("cgroup.subtree_control")
     try:
         yield
     finally:
-        for name in _read_cgroup_file("cgroup.subtree_control") - before:
+        for name in _read_cgroup_file_words("cgroup.subtree_control") - before:
             with suppress(OSError):  # fails if another program has started to use the controller
                 (ROOT / "cgroup.subtree_control").write_text(f"-{name}")
 
 
-def _read_cgroup_file(name: str) -> set[str]:
+def _read_cgroup_file_words(name: str) -> set[str]:
     file = ROOT / name
     return set(file.read_text().split()) if file.exists() else set()

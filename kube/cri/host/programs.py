@@ -29,7 +29,7 @@ _PACKAGES: Final = {
 """Maps each program to its apt and dnf package names. For unlisted programs, the package has the program's name."""
 
 
-def search_path() -> str:
+def get_executable_search_path() -> str:
     """Returns the PATH for programs that run inside a node."""
     return os.pathsep.join((*os.get_exec_path(), *_SBIN_DIRS))
 
@@ -38,11 +38,11 @@ def find_missing_programs(*names: str, path: str = "") -> list[str]:
     """Returns the programs that are not on ``path``, which defaults to a node's PATH. A name may list
     alternatives, as in "crun or runc".
     """
-    path = path or search_path()
+    path = path or get_executable_search_path()
     return [name for name in names if not any(shutil.which(each, path=path) for each in name.split(" or "))]
 
 
-def require_programs(lacking: Sequence[str]) -> None:
+def require_host_executables(lacking: Sequence[str]) -> None:
     """Raises UnsupportedHostError if the caller found missing programs (``lacking``), or if a program that
     every node needs is missing.
     """
@@ -51,11 +51,13 @@ def require_programs(lacking: Sequence[str]) -> None:
         *find_missing_programs(*_NODE_PROGRAMS, *(() if is_root() else _ROOTLESS_PROGRAMS)),
     ]:
         raise UnsupportedHostError(
-            suggest_install(f"this host lacks {', '.join(names)}", *names, *find_missing_programs("nft"))
+            suggest_package_install(
+                f"this host lacks {', '.join(names)}", *names, *find_missing_programs("nft")
+            )
         )
 
 
-def suggest_install(text: str, *programs: str) -> HostFinding:
+def suggest_package_install(text: str, *programs: str) -> HostFinding:
     for column, installer in enumerate(_INSTALLERS):
         if shutil.which(installer):
             packages = dict.fromkeys(

@@ -5,7 +5,7 @@ from pathlib import Path
 from typing import Final
 
 from kube.cri.host.finding import HostFinding, is_root, suggest_running_as_root
-from kube.cri.host.programs import find_missing_programs, suggest_install
+from kube.cri.host.programs import find_missing_programs, suggest_package_install
 
 UNSHARE_USER_OPTIONS: Final = ("--user", "--map-root-user", "--map-auto")
 """The ``unshare`` options that create the rootless user namespace."""
@@ -38,9 +38,11 @@ def diagnose_userns_error(message: str) -> HostFinding | None:
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):
         return None
     if find_missing_programs("newuidmap"):
-        return suggest_install(f"{message} (users other than root need the program newuidmap)", "newuidmap")
+        return suggest_package_install(
+            f"{message} (users other than root need the program newuidmap)", "newuidmap"
+        )
     for name, forbidding, allowing in _USERNS_SYSCTLS:
-        if _read_words(_SETTINGS / name.replace(".", "/")) == [forbidding]:
+        if _read_file_words(_SETTINGS / name.replace(".", "/")) == [forbidding]:
             text = f"{message} ({name} is {forbidding}, which denies user namespaces to ordinary users)"
             remedy = "Run kube as root, or allow them for all programs until the next boot"
             return HostFinding(text, remedy, f"sudo sysctl {name}={allowing}")
@@ -58,7 +60,7 @@ def _check_subordinate_ids() -> HostFinding | None:
     except (KeyError, OSError):
         return suggest_running_as_root("your user is not in /etc/passwd")
     tables = [
-        [line.split(":") for line in _read_words(file) if line.count(":") == 2] for file in _SUBID_FILES
+        [line.split(":") for line in _read_file_words(file) if line.count(":") == 2] for file in _SUBID_FILES
     ]
     if all(any(row[0] == user for row in table) for table in tables):
         return None
@@ -72,7 +74,7 @@ def _check_subordinate_ids() -> HostFinding | None:
     )
 
 
-def _read_words(file: Path) -> list[str]:
+def _read_file_words(file: Path) -> list[str]:
     try:
         return file.read_text().split()
     except OSError:  # most hosts have only some of these files

@@ -15,13 +15,13 @@ import msgspec
 from kube.api.helpers.images import parse_image_name
 from kube.cri.images.documents import (
     DOCUMENT_MAX,
-    Configuration,
     Descriptor,
+    ImageConfigDocument,
     ImageError,
-    Index,
+    ImageIndex,
     compute_digest,
-    read_configuration,
-    read_manifest,
+    parse_image_configuration,
+    parse_manifest_or_index,
     select_platform_manifest,
     verify_content,
 )
@@ -41,7 +41,7 @@ class ArchivedImage(msgspec.Struct, frozen=True):
     """
 
     id: str
-    configuration: Configuration
+    configuration: ImageConfigDocument
     layers: tuple[str, ...]
     size: int
     names: tuple[str, ...]
@@ -76,7 +76,7 @@ class Archive:
             entries = self._read_json("manifest.json", tuple[dict[str, Any], ...])
             return tuple(self._read_docker_image(each) for each in entries)
         if "index.json" in self._members:
-            index = self._read_json("index.json", Index)
+            index = self._read_json("index.json", ImageIndex)
             return tuple(self._read_oci_image(each) for each in index.manifests)
         raise ImageError("unrecognized image format")
 
@@ -91,30 +91,30 @@ class Archive:
         except (KeyError, TypeError) as error:
             raise ImageError(f"invalid manifest.json: {error}") from None
         content = self._read_file(config)
-        size = len(content) + sum(self._get_member(each).size for each in layers)
-        return ArchivedImage(compute_digest(content), read_configuration(content), layers, size, names)
+        size = len(content) + sum(self._get_tar_member(each).size for each in layers)
+        return ArchivedImage(compute_digest(content), parse_image_configuration(content), layers, size, names)
 
     def _read_oci_image(self, descriptor: Descriptor) -> ArchivedImage:
         annotations, top = descriptor.annotations or {}, descriptor
-        manifest = read_manifest(self._read_blob(descriptor))
-        if isinstance(manifest, Index):
+        manifest = parse_manifest_or_index(self._read_blob(descriptor))
+        if isinstance(manifest, ImageIndex):
             descriptor = select_platform_manifest(manifest)
-            manifest = read_manifest(self._read_blob(descriptor))
-        if isinstance(manifest, Index):
+            manifest = parse_manifest_or_index(self._read_blob(descriptor))
+        if isinstance(manifest, ImageIndex):
             raise ImageError("nested image indexes are not supported")
         full = next((annotations[key] for key in _FULL_NAMES if key in annotations), "")
         name = full or annotations.get(_REF_NAME, "")
         return ArchivedImage(
             id=manifest.config.digest,
-            configuration=read_configuration(self._read_blob(manifest.config)),
-            layers=tuple(_blob_name(each) for each in manifest.layers),
+            configuration=parse_image_configuration(self._read_blob(manifest.config)),
+            layers=tuple(_blob_archive_path(each) for each in manifest.layers),
             size=descriptor.size + manifest.config.size + sum(each.size for each in manifest.layers),
             names=(name,) if name else (),
             digest=top.digest,
         )
 
     def _read_blob(self, descriptor: Descriptor) -> bytes:
-        return verify_content(descriptor, self._read_file(_blob_name(descriptor)))
+        return verify_content(descriptor, self._read_file(_blob_archive_path(descriptor)))
 
     def _read_json(self, name: str, kind: type[Any]) -> Any:
         try:
@@ -133,21 +133,21 @@ class Archive:
     def _open_file(self, name: str) -> IO[bytes]:
         try:
             # extractfile follows links, which the archives of old Docker versions contain.
-            file = self._archive.extractfile(self._get_member(name))
+            file = self._archive.extractfile(self._get_tar_member(name))
         except (KeyError, RecursionError):
             file = None
         if file is None:
             raise ImageError(f"{name} in the archive is not a file")
         return file
 
-    def _get_member(self, name: str) -> tarfile.TarInfo:
+    def _get_tar_member(self, name: str) -> tarfile.TarInfo:
         try:
             return self._members[name]
         except KeyError:
             raise ImageError(f"the archive has no file {name}") from None
 
 
-def _blob_name(descriptor: Descriptor) -> str:
+def _blob_archive_path(descriptor: Descriptor) -> str:
     return "blobs/" + descriptor.digest.replace(":", "/")
 
 

@@ -13,7 +13,7 @@ import msgspec
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.outgoing.connections import FAILURES, format_request_error
 from kube.cri.images.documents import ImageError
-from kube.cri.images.requests import RegistryHTTPClient, origin, parse_url_verbatim
+from kube.cri.images.requests import RegistryHTTPClient, get_url_origin, parse_url_verbatim
 from kube.cri.interface import AuthConfig
 
 _PARAMETER: Final = re.compile(r'(\w+)=(?:"([^"]*)"|([^\s,]*))')
@@ -77,7 +77,7 @@ async def _fetch_token(sender: RegistryHTTPClient, challenge: Challenge, auth: A
         form |= {"client_id": "kube-actors", "scope": " ".join(scopes)}
         response = await sender.send("POST", url, {}, {}, form=form)
     else:
-        logins = {origin(url): _basic_auth_header(auth)} if auth.password else {}
+        logins = {get_url_origin(url): _basic_auth_header(auth)} if auth.password else {}
         query = [("service", service)] if service else []
         url = url.extend_query([*query, *(("scope", each) for each in scopes)])
         response = await sender.send("GET", url, {}, logins)

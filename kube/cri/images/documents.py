@@ -74,13 +74,13 @@ class Manifest(msgspec.Struct, frozen=True):
     layers: tuple[Descriptor, ...]
 
 
-class Index(msgspec.Struct, frozen=True):
+class ImageIndex(msgspec.Struct, frozen=True):
     """The manifests of an image for several platforms."""
 
     manifests: tuple[Descriptor, ...]
 
 
-class Configuration(msgspec.Struct, frozen=True):
+class ImageConfigDocument(msgspec.Struct, frozen=True):
     """An image configuration. ``diff_ids`` are the digests of the uncompressed layers, bottom layer first."""
 
     config: ImageConfig
@@ -107,7 +107,7 @@ def compute_digest(content: bytes, algorithm: str = "sha256") -> str:
     return f"{algorithm}:{hashlib.new(algorithm, content).hexdigest()}"
 
 
-def read_manifest(content: bytes) -> Manifest | Index:
+def parse_manifest_or_index(content: bytes) -> Manifest | ImageIndex:
     """Parses a manifest or an index. The type is detected from the fields, because old documents have no
     media type. Raises ImageError.
     """
@@ -119,13 +119,13 @@ def read_manifest(content: bytes) -> Manifest | Index:
         )
     try:
         if "manifests" in document:
-            return msgspec.convert(document, Index)
+            return msgspec.convert(document, ImageIndex)
         return msgspec.convert(document, Manifest)
     except (msgspec.ValidationError, ValueError) as error:
         raise ImageError(f"invalid manifest: {error}") from None
 
 
-def read_configuration(content: bytes) -> Configuration:
+def parse_image_configuration(content: bytes) -> ImageConfigDocument:
     """Raises ImageError if the configuration is invalid."""
     document = _decode_json(content)
     try:
@@ -136,10 +136,10 @@ def read_configuration(content: bytes) -> Configuration:
     for each in diff_ids:
         if not _DIGEST.fullmatch(each):
             raise ImageError(f"invalid image configuration: invalid digest {each!r}")
-    return Configuration(config, diff_ids)
+    return ImageConfigDocument(config, diff_ids)
 
 
-def verify_layer_count(configuration: Configuration, layers: int) -> None:
+def verify_layer_count(configuration: ImageConfigDocument, layers: int) -> None:
     """Raises ImageError if the number of layers in the image configuration differs from that in ``layers``."""
     if len(configuration.diff_ids) != layers:
         raise ImageError(
@@ -154,20 +154,22 @@ def _decode_json(content: bytes) -> dict[str, Any]:
         raise ImageError(f"invalid JSON: {error}") from None
 
 
-def select_platform_manifest(index: Index, machine: str = "") -> Descriptor:
+def select_platform_manifest(index: ImageIndex, machine: str = "") -> Descriptor:
     """Returns the manifest that best matches an architecture, by default the host's. Raises ImageError."""
     machine = machine or platform.machine().lower()
     architecture = _ARCHITECTURES.get(machine, machine)
     runs = _COMPATIBLE_PLATFORMS.get(architecture, ((architecture, ""),))
     fitting = [
-        (rank, each) for each in index.manifests if (rank := _rank_platform(each.platform, runs)) is not None
+        (rank, each)
+        for each in index.manifests
+        if (rank := _rank_platform_match(each.platform, runs)) is not None
     ]
     if not fitting:
         raise ImageError("no match for platform in manifest: not found")
     return min(fitting, key=lambda pair: pair[0])[1]
 
 
-def _rank_platform(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
+def _rank_platform_match(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
     """Returns the platform's index in ``runs``, the host's supported platforms in order of preference.
     Returns None if the platform is unsupported. An unspecified platform ranks last.
     """

@@ -29,7 +29,7 @@ async def download(
     """Downloads a layer, resuming if ``path`` holds a partial download. Raises ImageError or OSError, and
     keeps valid partial data for the next attempt.
     """
-    file = await to_thread(_PartialFile, path, descriptor)
+    file = await to_thread(_PartialLayerDownload, path, descriptor)
     resumed = file.size > 0
     try:
         pauses = BackoffState(_RETRY_BACKOFF)
@@ -60,7 +60,7 @@ async def download(
 
 
 async def _stream_to_file(
-    repository: Repository, descriptor: Descriptor, file: "_PartialFile", received: Received
+    repository: Repository, descriptor: Descriptor, file: "_PartialLayerDownload", received: Received
 ) -> None:
     batch = bytearray()
     try:
@@ -76,7 +76,7 @@ async def _stream_to_file(
         received(file.size)
 
 
-class _PartialFile:
+class _PartialLayerDownload:
     """A partially downloaded layer and its running digest. All methods may block on disk I/O."""
 
     def __init__(self, path: Path, descriptor: Descriptor) -> None:

@@ -12,13 +12,13 @@ from kube.cri.images.requests import (
     NetworkError,
     Origin,
     RegistryHTTPClient,
-    origin,
+    get_url_origin,
 )
 from kube.cri.interface import AuthConfig
-from kube.cri.registries import is_loopback
+from kube.cri.registries import is_loopback_registry
 
 
-class Endpoint:
+class RegistryRepositoryEndpoint:
     """A repository on one server. ``root`` is the URL prefix before the repository's ``path``. If the server
     is a mirror, ``mirrored`` is the name of the registry that it mirrors.
     """
@@ -44,7 +44,7 @@ class Endpoint:
             challenge = parse_challenge(response.headers.getall("WWW-Authenticate", ()))
             if response.status != 401 or challenge is None or len(answered) == MAX_REDIRECTS:
                 return response
-            asking = origin(response.url)
+            asking = get_url_origin(response.url)
             if asking in answered and "error" not in challenge.parameters:
                 return response
             response.release()
@@ -61,7 +61,10 @@ class Endpoint:
 
     def _may_send_credentials(self, url: URL) -> bool:
         """Returns whether the credentials may be sent to this URL. Redirects to other hosts never receive them."""
-        return origin(url) == origin(self.root) or (url.scheme, url.host) == ("https", self.root.host)
+        return get_url_origin(url) == get_url_origin(self.root) or (url.scheme, url.host) == (
+            "https",
+            self.root.host,
+        )
 
     async def _send(
         self, method: str, path: str, headers: Mapping[str, str], *, retry: bool
@@ -72,7 +75,7 @@ class Endpoint:
             url = (root / self._path / path).with_query({"ns": self._mirrored} if self._mirrored else None)
             return await self._sender.send(method, url, headers, self._logins, retry=retry)
 
-        if self.root.scheme == "https" or not is_loopback(self.root.host or ""):
+        if self.root.scheme == "https" or not is_loopback_registry(self.root.host or ""):
             return await send(self.root, retry=retry)
         try:
             response = await send(self.root, retry=retry)

@@ -48,7 +48,7 @@ class ImageRecord(msgspec.Struct, frozen=True):
     repo_digests: tuple[str, ...] = ()
 
 
-def layer_name(diff_id: str) -> str:
+def layer_name_from_diff_id(diff_id: str) -> str:
     return diff_id.partition(":")[2]
 
 
@@ -83,8 +83,8 @@ class ImageDirectory:
             if (old := records.get(record.id)) is not None:
                 record = msgspec.structs.replace(
                     record,
-                    repo_tags=_union(old.repo_tags, record.repo_tags),
-                    repo_digests=_union(old.repo_digests, record.repo_digests),
+                    repo_tags=_merge_without_duplicates(old.repo_tags, record.repo_tags),
+                    repo_digests=_merge_without_duplicates(old.repo_digests, record.repo_digests),
                 )
             for each in records.values():
                 if each.id != record.id and not set(record.repo_tags).isdisjoint(each.repo_tags):
@@ -102,7 +102,7 @@ class ImageDirectory:
                 self._write_index(records.values())
             return self._evict_unused_layers(records.values())
 
-    def hold_layers(self, image_id: str, name: str) -> ImageRecord | None:
+    def pin_image_layers(self, image_id: str, name: str) -> ImageRecord | None:
         """Protects an image's layers from deletion until ``release_layers``. Returns None if the image does
         not exist.
         """
@@ -115,15 +115,17 @@ class ImageDirectory:
                 _write_atomically(hold, msgspec.json.encode(record.layers), is_synchronized=False)
             return record
 
-    def list_held_layers(self) -> frozenset[tuple[str, ...]]:
+    def list_layers_in_use(self) -> frozenset[tuple[str, ...]]:
         """Returns the layers of every image that a container uses, on any node that shares this directory."""
         return frozenset(
-            self._read_holds(path for path in (self.root / "holds").glob("*") if path.name[0] != ".")
+            self._read_layer_hold_files(
+                path for path in (self.root / "holds").glob("*") if path.name[0] != "."
+            )
         )
 
     def release_layers(self, name: str) -> list[Path]:
-        """Stops protecting the layers that ``hold_layers`` protected under ``name`` or ``name/…``. Returns
-        the directories that the caller must delete.
+        """Stops protecting the layers that ``pin_image_layers`` protected under ``name`` or ``name/…``.
+        Returns the directories that the caller must delete.
         """
         hold = self.root / "holds" / quote(name, safe="")
         if not hold.exists():
@@ -143,7 +145,7 @@ class ImageDirectory:
         """Returns whether the layer has files whose parent directories have no tar entry."""
         return bool(json.loads((self.root / "layers" / layer / UNPACKED).read_bytes())["implied"])
 
-    def publish_layer(self, layer: str, unpacked: Path) -> None:
+    def move_unpacked_layer_into_store(self, layer: str, unpacked: Path) -> None:
         """Moves an unpacked layer into the store, unless another process has already added it."""
         with self._lock_directory():
             if not self.has_layer(layer):
@@ -151,7 +153,7 @@ class ImageDirectory:
                 _fsync_directory(self.root / "layers")
 
     @contextmanager
-    def open_workspace(self, layers: Iterable[str]) -> Iterator[Path]:
+    def open_temp_work_directory(self, layers: Iterable[str]) -> Iterator[Path]:
         """Yields a temporary work directory. The given layers are protected from deletion until the block exits."""
         for name in ("layers", "downloads", "work", "holds"):
             (self.root / name).mkdir(parents=True, exist_ok=True, mode=0o700)
@@ -179,7 +181,7 @@ class ImageDirectory:
         """Yields the path to download a compressed layer to. This is normally a shared file, so that
         downloads can be resumed. If another process has locked that file, it is a private file instead.
         """
-        path = self.root / "downloads" / layer_name(digest)
+        path = self.root / "downloads" / layer_name_from_diff_id(digest)
         try:
             lock = _lock_file(path)
         except BlockingIOError:
@@ -206,8 +208,8 @@ class ImageDirectory:
         """
         needed = {layer for record in records for layer in record.layers}
         needed = needed.union(
-            *self.list_held_layers(),
-            *self._read_holds(path / "layers.json" for path in self._list_workspaces()),
+            *self.list_layers_in_use(),
+            *self._read_layer_hold_files(path / "layers.json" for path in self._list_workspaces()),
         )
         found = []
         for path in (self.root / "layers").glob("*"):
@@ -216,7 +218,7 @@ class ImageDirectory:
                 path.rename(found[-1] / path.name)
         return found
 
-    def _read_holds(self, paths: Iterable[Path]) -> Iterator[tuple[str, ...]]:
+    def _read_layer_hold_files(self, paths: Iterable[Path]) -> Iterator[tuple[str, ...]]:
         for path in paths:
             # A power failure may have truncated the file.
             with suppress(FileNotFoundError, msgspec.DecodeError):
@@ -236,7 +238,7 @@ class ImageDirectory:
         _write_atomically(self._index, msgspec.json.encode(tuple(records)))
 
 
-def _union(old: tuple[str, ...], new: tuple[str, ...]) -> tuple[str, ...]:
+def _merge_without_duplicates(old: tuple[str, ...], new: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(dict.fromkeys(old + new))
 
 

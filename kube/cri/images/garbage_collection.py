@@ -94,7 +94,7 @@ class ImageGC:
             found[image.id] = use
         self._uses = found
 
-    async def collect(self, in_use: Collection[str]) -> None:
+    async def collect_unused_images(self, in_use: Collection[str]) -> None:
         """Removes unused images according to the policy. Raises ImageGCError, or RuntimeServiceError if
         images can't be listed or removed.
         """

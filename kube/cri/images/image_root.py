@@ -72,16 +72,16 @@ class ImageRoot(msgspec.Struct, frozen=True):
 class RootFileSystems(Protocol):
     """The image store interface for runtimes that mount root file systems themselves."""
 
-    async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
+    async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
         """Returns an image's root file system. If ``holder`` (usually a container ID) is given, the layers
-        stay on disk until ``release(holder)``, even if the image is removed or the process exits. A
-        container's additional images use the holders ``ID/1``, ``ID/2`` and so on, which are released with
-        ``ID``.
+        stay on disk until ``release_rootfs_for_holder(holder)``, even if the image is removed or the process
+        exits. A container's additional images use the holders ``ID/1``, ``ID/2`` and so on, which are
+        released with ``ID``.
 
         Raises NotFoundError if the node lacks the image.
         """
 
-    async def release(self, holder: str) -> None:
+    async def release_rootfs_for_holder(self, holder: str) -> None:
         """Allows the layers held by ``holder`` to be removed. Does nothing for an unknown or already released
         holder.
         """

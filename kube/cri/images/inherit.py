@@ -24,7 +24,7 @@ Attributes = tuple[int, int, int, dict[str, bytes]]
 """Mode, user, group and extended attributes."""
 
 
-class Layer:
+class UnpackedImageLayer:
     def __init__(self, path: Path) -> None:
         self._files = path / "fs"
         self.implied = frozenset(json.loads((path / "unpacked.json").read_bytes())["implied"])
@@ -44,7 +44,7 @@ class Layer:
                 return None
         return True
 
-    def read_attributes(self, path: str) -> Attributes:
+    def read_file_attributes(self, path: str) -> Attributes:
         place = f"{self._files}{path}"
         status = os.lstat(place)
         names = [name for name in os.listxattr(place) if not name.startswith(_OVERLAY)]
@@ -56,7 +56,9 @@ class Layer:
         )
 
 
-def get_actual_and_correct_attrs(layers: list[Layer], path: str) -> tuple[Attributes, Attributes] | None:
+def get_actual_and_correct_attrs(
+    layers: list[UnpackedImageLayer], path: str
+) -> tuple[Attributes, Attributes] | None:
     """Returns the attributes that overlayfs shows for a directory and the attributes that it should show, or
     None if the directory is hidden.
     """
@@ -70,10 +72,10 @@ def get_actual_and_correct_attrs(layers: list[Layer], path: str) -> tuple[Attrib
     if not found:
         return None
     giver = next((layer for layer in found if path not in layer.implied), found[0])
-    return found[0].read_attributes(path), giver.read_attributes(path)
+    return found[0].read_file_attributes(path), giver.read_file_attributes(path)
 
 
-def fix_directory_attributes(target: str, layers: list[Layer]) -> int:
+def fix_directory_attributes(target: str, layers: list[UnpackedImageLayer]) -> int:
     """Creates the corrected directories in ``target`` and returns their count."""
     number = 0
     for path in sorted({path for layer in layers for path in layer.implied}):
@@ -86,7 +88,7 @@ def fix_directory_attributes(target: str, layers: list[Layer]) -> int:
     return number
 
 
-def _create_directory(target: str, layers: list[Layer], path: str) -> None:
+def _create_directory(target: str, layers: list[UnpackedImageLayer], path: str) -> None:
     pair = get_actual_and_correct_attrs(layers, path)
     if pair is None or os.path.lexists(target + path):
         return
@@ -100,7 +102,7 @@ def _create_directory(target: str, layers: list[Layer], path: str) -> None:
 
 def main() -> None:
     target, *names = sys.argv[1:]
-    print(fix_directory_attributes(target, [Layer(Path(name)) for name in names]))  # noqa: T201  # the program's output
+    print(fix_directory_attributes(target, [UnpackedImageLayer(Path(name)) for name in names]))  # noqa: T201  # the program's output
 
 
 if __name__ == "__main__":

@@ -11,10 +11,10 @@ from weakref import WeakValueDictionary
 import msgspec
 
 from kube.base.tasks import TaskOwner
-from kube.cri.images.documents import Configuration, ImageError
+from kube.cri.images.documents import ImageConfigDocument, ImageError
 from kube.cri.images.download import Received
-from kube.cri.images.folder import ImageDirectory, ImageRecord, layer_name
-from kube.cri.images.layers import build_attribute_fix_layer, delete_directories, unpack_layer
+from kube.cri.images.folder import ImageDirectory, ImageRecord, layer_name_from_diff_id
+from kube.cri.images.layers import build_directory_attribute_layer, delete_directories, unpack_layer
 
 T = TypeVar("T")
 
@@ -43,7 +43,7 @@ class ImageContents(msgspec.Struct, frozen=True):
     """An image to install. ``layers`` holds the digest and size of each layer as it is downloaded."""
 
     id: str
-    configuration: Configuration
+    configuration: ImageConfigDocument
     layers: tuple[tuple[str, int], ...]
     size: int
 
@@ -84,10 +84,12 @@ class ImageInstaller:
     async def run(self, tags: tuple[str, ...], digests: tuple[str, ...]) -> ImageRecord:
         """Installs all layers, then registers the image under the given tags and digests."""
         contents = self._contents
-        layers = tuple(map(layer_name, contents.configuration.diff_ids))
-        top = f"top-{layer_name(contents.id)}"
+        layers = tuple(map(layer_name_from_diff_id, contents.configuration.diff_ids))
+        top = f"top-{layer_name_from_diff_id(contents.id)}"
         await delete_directories(await asyncio.to_thread(self._folder.find_abandoned_workspaces))
-        async with enter_in_thread(self._folder.open_workspace((*layers, top))) as workspace:
+        async with enter_context_in_thread(
+            self._folder.open_temp_work_directory((*layers, top))
+        ) as workspace:
             try:
                 async with TaskOwner("image", on_error=lambda _task, _error: None) as owner:
                     tasks = [
@@ -112,14 +114,14 @@ class ImageInstaller:
         if not any(map(self._folder.has_implicit_dirs, layers[1:])):
             return False
         found = [self._folder.layer_path(layer).parent for layer in reversed(layers)]
-        if not await build_attribute_fix_layer(found, top):
+        if not await build_directory_attribute_layer(found, top):
             return False
-        await asyncio.to_thread(self._folder.publish_layer, top.name, top)
+        await asyncio.to_thread(self._folder.move_unpacked_layer_into_store, top.name, top)
         return True
 
     async def _install_layer(self, number: int, workspace: Path) -> None:
         diff_id, (digest, size) = self._contents.configuration.diff_ids[number], self._contents.layers[number]
-        layer = layer_name(diff_id)
+        layer = layer_name_from_diff_id(diff_id)
         async with self._turns.lock(diff_id), self._semaphore:
             if self._folder.has_layer(layer):
                 self._report_progress(digest, size, "exists", size)
@@ -133,7 +135,7 @@ class ImageInstaller:
                 self._report_progress(digest, size, "unpacking", size)
                 with _delete_on_error((OSError, ImageError), path):
                     await unpack_layer(path, diff_id, workspace / layer)
-                await asyncio.to_thread(self._folder.publish_layer, layer, workspace / layer)
+                await asyncio.to_thread(self._folder.move_unpacked_layer_into_store, layer, workspace / layer)
                 path.unlink(missing_ok=True)
             self._report_progress(digest, size, "done", size)
 
@@ -153,7 +155,7 @@ def _delete_on_error(errors: type[Exception] | tuple[type[Exception], ...], path
 
 
 @asynccontextmanager
-async def enter_in_thread(manager: AbstractContextManager[T]) -> AsyncIterator[T]:
+async def enter_context_in_thread(manager: AbstractContextManager[T]) -> AsyncIterator[T]:
     """Enters and exits a blocking context manager in a worker thread."""
     value = await asyncio.to_thread(manager.__enter__)
     try:

@@ -23,7 +23,12 @@ async def unpack_layer(archive: Path, diff_id: str, target: Path) -> None:
     algorithm = diff_id.partition(":")[0]
     source = await to_thread(archive.open, "rb")
     with source:
-        program = (*_module_command("unpack"), str(target / FILES), algorithm, os.pathsep.join(sys.path))
+        program = (
+            *_build_python_module_command("unpack"),
+            str(target / FILES),
+            algorithm,
+            os.pathsep.join(sys.path),
+        )
         try:
             result = await _run_command(*program, stdin=source)
         except ImageError as error:
@@ -37,7 +42,7 @@ async def unpack_layer(archive: Path, diff_id: str, target: Path) -> None:
     await to_thread((target / UNPACKED).write_bytes, result)
 
 
-async def build_attribute_fix_layer(layers: Iterable[Path], target: Path) -> bool:
+async def build_directory_attribute_layer(layers: Iterable[Path], target: Path) -> bool:
     """Builds a layer that restores directory attributes (see inherit.py). Returns whether any directory
     needed fixing.
 
@@ -45,7 +50,7 @@ async def build_attribute_fix_layer(layers: Iterable[Path], target: Path) -> boo
     """
     (target / FILES).mkdir(parents=True)
     names = map(str, layers)
-    number = int(await _run_command(*_module_command("inherit"), str(target / FILES), *names))
+    number = int(await _run_command(*_build_python_module_command("inherit"), str(target / FILES), *names))
     (target / UNPACKED).write_text(json.dumps({"implied": [], "size": 0, "inodes": number}))
     return number > 0
 
@@ -56,7 +61,7 @@ async def delete_directories(paths: Iterable[Path]) -> None:
         await _run_command("rm", "-rf", "--", *names)
 
 
-def _module_command(name: str) -> tuple[str, ...]:
+def _build_python_module_command(name: str) -> tuple[str, ...]:
     """Returns the command that runs a module of this package. Skipping site-packages makes Python start much faster."""
     return sys.executable, "-I", "-S", str(Path(__file__).with_name(f"{name}.py"))
 

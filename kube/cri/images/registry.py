@@ -22,8 +22,8 @@ from kube.cri.images.documents import (
     compute_digest,
     verify_content,
 )
-from kube.cri.images.endpoint import Endpoint
-from kube.cri.images.requests import NetworkError, RegistryHTTPClient, origin
+from kube.cri.images.endpoint import RegistryRepositoryEndpoint
+from kube.cri.images.requests import NetworkError, RegistryHTTPClient, get_url_origin
 from kube.cri.interface import AuthConfig
 from kube.cri.registries import RegistrySettings
 
@@ -35,17 +35,17 @@ class Repository:
     raise ImageError.
     """
 
-    def __init__(self, sender: RegistryHTTPClient, endpoints: Sequence[Endpoint]) -> None:
+    def __init__(self, sender: RegistryHTTPClient, endpoints: Sequence[RegistryRepositoryEndpoint]) -> None:
         self._sender = sender
         *self._mirrors, self._registry = endpoints
-        self._unreachable: dict[Endpoint, ImageError] = {}
+        self._unreachable: dict[RegistryRepositoryEndpoint, ImageError] = {}
         """The mirrors that could not be reached, with their errors. The rest of the pull skips them, because
         each attempt could wait for a timeout.
         """
 
     async def resolve(self, reference: str) -> Descriptor:
         """Resolves a tag or digest to the descriptor of a manifest or index."""
-        return await self._try_endpoints(partial(self._resolve, reference))
+        return await self._try_endpoints(partial(self._resolve_manifest_descriptor, reference))
 
     async def fetch_manifest(self, descriptor: Descriptor) -> bytes:
         """Returns the content of a manifest or index."""
@@ -62,9 +62,9 @@ class Repository:
             partial(self._request_content, "blobs", descriptor, offset=offset)
         ) as response:
             # A server may ignore the range, and then it sends everything.
-            yield _iter_chunks_from(response, 0 if response.status == 206 else offset)
+            yield _iter_chunks_from_offset(response, 0 if response.status == 206 else offset)
 
-    async def _try_endpoints(self, ask: Callable[[Endpoint], Awaitable[T]]) -> T:
+    async def _try_endpoints(self, ask: Callable[[RegistryRepositoryEndpoint], Awaitable[T]]) -> T:
         """Tries each mirror and then the registry, and returns the first success. If all fail, raises the
         registry's error with the mirrors' errors appended.
         """
@@ -85,7 +85,9 @@ class Repository:
             )
             raise
 
-    async def _resolve(self, reference: str, endpoint: Endpoint) -> Descriptor:
+    async def _resolve_manifest_descriptor(
+        self, reference: str, endpoint: RegistryRepositoryEndpoint
+    ) -> Descriptor:
         path, headers = f"manifests/{reference}", _accept_header(*MANIFEST_TYPES)
         async with await endpoint.request("HEAD", path, headers) as head:
             digest, size = head.headers.get("Docker-Content-Digest", ""), head.content_length
@@ -104,12 +106,14 @@ class Repository:
         except ValueError as error:
             raise ImageError(str(error)) from None
 
-    async def _fetch_verified(self, kind: str, descriptor: Descriptor, endpoint: Endpoint) -> bytes:
+    async def _fetch_verified(
+        self, kind: str, descriptor: Descriptor, endpoint: RegistryRepositoryEndpoint
+    ) -> bytes:
         async with await self._request_content(kind, descriptor, endpoint) as response:
             return verify_content(descriptor, await _read_body(response))
 
     async def _request_content(
-        self, kind: str, descriptor: Descriptor, endpoint: Endpoint, offset: int = 0
+        self, kind: str, descriptor: Descriptor, endpoint: RegistryRepositoryEndpoint, offset: int = 0
     ) -> aiohttp.ClientResponse:
         headers = {
             **_accept_header(descriptor.media_type),
@@ -134,7 +138,7 @@ class Repository:
 
 
 @asynccontextmanager
-async def connect(
+async def open_repository(
     name: str, settings: RegistrySettings, clock: Clock, auth: AuthConfig | None
 ) -> AsyncIterator[Repository]:
     """Opens a client for a fully qualified repository such as ``docker.io/library/nginx``. Closes the
@@ -144,10 +148,14 @@ async def connect(
     *mirrors, own = settings.base_urls(registry)
     auth = auth or AuthConfig()
     async with aclosing(
-        RegistryHTTPClient(settings, frozenset(origin(URL(each)) for each in mirrors), clock)
+        RegistryHTTPClient(settings, frozenset(get_url_origin(URL(each)) for each in mirrors), clock)
     ) as sender:
-        endpoints = [Endpoint(sender, each, path, auth, mirrored=registry) for each in mirrors]
-        yield Repository(sender, (*endpoints, Endpoint(sender, own, path, auth, mirrored="")))
+        endpoints = [
+            RegistryRepositoryEndpoint(sender, each, path, auth, mirrored=registry) for each in mirrors
+        ]
+        yield Repository(
+            sender, (*endpoints, RegistryRepositoryEndpoint(sender, own, path, auth, mirrored=""))
+        )
 
 
 def _accept_header(*media_types: str) -> Mapping[str, str]:
@@ -165,7 +173,7 @@ async def _read_body(response: aiohttp.ClientResponse) -> bytes:
     return content
 
 
-async def _iter_chunks_from(response: aiohttp.ClientResponse, offset: int) -> AsyncIterator[bytes]:
+async def _iter_chunks_from_offset(response: aiohttp.ClientResponse, offset: int) -> AsyncIterator[bytes]:
     async for chunk in response.content.iter_any():
         if offset >= len(chunk):
             offset -= len(chunk)

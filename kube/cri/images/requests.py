@@ -22,11 +22,11 @@ from kube.base.backoff import Backoff
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.outgoing.bodies import read_at_most
 from kube.base.outgoing.connections import FAILURES, ConnectionPool, SocksError, format_request_error
-from kube.base.outgoing.proxy import from_environment
+from kube.base.outgoing.proxy import proxy_url_from_environment
 from kube.base.version import VERSION
 from kube.base.wire import pem
 from kube.cri.images.documents import ImageError
-from kube.cri.registries import RegistrySettings, is_loopback
+from kube.cri.registries import RegistrySettings, is_loopback_registry
 
 Origin = tuple[str, str | None, int | None]
 """Scheme, host and port."""
@@ -136,7 +136,7 @@ class RegistryHTTPClient:
         form: Mapping[str, str] | None,
     ) -> aiohttp.ClientResponse:
         for _ in range(MAX_REDIRECTS):
-            login = logins.get(origin(url))
+            login = logins.get(get_url_origin(url))
             sent = {**headers, "Authorization": login} if login else headers
             response = await self._send_once(method, url, sent, form)
             location = response.headers.get("Location", "")
@@ -144,7 +144,9 @@ class RegistryHTTPClient:
                 return response
             response.release()
             following = url.join(parse_url_verbatim(location))
-            if form is not None and (response.status < 307 or origin(following) != origin(url)):
+            if form is not None and (
+                response.status < 307 or get_url_origin(following) != get_url_origin(url)
+            ):
                 method, form = "GET", None  # never resend the form, which contains a secret
             url = following
         raise ImageError(f"stopped after {MAX_REDIRECTS} redirects")
@@ -153,13 +155,17 @@ class RegistryHTTPClient:
         self, method: str, url: URL, headers: Mapping[str, str], form: Mapping[str, str] | None
     ) -> aiohttp.ClientResponse:
         allowed = "https", self._settings.scheme(url.raw_authority)
-        if url.scheme not in allowed and origin(url) not in self._plain:
+        if url.scheme not in allowed and get_url_origin(url) not in self._plain:
             raise ImageError(f"refusing to send a request without TLS to {url.with_query(None)}")
         failed = f'failed to do request: {method.capitalize()} "{url.with_query(None)}"'
         try:
-            proxy = from_environment(str(url), os.environ)
+            proxy = proxy_url_from_environment(str(url), os.environ)
             is_secure = url.scheme == "https" or proxy.startswith("https:")
-            tls = await self._get_tls_context(is_local=is_loopback(url.host or "")) if is_secure else True
+            tls = (
+                await self._get_tls_context(is_local=is_loopback_registry(url.host or ""))
+                if is_secure
+                else True
+            )
             return await self._connections.request(
                 method, url, proxy=proxy, headers=headers.items(), ssl=tls, data=form
             )
@@ -173,11 +179,11 @@ class RegistryHTTPClient:
         """
         if is_local not in self._contexts:
             # Use a thread, because loading the system's CA certificates is slow.
-            self._contexts[is_local] = await to_thread(pem.client_context, insecure=is_local)
+            self._contexts[is_local] = await to_thread(pem.create_client_tls_context, insecure=is_local)
         return self._contexts[is_local]
 
 
-def origin(url: URL) -> Origin:
+def get_url_origin(url: URL) -> Origin:
     return url.scheme, url.host, url.port
 
 
@@ -185,7 +191,7 @@ def parse_url_verbatim(address: str) -> URL:
     """Parses a URL from a server and preserves its escapes, because a signature may cover them. Raises ImageError."""
     try:
         url = URL(quote(address, safe=string.punctuation, errors="surrogateescape"), encoded=True)
-        origin(url)  # raises if the host or port is invalid
+        get_url_origin(url)  # raises if the host or port is invalid
     except ValueError as error:
         raise ImageError(f"the server has sent an invalid URL: {error}") from None
     return url

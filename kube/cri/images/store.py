@@ -14,18 +14,24 @@ from kube.cri.images.archive import open_archive, qualify_image_name
 from kube.cri.images.documents import (
     Descriptor,
     ImageError,
-    Index,
-    read_configuration,
-    read_manifest,
+    ImageIndex,
+    parse_image_configuration,
+    parse_manifest_or_index,
     select_platform_manifest,
     verify_layer_count,
 )
 from kube.cri.images.download import Received, download
 from kube.cri.images.folder import ImageDirectory, ImageRecord
 from kube.cri.images.image_root import ImageRoot
-from kube.cri.images.installation import DigestLocks, ImageContents, ImageInstaller, Watcher, enter_in_thread
+from kube.cri.images.installation import (
+    DigestLocks,
+    ImageContents,
+    ImageInstaller,
+    Watcher,
+    enter_context_in_thread,
+)
 from kube.cri.images.layers import delete_directories
-from kube.cri.images.registry import Repository, connect
+from kube.cri.images.registry import Repository, open_repository
 from kube.cri.interface import AuthConfig, Image, ImageSpec, NotFoundError, RuntimeServiceError
 from kube.cri.registries import RegistrySettings
 from kube.cri.stats import FilesystemUsage, ImageFsInfo
@@ -54,13 +60,13 @@ class ImageStore:
         pinned.
         """
         records = self._load_records().values()
-        held = await asyncio.to_thread(self._folder.list_held_layers)
+        held = await asyncio.to_thread(self._folder.list_layers_in_use)
         return tuple(_to_cri_image(record, is_pinned=record.layers in held) for record in records)
 
     async def remove_image(self, spec: ImageSpec) -> None:
         record = self.find(spec.image)
         if record is not None:
-            with _translate_errors(f'failed to remove image "{spec.image}"'):
+            with _as_runtime_service_error(f'failed to remove image "{spec.image}"'):
                 await delete_directories(await asyncio.to_thread(self._folder.remove, record.id))
 
     async def image_fs_info(self) -> ImageFsInfo:
@@ -68,11 +74,11 @@ class ImageStore:
         usage = FilesystemUsage(self._clock.now(), str(self._folder.root), size, inodes)
         return ImageFsInfo(image_filesystems=(usage,))
 
-    async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
+    async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
         record = self.find(image_id)
         if record is not None and holder:
-            with _translate_errors(f'failed to hold image "{image_id}"'):
-                record = await asyncio.to_thread(self._folder.hold_layers, record.id, holder)
+            with _as_runtime_service_error(f'failed to hold image "{image_id}"'):
+                record = await asyncio.to_thread(self._folder.pin_image_layers, record.id, holder)
         if record is None:
             raise NotFoundError(f'image "{image_id}": not found')
         return ImageRoot(
@@ -84,8 +90,8 @@ class ImageStore:
             digest=(*record.repo_digests, record.id)[0],
         )
 
-    async def release(self, holder: str) -> None:
-        with _translate_errors(f'failed to release the image of "{holder}"'):
+    async def release_rootfs_for_holder(self, holder: str) -> None:
+        with _as_runtime_service_error(f'failed to release the image of "{holder}"'):
             await delete_directories(await asyncio.to_thread(self._folder.release_layers, holder))
 
     def find(self, name: str) -> ImageRecord | None:
@@ -104,7 +110,7 @@ class ImageStore:
         return found[0] if len(found) == 1 else None
 
     def _load_records(self) -> dict[str, ImageRecord]:
-        with _translate_errors("failed to read the list of images"):
+        with _as_runtime_service_error("failed to read the list of images"):
             return self._folder.load_records()
 
     async def pull(
@@ -117,17 +123,17 @@ class ImageStore:
         if parsed is None:
             raise RuntimeServiceError(f'failed to parse image reference "{name}": invalid reference format')
         full = _full_reference(parsed)
-        with _translate_errors(f'failed to pull and unpack image "{full}"'):
-            async with connect(parsed.repository, self._registries, self._clock, auth) as repository:
+        with _as_runtime_service_error(f'failed to pull and unpack image "{full}"'):
+            async with open_repository(parsed.repository, self._registries, self._clock, auth) as repository:
                 try:
                     top = await repository.resolve(parsed.digest or parsed.tag)
                 except ImageError as error:
                     reason = f"{full}: {error}" if str(error).startswith("not found") else error
                     raise ImageError(f'failed to resolve reference "{full}": {reason}') from None
                 async with self._digest_locks.lock(top.digest):
-                    return await self._pull(repository, top, parsed, watcher)
+                    return await self._pull_resolved_image(repository, top, parsed, watcher)
 
-    async def _pull(
+    async def _pull_resolved_image(
         self, repository: Repository, top: Descriptor, name: ImageName, watcher: Watcher | None
     ) -> ImageRecord:
         tags = () if name.digest else (_full_reference(name),)
@@ -137,14 +143,14 @@ class ImageStore:
                 named = msgspec.structs.replace(record, repo_tags=tags, repo_digests=digests)
                 return await asyncio.to_thread(self._folder.add, named)
         chosen, content = top, await repository.fetch_manifest(top)
-        manifest = read_manifest(content)
-        if isinstance(manifest, Index):
+        manifest = parse_manifest_or_index(content)
+        if isinstance(manifest, ImageIndex):
             chosen = select_platform_manifest(manifest)
-            manifest = read_manifest(await repository.fetch_manifest(chosen))
-        if isinstance(manifest, Index):
+            manifest = parse_manifest_or_index(await repository.fetch_manifest(chosen))
+        if isinstance(manifest, ImageIndex):
             raise ImageError("nested image indexes are not supported")
         layers = manifest.layers
-        configuration = read_configuration(await repository.fetch_small_blob(manifest.config))
+        configuration = parse_image_configuration(await repository.fetch_small_blob(manifest.config))
         verify_layer_count(configuration, len(layers))
         contents = ImageContents(
             manifest.config.digest,
@@ -153,10 +159,10 @@ class ImageStore:
             chosen.size + manifest.config.size + sum(each.size for each in layers),
         )
 
-        async def fetch(number: int, path: Path, received: Received) -> None:
+        async def download_layer(number: int, path: Path, received: Received) -> None:
             await download(repository, layers[number], path, self._clock, received)
 
-        installation = ImageInstaller(self._folder, self._digest_locks, contents, fetch, watcher)
+        installation = ImageInstaller(self._folder, self._digest_locks, contents, download_layer, watcher)
         return await installation.run(tags, digests)
 
     async def import_archive(
@@ -167,8 +173,10 @@ class ImageStore:
         An open file must be seekable. ``name`` is allowed only if the archive has exactly one image. Raises
         RuntimeServiceError.
         """
-        with _translate_errors(f"failed to import {path if isinstance(path, str | Path) else 'the archive'}"):
-            async with enter_in_thread(open_archive(path)) as archive:
+        with _as_runtime_service_error(
+            f"failed to import {path if isinstance(path, str | Path) else 'the archive'}"
+        ):
+            async with enter_context_in_thread(open_archive(path)) as archive:
                 images = await asyncio.to_thread(archive.list_images)
                 if name and len(images) != 1:
                     raise ImageError(
@@ -183,19 +191,21 @@ class ImageStore:
                     contents = ImageContents(image.id, image.configuration, layers, image.size)
                     turn = asyncio.Lock()  # layers share one open file, so extract one at a time
 
-                    async def fetch(
+                    async def extract_layer(
                         number: int, target: Path, _: Received, image: Any = image, turn: Any = turn
                     ) -> None:
                         async with turn:
                             await asyncio.to_thread(archive.extract, image.layers[number], target)
 
-                    installation = ImageInstaller(self._folder, self._digest_locks, contents, fetch, watcher)
+                    installation = ImageInstaller(
+                        self._folder, self._digest_locks, contents, extract_layer, watcher
+                    )
                     records.append(await installation.run(tags, tuple(digests)))
                 return tuple(records)
 
 
 @contextmanager
-def _translate_errors(what: str) -> Iterator[None]:
+def _as_runtime_service_error(what: str) -> Iterator[None]:
     """Converts image and disk errors to RuntimeServiceError, prefixed with ``what``."""
     try:
         yield

@@ -2,7 +2,7 @@
 
 ``ALGORITHM`` is the digest algorithm, and ``PATH`` is the Python module search path. The target becomes an
 overlayfs lower directory, with owners, modes, times, extended attributes, hard links and devices preserved.
-The program prints an ``Unpacked`` as JSON, or an error on stderr.
+The program prints an ``UnpackedLayerInfo`` as JSON, or an error on stderr.
 
 Unpacking in a separate process keeps the event loop free. It also allows a chroot into the target directory,
 so that no path or link in the layer can escape from there. The program imports few modules, because it starts
@@ -48,7 +48,7 @@ _MAX_DISK_FRACTION: Final = 0.9
 """The fraction of the free disk space and free inodes that one layer may use."""
 
 
-class Unpacked(TypedDict):
+class UnpackedLayerInfo(TypedDict):
     """Metadata of an unpacked layer. ``implied`` lists directories that contain files but have no tar entry,
     so their attributes come from lower layers.
 
@@ -76,7 +76,7 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
             raise tarfile.TarError("archive/tar: header field too long")
         source = state["fileobj"]
         if state["chained"] or self.type == tarfile.GNUTYPE_SPARSE:
-            state["fileobj"] = _HeaderStream(source)
+            state["fileobj"] = _SizeLimitedTarHeaderStream(source)
         try:
             return super()._proc_member(archive)  # type: ignore[misc]  # typeshed leaves it out
         except (IndexError, ValueError):  # the sparse map is truncated
@@ -85,7 +85,7 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
             state["fileobj"] = source
 
 
-class _HeaderStream:
+class _SizeLimitedTarHeaderStream:
     """A stream that limits the bytes read for one tar entry's headers and sparse file map. The limit can't be
     checked in advance, because no header declares the size of that map.
     """
@@ -156,10 +156,10 @@ def open_decompressed(source: IO[bytes]) -> IO[bytes]:
         try:
             library = import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
         except ImportError:
-            from kube.base.extras import install_command  # noqa: PLC0415  # importable only after main sets sys.path
+            from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # importable only after main sets sys.path
 
             raise LayerError(
-                f"layers with zstd need another package: {install_command('backports.zstd')}"
+                f"layers with zstd need another package: {build_pip_install_command('backports.zstd')}"
             ) from None
         found: IO[bytes] = library.ZstdFile(source)
         return found
@@ -191,7 +191,7 @@ class LayerExtractor:
             pass  # skip the metadata of the aufs storage driver
         elif name.startswith(WHITEOUT):
             self._apply_whiteout(_join_path(folder, name.removeprefix(WHITEOUT)))
-        elif self._create_entry(entry, _join_path(folder, name), content):
+        elif self._extract_tar_entry(entry, _join_path(folder, name), content):
             self._set_metadata(entry, _join_path(folder, name))
 
     def finish(self) -> None:
@@ -240,7 +240,7 @@ class LayerExtractor:
             if stat.S_ISDIR(mode):
                 os.setxattr(path, self._opaque, b"y")
 
-    def _create_entry(self, entry: tarfile.TarInfo, path: str, content: IO[bytes]) -> bool:
+    def _extract_tar_entry(self, entry: tarfile.TarInfo, path: str, content: IO[bytes]) -> bool:
         """Creates the file for a tar entry. Returns whether its attributes still need to be set."""
         if entry.isdir():
             if not os.path.isdir(path) or os.path.islink(path):  # noqa: PTH112, PTH114  # faster than pathlib
@@ -351,7 +351,7 @@ def _mtime_ns(entry: tarfile.TarInfo) -> int:
     return int(seconds) * 10**9 + int(f"{fraction:0<9}"[:9])
 
 
-def unpack(source: IO[bytes], algorithm: str, *, is_root: bool) -> Unpacked:
+def unpack_layer_stream(source: IO[bytes], algorithm: str, *, is_root: bool) -> UnpackedLayerInfo:
     """Unpacks an uncompressed layer into the root directory of this process.
 
     ``is_root`` is false in a user namespace, where overlayfs uses ``user.*`` attributes and devices can't be
@@ -392,7 +392,7 @@ def main() -> None:
         os.umask(0)
         os.chroot(target)
         os.chdir("/")
-        result = unpack(source, algorithm, is_root=is_root)
+        result = unpack_layer_stream(source, algorithm, is_root=is_root)
         if synchronize(os.open("/", os.O_RDONLY)):
             raise LayerError("the file system can't be synchronized")
     except (LayerError, OSError, EOFError, tarfile.TarError, zlib.error, ValueError) as error:

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 from kube.cri.interface import PortMapping
-from kube.cri.network.nftables import Chain, Set, Table
+from kube.cri.network.nftables import Chain, NftablesSet, Table
 
 NAME: Final = "inet kube-host-ports"
 SETUP: Final = "echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet"
@@ -53,7 +53,7 @@ _SETS: Final = {
         (f"itself-{family}", f"{address} . {address}"),
     )
 }
-EMPTY: Final = Table({name: Set(type_) for name, type_ in _SETS.items()}, _CHAINS)
+EMPTY: Final = Table({name: NftablesSet(type_) for name, type_ in _SETS.items()}, _CHAINS)
 
 
 def add_host_ports(table: Table, ips: Iterable[str], ports: Iterable[PortMapping]) -> Table:
@@ -87,7 +87,7 @@ def remove_host_ports(table: Table, ips: Iterable[str]) -> Table:
     )
 
 
-def parse_table(listing: bytes) -> Table:
+def parse_nft_table_json(listing: bytes) -> Table:
     """Parses the output of ``nft --json list table``."""
     elements: dict[str, dict[str, str]] = {}
     for entry in json.loads(listing)["nftables"]:
@@ -104,7 +104,8 @@ def _replace_set_elements(table: Table, elements: Mapping[str, Mapping[str, str]
     if not elements:
         return table
     return Table(
-        {**table.sets, **{name: Set(_SETS[name], each) for name, each in elements.items()}}, table.chains
+        {**table.sets, **{name: NftablesSet(_SETS[name], each) for name, each in elements.items()}},
+        table.chains,
     )
 
 

@@ -36,7 +36,7 @@ class VethLink(msgspec.Struct, frozen=True):
     gateways: tuple[str, ...]
     label: str = ""
 
-    def router_commands(self, namespace: str) -> list[str]:
+    def build_link_creation_commands(self, namespace: str) -> list[str]:
         """Returns the ``ip -batch`` commands that create the link. ``namespace`` is a name or a path."""
         commands = [
             f"link add {self.name} type veth peer name eth0 netns {namespace}",
@@ -49,7 +49,7 @@ class VethLink(msgspec.Struct, frozen=True):
             ]
         return commands
 
-    def namespace_commands(self) -> list[str]:
+    def build_in_namespace_ip_commands(self) -> list[str]:
         """Returns the commands that configure ``eth0`` inside the namespace. The link must already exist."""
         commands = ["link set lo up", "link set eth0 up"]
         for ip, gateway in zip(self.ips, self.gateways, strict=True):

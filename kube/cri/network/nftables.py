@@ -8,7 +8,7 @@ import msgspec
 from kube.apimachinery.meta.struct import EMPTY_MAP
 
 
-class Set(msgspec.Struct, frozen=True):
+class NftablesSet(msgspec.Struct, frozen=True):
     """A named set, or a map if the type has a colon: ``ipv4_addr : verdict``.
 
     ``elements`` maps each key to its value. In a plain set, all values are empty strings.
@@ -32,7 +32,7 @@ class Table(msgspec.Struct, frozen=True):
     existing chain never change.
     """
 
-    sets: Mapping[str, Set] = EMPTY_MAP
+    sets: Mapping[str, NftablesSet] = EMPTY_MAP
     chains: Mapping[str, Chain] = EMPTY_MAP
 
 
@@ -41,12 +41,10 @@ EMPTY: Final = Table()
 
 def replace_table_script(name: str, table: Table) -> str:
     """Returns the commands that replace a table's entire content. ``name`` starts with the address family."""
-    return (
-        f"add table {name}\ndelete table {name}\nadd table {name}\n{update_table_script(name, EMPTY, table)}"
-    )
+    return f"add table {name}\ndelete table {name}\nadd table {name}\n{build_table_update_script(name, EMPTY, table)}"
 
 
-def update_table_script(name: str, old: Table, new: Table) -> str:
+def build_table_update_script(name: str, old: Table, new: Table) -> str:
     """Returns the commands that turn ``old`` into ``new`` in one transaction, or an empty string if they are
     equal.
 
@@ -102,7 +100,7 @@ def _changed_keys(old: Mapping[str, object], new: Mapping[str, object]) -> Itera
     ]
 
 
-def _set_or_map_keyword(named: Set) -> str:
+def _set_or_map_keyword(named: NftablesSet) -> str:
     return "map" if ":" in named.type else "set"
 
 

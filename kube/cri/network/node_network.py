@@ -19,7 +19,7 @@ from typing import Final
 
 from kube.base.logging import get_logger
 from kube.cri.address_pool import RESERVED
-from kube.cri.machine import Machine, MachineError
+from kube.cri.machine import MachineError, NodeLinuxNamespaces
 from kube.cri.network import links, outbound, outbound_packets
 from kube.cri.network.outbound_packets import OutboundPacketRelay
 from kube.cri.relay import TCPProxy
@@ -48,7 +48,7 @@ class NodeNetwork:
         node_ips: tuple[str, ...] = (),
         lasting: bool = False,
     ) -> None:
-        self.router = Machine("router", folder, lasting=lasting)
+        self.router = NodeLinuxNamespaces("router", folder, lasting=lasting)
         self._is_lasting = lasting
         self.addresses = tuple(str(ipaddress.ip_network(cidr)[1]) for cidr in cidrs)
         """The IPs at which nodes and pods reach this process."""
@@ -56,7 +56,7 @@ class NodeNetwork:
         self._other_cidrs = tuple(other_cidrs)
         self._node_ips = node_ips
         self._lock = asyncio.Lock()
-        self._nodes: list[Machine] = []
+        self._nodes: list[NodeLinuxNamespaces] = []
         self._sockets: list[socket.socket] = []
         self._packets = OutboundPacketRelay()
         self._outbound = TCPProxy("outbound", outbound.dial_original_destination)
@@ -71,14 +71,14 @@ class NodeNetwork:
         await self.router.run(
             "sh", "-e", stdin=_join_commands((links.ROUTING, *commands, outbound_packets.SETUP))
         )
-        self._packets.serve(
+        self._packets.start_relaying(
             [
                 await self.router.open_socket(outbound_packets.PACKET_SOCKET, socket.SOCK_DGRAM)
                 for _ in outbound_packets.FAMILIES
             ]
         )
         for listening in await self.listen(outbound.PORT):
-            await self._outbound.serve(listening)
+            await self._outbound.start_accepting(listening)
         try:
             await self.router.run("nft", "-f", "-", stdin=outbound.RULES.encode())
         except MachineError as error:
@@ -90,11 +90,11 @@ class NodeNetwork:
         for each in self._sockets:
             each.close()
         if self._is_lasting:
-            self.router.disconnect()
+            self.router.disconnect_from_init_process()
         else:
             await self.router.close()
 
-    async def connect_node(self, machine: Machine, number: int) -> tuple[str, ...]:
+    async def connect_node(self, machine: NodeLinuxNamespaces, number: int) -> tuple[str, ...]:
         """Creates a node's ``eth0`` and returns the node's IPs. A node that is already connected keeps its
         IPs.
 
@@ -112,13 +112,15 @@ class NodeNetwork:
             link = links.VethLink(f"node{machine.pid}", ips, self.addresses)
             namespace = os.open(machine.netns, os.O_RDONLY)
             try:
-                commands = link.router_commands(f"/proc/self/fd/{namespace}")
+                commands = link.build_link_creation_commands(f"/proc/self/fd/{namespace}")
                 await self.router.run(
                     "ip", "-batch", "-", stdin=_join_commands(commands), pass_fds=(namespace,)
                 )
             finally:
                 os.close(namespace)
-            await machine.run("ip", "-batch", "-", stdin=_join_commands(link.namespace_commands()))
+            await machine.run(
+                "ip", "-batch", "-", stdin=_join_commands(link.build_in_namespace_ip_commands())
+            )
         return link.ips
 
     def resolv_conf(self) -> str:

@@ -105,7 +105,7 @@ class OutboundPacketRelay:
         """The open flows, keyed by the packet without its payload, least recently used first."""
         self._count = 0
 
-    def serve(self, links: Iterable[socket.socket]) -> None:
+    def start_relaying(self, links: Iterable[socket.socket]) -> None:
         """Starts relaying. Takes ownership of ``links``, the router's packet sockets, one for each entry of
         FAMILIES.
         """

@@ -15,7 +15,7 @@ _FRAGMENT: Final = 0x3FFF
 _HOPS: Final = 64
 
 
-class Address(NamedTuple):
+class PacketAddress(NamedTuple):
     """An IP and port. For ICMP, ``port`` is the echo identifier for the sender and 0 for the receiver."""
 
     ip: str
@@ -24,8 +24,8 @@ class Address(NamedTuple):
 
 class Packet(NamedTuple):
     protocol: int
-    source: Address
-    destination: Address
+    source: PacketAddress
+    destination: PacketAddress
     payload: bytes
     """The UDP payload, or the sequence number and data of an ICMP echo message."""
 
@@ -44,9 +44,13 @@ def parse_packet(data: bytes) -> Packet | None:
     source, destination = str(ip_address(addresses[:half])), str(ip_address(addresses[half:]))
     if protocol == UDP:
         ports = _read_uint(body[:2]), _read_uint(body[2:4])
-        return Packet(protocol, Address(source, ports[0]), Address(destination, ports[1]), body[8:])
+        return Packet(
+            protocol, PacketAddress(source, ports[0]), PacketAddress(destination, ports[1]), body[8:]
+        )
     if body[0] == REQUEST.get(protocol):
-        return Packet(protocol, Address(source, _read_uint(body[4:6])), Address(destination, 0), body[6:])
+        return Packet(
+            protocol, PacketAddress(source, _read_uint(body[4:6])), PacketAddress(destination, 0), body[6:]
+        )
     return None
 
 

@@ -9,7 +9,7 @@ from typing import Final
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.address_pool import AddressPool
 from kube.cri.interface import PortMapping, RuntimeServiceError
-from kube.cri.machine import Machine, MachineError
+from kube.cri.machine import MachineError, NodeLinuxNamespaces
 from kube.cri.network import bandwidth, host_ports, links, nftables
 
 _PREFIX: Final = "veth"
@@ -34,7 +34,9 @@ class PodNetwork:
     """
 
     def __init__(
-        self, machine: Machine, on_range: Callable[[tuple[str, ...]], Awaitable[None]] | None = None
+        self,
+        machine: NodeLinuxNamespaces,
+        on_range: Callable[[tuple[str, ...]], Awaitable[None]] | None = None,
     ) -> None:
         self._machine = machine
         self._on_range = on_range
@@ -73,7 +75,7 @@ class PodNetwork:
 
         On failure, cleans up and raises RuntimeServiceError.
         """
-        name = _interface_name(sandbox_id)
+        name = _veth_name_for_sandbox(sandbox_id)
         limits = (
             bandwidth.build_tc_command(annotations, bandwidth.INGRESS, name),
             bandwidth.build_tc_command(annotations, bandwidth.EGRESS, "eth0"),
@@ -85,12 +87,14 @@ class PodNetwork:
         link = links.VethLink(name, ips, self._gateways, sandbox_id)
         namespace = [f"netns add {sandbox_id}"] if make_namespace is None else []
         batches = (
-            ("ip", (*namespace, *link.router_commands(sandbox_id))),
-            (f"ip -n {sandbox_id}", link.namespace_commands()),
+            ("ip", (*namespace, *link.build_link_creation_commands(sandbox_id))),
+            (f"ip -n {sandbox_id}", link.build_in_namespace_ip_commands()),
             ("tc", limits[:1]),
             (f"tc -n {sandbox_id}", limits[1:]),
         )
-        script = "".join(_batch_command(program, commands) for program, commands in batches if any(commands))
+        script = "".join(
+            _build_ip_or_tc_batch_command(program, commands) for program, commands in batches if any(commands)
+        )
         try:
             if make_namespace is not None:
                 await make_namespace()
@@ -111,7 +115,7 @@ class PodNetwork:
             return
         if self._ports is not nftables.EMPTY:
             await self._update_host_ports(lambda table: host_ports.remove_host_ports(table, ips))
-        await self._delete_links_and_namespaces((_interface_name(sandbox_id),), (sandbox_id,))
+        await self._delete_links_and_namespaces((_veth_name_for_sandbox(sandbox_id),), (sandbox_id,))
         if self._pods.pop(sandbox_id, None) is not None:
             for pool, ip in zip(self._pools, ips, strict=True):
                 pool.release(ip)
@@ -134,7 +138,7 @@ class PodNetwork:
                 commands = nftables.replace_table_script(host_ports.NAME, new)
                 await self._machine.run("nft", "-f", "-", stdin=commands.encode())
                 await self._machine.run("sh", "-c", host_ports.SETUP)
-            elif commands := nftables.update_table_script(host_ports.NAME, old, new):
+            elif commands := nftables.build_table_update_script(host_ports.NAME, old, new):
                 await self._machine.run("nft", "-f", "-", stdin=commands.encode())
             self._ports = new
 
@@ -168,15 +172,15 @@ class PodNetwork:
                 [name for name in namespaces.decode().split() if name not in self._pods],
             )
             if ports:
-                self._ports = host_ports.parse_table(ports)
+                self._ports = host_ports.parse_nft_table_json(ports)
             self._is_ready = True
 
 
-def _interface_name(sandbox_id: str) -> str:
+def _veth_name_for_sandbox(sandbox_id: str) -> str:
     """Returns the sandbox's veth name, truncated to the kernel's limit of 15 characters."""
     return f"{_PREFIX}{sandbox_id[:11]}"
 
 
-def _batch_command(program: str, commands: Iterable[str]) -> str:
+def _build_ip_or_tc_batch_command(program: str, commands: Iterable[str]) -> str:
     """Returns a shell command that runs ``ip`` or ``tc`` in batch mode."""
     return "\n".join((f"{program} -batch - <<END", *commands, "END\n"))

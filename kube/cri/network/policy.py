@@ -13,15 +13,15 @@ from typing import Final
 from kube.api.types.core_v1 import Namespace, Pod
 from kube.api.types.networking_v1 import NetworkPolicy
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.cri.network.nftables import Chain, Set, Table
+from kube.cri.network.nftables import Chain, NftablesSet, Table
 from kube.cri.network.policy_rules import (
     ADDRESS_TYPES,
     AddressSet,
     CompiledPolicy,
     Direction,
     Family,
-    PolicyPod,
-    compile_policy,
+    NetworkPolicyPodInfo,
+    compile_network_policy,
     ip_family,
     to_policy_pod,
 )
@@ -51,13 +51,13 @@ class NetworkPolicyTableBuilder:
     def __init__(self, node_name: str, families: tuple[Family, ...] = ("ip",)) -> None:
         self._node = node_name
         self._families = families
-        self._pods: dict[Key, PolicyPod] = {}
+        self._pods: dict[Key, NetworkPolicyPodInfo] = {}
         self._local: dict[Key, tuple[str, tuple[str, ...]]] = {}
         """Maps each pod on this node to its UID and the sandbox IPs passed to ``set_sandbox_ips``, if any."""
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._policies: dict[str, dict[str, CompiledPolicy]] = {}
         self._members: dict[AddressSet, dict[Key, tuple[str, ...]]] = {}
-        self._sets: dict[AddressSet, Set] = {}
+        self._sets: dict[AddressSet, NftablesSet] = {}
         self._chains: dict[Key, dict[str, Chain]] = {}
 
     @property
@@ -76,7 +76,7 @@ class NetworkPolicyTableBuilder:
             return  # stale update: a newer pod with this name has a sandbox
         if pod.spec.node_name == self._node:
             self._local[key] = uid, ips
-        self._put_pod(key, to_policy_pod(pod, ips))
+        self._upsert_or_remove_pod(key, to_policy_pod(pod, ips))
 
     def set_sandbox_ips(self, pod: Pod, ips: tuple[str, ...]) -> None:
         """Adds a local pod with the IPs of its new sandbox, before they appear in the pod's status.
@@ -90,7 +90,7 @@ class NetworkPolicyTableBuilder:
         key = pod.metadata.namespace, pod.metadata.name
         if self._local.get(key, (pod.metadata.uid,))[0] == pod.metadata.uid:
             self._local.pop(key, None)
-            self._put_pod(key, None)
+            self._upsert_or_remove_pod(key, None)
 
     def set_namespace(self, namespace: Namespace) -> None:
         name, labels = namespace.metadata.name, namespace.metadata.labels
@@ -105,7 +105,7 @@ class NetworkPolicyTableBuilder:
 
     def set_policy(self, policy: NetworkPolicy) -> None:
         """Adds or updates a policy."""
-        compiled = compile_policy(policy, self._families)
+        compiled = compile_network_policy(policy, self._families)
         self._policies.setdefault(policy.metadata.namespace, {})[policy.metadata.name] = compiled
         for wanted in compiled.sets:
             if wanted in self._members:
@@ -151,14 +151,14 @@ class NetworkPolicyTableBuilder:
             rules = ["ct state established,related accept"]
             for family in self._families:
                 name = f"{direction}-{family}"
-                sets[name] = Set(
+                sets[name] = NftablesSet(
                     f"{ADDRESS_TYPES[family]} : verdict", verdicts.get((direction, family), EMPTY_MAP)
                 )
                 rules.append(f"{family} {side} vmap @{name}")
             chains[direction] = Chain(tuple(rules), f"type filter hook forward priority {priority};")
         return Table(sets, chains)
 
-    def _put_pod(self, key: Key, pod: PolicyPod | None) -> None:
+    def _upsert_or_remove_pod(self, key: Key, pod: NetworkPolicyPodInfo | None) -> None:
         if self._pods.get(key) == pod:
             return
         self._chains.pop(key, None)
@@ -171,11 +171,11 @@ class NetworkPolicyTableBuilder:
             if members.pop(key, None) is not None:
                 self._sets.pop(wanted, None)
 
-    def _update_set_memberships(self, key: Key, pod: PolicyPod) -> None:
+    def _update_set_memberships(self, key: Key, pod: NetworkPolicyPodInfo) -> None:
         for wanted in self._members:
             self._update_pod_in_address_set(wanted, key, pod)
 
-    def _update_pod_in_address_set(self, wanted: AddressSet, key: Key, pod: PolicyPod) -> None:
+    def _update_pod_in_address_set(self, wanted: AddressSet, key: Key, pod: NetworkPolicyPodInfo) -> None:
         members = self._members[wanted]
         elements = tuple(wanted.elements(pod, self._namespaces.get(pod.namespace, EMPTY_MAP)))
         if elements != members.get(key, ()):
@@ -185,17 +185,17 @@ class NetworkPolicyTableBuilder:
             else:
                 del members[key]
 
-    def _get_nft_set(self, wanted: AddressSet) -> Set:
+    def _get_nft_set(self, wanted: AddressSet) -> NftablesSet:
         if wanted not in self._sets:
             elements = {each: "" for members in self._members[wanted].values() for each in members}
-            self._sets[wanted] = Set(wanted.type, elements)
+            self._sets[wanted] = NftablesSet(wanted.type, elements)
         return self._sets[wanted]
 
     def _invalidate_chains(self, namespace: str) -> None:
         for key in [key for key in self._chains if key[0] == namespace]:
             del self._chains[key]
 
-    def _get_pod_chains(self, key: Key, pod: PolicyPod) -> dict[str, Chain]:
+    def _get_pod_chains(self, key: Key, pod: NetworkPolicyPodInfo) -> dict[str, Chain]:
         """Returns a chain for each direction in which the pod is isolated. Each chain jumps to every policy
         that selects the pod.
         """

@@ -14,7 +14,7 @@ import msgspec
 from kube.api.types.core_v1 import Pod
 from kube.api.types.networking_v1 import IPBlock, NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort
 from kube.api.validation.checks import normalize_ips, parse_cidr
-from kube.apimachinery.labels import Selector, from_stored_selector
+from kube.apimachinery.labels import Selector, parse_selector_or_match_nothing
 from kube.apimachinery.names import check_port_name
 
 Direction = Literal["ingress", "egress"]
@@ -30,7 +30,7 @@ def ip_family(address: str) -> Family:
     return "ip6" if ":" in address else "ip"
 
 
-class PolicyPod(msgspec.Struct, frozen=True):
+class NetworkPolicyPodInfo(msgspec.Struct, frozen=True):
     """The pod fields that policies depend on. ``ports`` has the protocol, name and number of each named port."""
 
     namespace: str
@@ -39,7 +39,7 @@ class PolicyPod(msgspec.Struct, frozen=True):
     ports: tuple[tuple[str, str, int], ...]
 
 
-def to_policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
+def to_policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> NetworkPolicyPodInfo | None:
     """Extracts the fields that policies depend on. ``ips``, if given, overrides the IPs in the pod's status.
 
     Returns None if no policy applies because the pod has terminated, has no IP yet, or uses the host network.
@@ -54,7 +54,7 @@ def to_policy_pod(pod: Pod, ips: tuple[str, ...] = ()) -> PolicyPod | None:
         for port in container.ports
         if port.name and 0 < port.container_port <= _MAX_PORT
     )
-    return PolicyPod(pod.metadata.namespace, pod.metadata.labels, ips, ports)
+    return NetworkPolicyPodInfo(pod.metadata.namespace, pod.metadata.labels, ips, ports)
 
 
 class PeerIPSet(msgspec.Struct, frozen=True):
@@ -74,7 +74,7 @@ class PeerIPSet(msgspec.Struct, frozen=True):
     def type(self) -> str:
         return ADDRESS_TYPES[self.family]
 
-    def elements(self, pod: PolicyPod, namespace: Mapping[str, str]) -> Iterator[str]:
+    def elements(self, pod: NetworkPolicyPodInfo, namespace: Mapping[str, str]) -> Iterator[str]:
         """Yields the pod's IPs if the peer selects it. ``namespace`` holds the labels of the pod's namespace."""
         if self.namespace not in {"", pod.namespace}:
             return
@@ -97,7 +97,7 @@ class NamedPortSet(msgspec.Struct, frozen=True):
     def type(self) -> str:
         return f"{ADDRESS_TYPES[self.family]} . inet_service"
 
-    def elements(self, pod: PolicyPod, _: Mapping[str, str]) -> Iterator[str]:
+    def elements(self, pod: NetworkPolicyPodInfo, _: Mapping[str, str]) -> Iterator[str]:
         for protocol, name, number in pod.ports:
             if (protocol, name) == (self.protocol, self.port):
                 yield from (f"{ip} . {number}" for ip in pod.ips if ip_family(ip) == self.family)
@@ -127,7 +127,7 @@ class CompiledPolicy(msgspec.Struct, frozen=True):
     sets: tuple[AddressSet, ...]
 
 
-def compile_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> CompiledPolicy:
+def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> CompiledPolicy:
     """Compiles a policy to accept rules for the cluster's IP ``families``.
 
     An invalid peer or port is skipped, and so allows no traffic. If it were passed on, nftables would reject
@@ -151,7 +151,7 @@ def compile_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> Compi
                         texts.append(" ".join(filter(None, (peer.text, port.text, "accept"))))
                         sets.update(dict.fromkeys((*peer.sets, *port.sets)))
         rules[direction] = tuple(texts)
-    return CompiledPolicy(from_stored_selector(spec.pod_selector), rules, tuple(sets))
+    return CompiledPolicy(parse_selector_or_match_nothing(spec.pod_selector), rules, tuple(sets))
 
 
 def _compile_peers(
@@ -161,10 +161,10 @@ def _compile_peers(
         if peer.ip_block is not None:
             yield from _compile_ip_block(peer.ip_block, side)
             continue
-        pods = Selector() if peer.pod_selector is None else from_stored_selector(peer.pod_selector)
+        pods = Selector() if peer.pod_selector is None else parse_selector_or_match_nothing(peer.pod_selector)
         within, namespaces = namespace, _EVERY_NAMESPACE
         if peer.namespace_selector is not None:
-            within, namespaces = "", from_stored_selector(peer.namespace_selector)
+            within, namespaces = "", parse_selector_or_match_nothing(peer.namespace_selector)
         for family in families if pods.selectable and namespaces.selectable else ():
             selected = PeerIPSet(family, within, namespaces, pods)
             yield NftMatch(f"{family} {side} @{selected.name}", family, (selected,))

@@ -16,7 +16,7 @@ from hashlib import sha256
 from typing import Final, NamedTuple, Self
 
 from kube.base.child_process import communicate_or_kill
-from kube.cri.machine import Machine, MachineError
+from kube.cri.machine import MachineError, NodeLinuxNamespaces
 from kube.cri.network.links import unreachable_route_command
 
 PORT: Final = 8472
@@ -68,26 +68,26 @@ class TunnelEndpoint(NamedTuple):
         return None
 
     @property
-    def _digest(self) -> str:
+    def _short_hash(self) -> str:
         return sha256(str(self).encode()).hexdigest()[:10]
 
     @property
     def mac_address(self) -> str:
         """The MAC address of the interface."""
-        return ":".join(("0a", *(self._digest[i : i + 2] for i in range(0, 10, 2))))
+        return ":".join(("0a", *(self._short_hash[i : i + 2] for i in range(0, 10, 2))))
 
     @property
     def gateway(self) -> str:
         """The link-local next hop for routes to this endpoint. Every host can compute this address from the
         Node objects, so no neighbor discovery is needed.
         """
-        return str(ipaddress.IPv6Address((0xFE80 << 112) + int(self._digest, 16)))
+        return str(ipaddress.IPv6Address((0xFE80 << 112) + int(self._short_hash, 16)))
 
 
 class VxlanTunnels:
     """The routes from one router to the routers of other hosts. The VXLAN interface is created with the first route."""
 
-    def __init__(self, router: Machine, own: TunnelEndpoint) -> None:
+    def __init__(self, router: NodeLinuxNamespaces, own: TunnelEndpoint) -> None:
         self.own = own
         self._router = router
         self._routes: Mapping[str, TunnelEndpoint] = {}
@@ -129,7 +129,7 @@ class VxlanTunnels:
             f"ip link add vxlan netns {self._router.netns} mtu {mtu} "
             f"type vxlan id {own.number} local {own.ip} dstport {PORT} nolearning"
         )
-        await _run_on_host(*command.split())
+        await _run_command_on_host(*command.split())
         await self._run_batch("ip", (_SWITCH.format(device=DEVICE, hardware=own.mac_address, mtu=mtu),))
 
     async def _run_batch(self, program: str, commands: Iterable[str]) -> None:
@@ -152,7 +152,7 @@ def _get_tunnel_mtu(ip: str) -> int:
             return _MTU - _HEADERS[version]
 
 
-async def _run_on_host(*command: str) -> None:
+async def _run_command_on_host(*command: str) -> None:
     """Runs a command on the host. On failure, raises MachineError with the last line of stderr."""
     process = await asyncio.create_subprocess_exec(*command, stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE)
     _, errors = await communicate_or_kill(process)

@@ -8,18 +8,18 @@ from kube.cri.host.cgroups import is_cgroup_v2
 from kube.cri.images.image_root import ImageRoot
 from kube.cri.interface import ContainerConfig, ContainerState, ContainerStatus
 from kube.cri.linux import NamespaceMode
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files, specifications
 from kube.cri.oci.devices import container_devices
-from kube.cri.oci.profiles import apparmor_profile, seccomp_profile
+from kube.cri.oci.profiles import apparmor_profile, resolve_seccomp_profile
 from kube.cri.oci.records import ContainerRecord, SandboxRecord
 from kube.cri.oci.sandbox import SandboxManager
 from kube.cri.oci.spec import (
     CAPABILITIES,
-    NodeSpecInputs,
+    OciSpecNodeInputs,
     build_runtime_spec,
-    container_capabilities,
-    stop_signal,
+    compute_container_capabilities,
+    resolve_stop_signal,
 )
 from kube.cri.oci.user_namespace import container_rootfs_path
 from kube.cri.oci.users import resolve_container_user
@@ -28,7 +28,9 @@ from kube.cri.oci.users import resolve_container_user
 class BundleWriter:
     """Writes OCI bundles. ``folder`` has a subdirectory for each container."""
 
-    def __init__(self, machine: Machine, shared: SandboxManager, clock: Clock, folder: Path) -> None:
+    def __init__(
+        self, machine: NodeLinuxNamespaces, shared: SandboxManager, clock: Clock, folder: Path
+    ) -> None:
         self._machine = machine
         self._shared = shared
         self._clock = clock
@@ -50,30 +52,32 @@ class BundleWriter:
         """
         pod, sandbox_id = sandbox.config, sandbox.status.id
         context = config.linux.security_context
-        root = self._machine.resolve_path(self._folder.resolve() / container_id / "rootfs")
+        root = self._machine.to_host_path(self._folder.resolve() / container_id / "rootfs")
         passwd, group = (image_files.read_text(root, path) for path in ("/etc/passwd", "/etc/group"))
         user = resolve_container_user(context, image.config.user, passwd, group)
-        namespaces = dict(self._shared.shared_namespaces(sandbox_id, pod))
+        namespaces = dict(self._shared.iter_shared_namespace_paths(sandbox_id, pod))
         if context.namespace_options.pid is NamespaceMode.TARGET:
             namespaces["pid"] = f"/proc/{target_pid}/ns/pid"
         parent = pod.linux.cgroup_parent or self._machine.cgroup
-        capabilities = container_capabilities(config, self._capabilities)
-        place = NodeSpecInputs(
+        capabilities = compute_container_capabilities(config, self._capabilities)
+        place = OciSpecNodeInputs(
             hostname=pod.hostname or self._machine.name,
             rootfs=container_rootfs_path(container_id, self._shared.get_user_namespace(sandbox_id, pod)),
             namespaces=namespaces,
-            files=tuple(self._shared.shared_mounts(sandbox_id, pod, readonly=context.readonly_rootfs)),
+            files=tuple(
+                self._shared.iter_pod_level_mounts(sandbox_id, pod, readonly=context.readonly_rootfs)
+            ),
             cgroup=f"{parent}/{container_id}" if self._machine.is_root else "",
             capabilities=capabilities,
             lowest_oom_score=self._lowest_oom_score,
             devices=container_devices(config),
-            seccomp=seccomp_profile(context, platform.machine(), capabilities),
+            seccomp=resolve_seccomp_profile(context, platform.machine(), capabilities),
             apparmor=apparmor_profile(context),
             is_unified=is_cgroup_v2(),
         )
         spec = build_runtime_spec(config, image.config, user, place)
         link = self._folder / container_id / specifications.CONFIG
-        specifications.write_spec(self._machine, container_id, link.name, spec, link)
+        specifications.write_oci_spec(self._machine, container_id, link.name, spec, link)
         status = ContainerStatus(
             id=container_id,
             name=config.name,
@@ -87,11 +91,11 @@ class BundleWriter:
             resources=config.linux.resources,
             user=user,
         )
-        signal = stop_signal(config, image.config)
+        signal = resolve_stop_signal(config, image.config)
         return ContainerRecord(sandbox_id, config, status, spec["process"], place.cgroup, signal)
 
 
-def get_process_privileges(machine: Machine) -> tuple[tuple[str, ...], int]:
+def get_process_privileges(machine: NodeLinuxNamespaces) -> tuple[tuple[str, ...], int]:
     """Returns the capabilities that this process can grant to containers, and the lowest oom_score_adj that
     it can set.
     """

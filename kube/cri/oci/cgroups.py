@@ -26,16 +26,16 @@ def count_oom_kills(cgroup: str) -> int:
     return _read_key_values("memory", cgroup, file).get("oom_kill", 0)
 
 
-def container_stats(cgroup: str, status: ContainerStatus, now: float) -> ContainerStats:
+def read_container_stats(cgroup: str, status: ContainerStatus, now: float) -> ContainerStats:
     return ContainerStats(
         id=status.id,
         name=status.name,
         attempt=status.attempt,
         cpu=cpu_usage(cgroup, now),
-        memory=memory_usage(cgroup, now),
+        memory=read_memory_usage(cgroup, now),
         swap=swap_usage(cgroup, now),
         pressure=read_cgroup_pressure(cgroup),
-        disks=disk_io(cgroup),
+        disks=read_disk_io_counters(cgroup),
     )
 
 
@@ -52,7 +52,7 @@ def cpu_usage(cgroup: str, now: float) -> CpuUsage:
     return CpuUsage(now, used, None, periods, found.get("nr_throttled"), throttled)
 
 
-def memory_usage(cgroup: str, now: float) -> MemoryUsage:
+def read_memory_usage(cgroup: str, now: float) -> MemoryUsage:
     fields = _read_key_values("memory", cgroup, "memory.stat")
     if is_cgroup_v2():
         names = ("memory.current", "memory.max", "inactive_file", "anon", "pgfault", "pgmajfault", "file")
@@ -95,17 +95,17 @@ def _read_v1_swap(cgroup: str, kind: str) -> int | None:
     return None if memory is None or both is None or both >= 2**62 else max(both - memory, 0)
 
 
-def disk_io(cgroup: str) -> tuple[DiskIo, ...]:
+def read_disk_io_counters(cgroup: str) -> tuple[DiskIo, ...]:
     """Returns the cgroup's I/O counters for each disk."""
     found: dict[str, dict[str, int]] = {}
     if is_cgroup_v2():
-        for words in _read_lines("", cgroup, "io.stat"):
+        for words in _read_cgroup_file_words("", cgroup, "io.stat"):
             counts = dict(word.split("=") for word in words if "=" in word)
             names = ("rios", "wios", "rbytes", "wbytes")
             found[words[0]] = dict(zip(_IO, (int(counts.get(name, 0)) for name in names), strict=True))
     else:
         for file, fields in (("io_serviced", _IO[:2]), ("io_service_bytes", _IO[2:])):
-            for words in _read_lines("blkio", cgroup, f"blkio.throttle.{file}_recursive"):
+            for words in _read_cgroup_file_words("blkio", cgroup, f"blkio.throttle.{file}_recursive"):
                 if len(words) == 3 and words[1] in {"Read", "Write"}:
                     found.setdefault(words[0], {})[fields[words[1] == "Write"]] = int(words[2])
     return tuple(DiskIo(_device_path(number), **counts) for number, counts in found.items())
@@ -146,7 +146,7 @@ def _cgroup_file_path(controller: str, cgroup: str, name: str) -> Path:
     return host.ROOT / ("" if is_cgroup_v2() else controller) / cgroup.lstrip("/") / name
 
 
-def _read_lines(controller: str, cgroup: str, name: str) -> list[list[str]]:
+def _read_cgroup_file_words(controller: str, cgroup: str, name: str) -> list[list[str]]:
     """Returns each line of a cgroup file split into words, or an empty list if the file is missing."""
     try:
         return [line.split() for line in _cgroup_file_path(controller, cgroup, name).read_text().splitlines()]
@@ -163,4 +163,8 @@ def _read_int(controller: str, cgroup: str, name: str) -> int | None:
 
 def _read_key_values(controller: str, cgroup: str, name: str) -> dict[str, int]:
     """Parses a cgroup file of "name value" lines. Returns an empty dict if the file is missing."""
-    return {words[0]: int(words[1]) for words in _read_lines(controller, cgroup, name) if len(words) == 2}
+    return {
+        words[0]: int(words[1])
+        for words in _read_cgroup_file_words(controller, cgroup, name)
+        if len(words) == 2
+    }

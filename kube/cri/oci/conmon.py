@@ -17,7 +17,7 @@ from typing import Final
 
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket, open_reply_pipe
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 
 SEARCH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
@@ -25,7 +25,7 @@ SEARCH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 class Conmon:
     """Runs conmon. ``engine`` is the path of crun or runc, followed by its options."""
 
-    def __init__(self, machine: Machine, engine: Sequence[str]) -> None:
+    def __init__(self, machine: NodeLinuxNamespaces, engine: Sequence[str]) -> None:
         self._machine = machine
         self._engine = engine
 
@@ -52,7 +52,7 @@ class Conmon:
             *("--persist-dir", str(bundle), "--no-sync-log", *options),
         )
         async with open_reply_pipe() as (answers, sync):
-            errors = await self._start(command, {"_OCI_SYNCPIPE": sync})
+            errors = await self._spawn_and_read_stderr(command, {"_OCI_SYNCPIPE": sync})
             return await _read_started_pid(answers, errors, bundle)
 
     async def exec(self, container_id: str, folder: Path, talk: Callable[[socket], Awaitable[None]]) -> int:
@@ -70,9 +70,9 @@ class Conmon:
             async with open_reply_pipe() as (answers, sync), open_reply_pipe() as (ready, attach):
                 os.write(go, b"+")  # let conmon open its socket
                 pipes = {"_OCI_SYNCPIPE": sync, "_OCI_ATTACHPIPE": attach, "_OCI_STARTPIPE": start}
-                errors = await self._start(command, pipes)
+                errors = await self._spawn_and_read_stderr(command, pipes)
                 if not await ready.readline():
-                    raise RuntimeServiceError(last_line(errors) or "conmon has exited")
+                    raise RuntimeServiceError(last_output_line(errors) or "conmon has exited")
                 with connect_unix_socket(folder / "attach") as connection:
                     os.write(go, b"+")  # the client is attached, so let the process start
                     await _read_started_pid(answers, errors, folder)
@@ -94,7 +94,7 @@ class Conmon:
             ),
         )
 
-    async def _start(self, command: Sequence[str], pipes: Mapping[str, int]) -> bytes:
+    async def _spawn_and_read_stderr(self, command: Sequence[str], pipes: Mapping[str, int]) -> bytes:
         """Starts conmon, which daemonizes, and returns its stderr. Closes this process's copies of ``pipes``."""
         # Capture stderr in a file instead of a pipe. uvloop would leak an extra descriptor of the pipe to
         # conmon, which never closes it, so reading would never finish.
@@ -172,10 +172,10 @@ async def _read_started_pid(answers: asyncio.StreamReader, errors: bytes, bundle
     log = bundle / "log"
     words = log.read_bytes() if log.exists() else b""
     raise RuntimeServiceError(
-        last_line(words or given.get("message", "").encode() or errors) or "conmon has exited"
+        last_output_line(words or given.get("message", "").encode() or errors) or "conmon has exited"
     )
 
 
-def last_line(words: bytes) -> str:
+def last_output_line(words: bytes) -> str:
     lines = words.decode(errors="replace").strip().splitlines()
     return lines[-1] if lines else ""

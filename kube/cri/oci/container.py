@@ -14,7 +14,7 @@ from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.cri.linux import NamespaceMode
 from kube.cri.oci import cgroups, records
 from kube.cri.oci.conmon import ConmonExitWatcher
-from kube.cri.oci.engine import Engine
+from kube.cri.oci.engine import OciRuntimeCli
 from kube.cri.oci.records import ContainerRecord
 
 _KILL_SECONDS: Final = 120.0
@@ -32,7 +32,7 @@ class Container:
         self,
         record: ContainerRecord,
         bundle: Path,
-        engine: Engine,
+        engine: OciRuntimeCli,
         *,
         clock: Clock,
         tasks: TaskOwner,
@@ -71,14 +71,14 @@ class Container:
             self._watch = None
 
     def _on_conmon_exit(self) -> None:
-        if not self.read_exit_code():
+        if not self.try_load_exit_code():
             self._tasks.start(self._handle_lost_conmon(), name=f"end {self.id}")
         elif self._shares_pid_namespace:
             # In a shared PID namespace, the container's other processes outlive its main process, so kill
             # them.
             self._tasks.start(self.kill(), name=f"end {self.id}")
 
-    def read_exit_code(self) -> bool:
+    def try_load_exit_code(self) -> bool:
         """Reads the exit code that conmon has written. Returns False if conmon has not written it yet."""
         file, cgroup = self.bundle / "exit", self.record.cgroup
         try:

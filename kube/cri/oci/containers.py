@@ -22,12 +22,12 @@ from kube.cri.interface import (
     SandboxState,
 )
 from kube.cri.linux import LinuxContainerResources
-from kube.cri.machine import Machine, MachineError
+from kube.cri.machine import MachineError, NodeLinuxNamespaces
 from kube.cri.oci import host_images, records, specifications
 from kube.cri.oci.bundle import BundleWriter
 from kube.cri.oci.conmon import reopen_log
 from kube.cri.oci.container import Container
-from kube.cri.oci.engine import Engine
+from kube.cri.oci.engine import OciRuntimeCli
 from kube.cri.oci.exec_sync import exec_sync
 from kube.cri.oci.records import ContainerRecord, SandboxRecord, translate_os_errors
 from kube.cri.oci.rootfs import (
@@ -56,8 +56,8 @@ class ContainerManager:
 
     def __init__(
         self,
-        machine: Machine,
-        engines: Mapping[str, Engine],
+        machine: NodeLinuxNamespaces,
+        engines: Mapping[str, OciRuntimeCli],
         images: RootFileSystems,
         *,
         shared: SandboxManager,
@@ -98,7 +98,7 @@ class ContainerManager:
             if container.state is ContainerState.RUNNING and not is_new:
                 container.start_monitoring()
             elif was_starting or (
-                container.state is ContainerState.RUNNING and not container.read_exit_code()
+                container.state is ContainerState.RUNNING and not container.try_load_exit_code()
             ):
                 await container.kill()
                 container.mark_exited(_UNKNOWN_EXIT, "Unknown")
@@ -120,7 +120,7 @@ class ContainerManager:
         """Releases the image of every container, and drops the containers from memory. The containers and
         their directories must already be deleted.
         """
-        await asyncio.gather(*map(self._images.release, self._containers))
+        await asyncio.gather(*map(self._images.release_rootfs_for_holder, self._containers))
         self._containers.clear()
 
     def get_container(self, container_id: str) -> Container:
@@ -161,7 +161,7 @@ class ContainerManager:
         try:
             with translate_os_errors():
                 folder.mkdir(mode=0o700)
-                image = await self._images.rootfs(config.image_ref, container_id)
+                image = await self._images.acquire_rootfs(config.image_ref, container_id)
                 config = await mount_image_volumes(self._machine, self._images, folder, config)
                 await create_missing_mount_sources(self._machine, config.mounts)
                 users, given = self._shared.get_user_namespace(sandbox_id, sandbox.config), config
@@ -194,15 +194,15 @@ class ContainerManager:
         self._add_container(record)
         return container_id
 
-    async def _roll_back_creation(self, container_id: str, engine: Engine) -> None:
+    async def _roll_back_creation(self, container_id: str, engine: OciRuntimeCli) -> None:
         try:
             await self._delete_container(container_id, engine)
         except MachineError as error:
             _LOG.warning("a container that was not created could not be removed", error=str(error))
 
-    async def _delete_container(self, container_id: str, engine: Engine) -> None:
+    async def _delete_container(self, container_id: str, engine: OciRuntimeCli) -> None:
         await engine.remove(container_id)
-        await self._images.release(container_id)
+        await self._images.release_rootfs_for_holder(container_id)
 
     async def start_container(self, container_id: str) -> None:
         container = self.get_container(container_id)

@@ -12,9 +12,9 @@ from typing import Any, Final
 from kube.base.child_process import Process
 from kube.base.processes import kill_group
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.machine import Machine, MachineError
+from kube.cri.machine import MachineError, NodeLinuxNamespaces
 from kube.cri.oci import specifications
-from kube.cri.oci.conmon import SEARCH, Conmon, last_line
+from kube.cri.oci.conmon import SEARCH, Conmon, last_output_line
 
 _ENGINES: Final = ("crun", "runc")
 _STATE: Final = "/run/oci"
@@ -27,7 +27,7 @@ rm -rf --one-file-system "$0" "$root" "{specifications.FOLDER}/${{0##*/}}"
 """
 
 
-def find_engines() -> dict[str, str]:
+def find_installed_oci_runtimes() -> dict[str, str]:
     """Maps the name of each installed engine (crun, runc) to its path, in order of preference. Raises
     RuntimeServiceError if conmon is missing or if neither engine is installed.
     """
@@ -40,12 +40,12 @@ def find_engines() -> dict[str, str]:
     return engines
 
 
-class Engine:
+class OciRuntimeCli:
     """Runs crun or runc. ``containers`` holds a bundle directory for each container, with the spec in
     ``config.json``.
     """
 
-    def __init__(self, machine: Machine, program: str, containers: Path) -> None:
+    def __init__(self, machine: NodeLinuxNamespaces, program: str, containers: Path) -> None:
         self._machine = machine
         self._containers = containers
         self._command = [program, "--root", f"{_STATE}/{Path(program).name}"]
@@ -101,13 +101,13 @@ class Engine:
                 await talk(running)
                 code = await running.wait()
             except BaseException:
-                await self._kill_process(folder)
+                await self._kill_process_from_pid_file(folder)
                 with suppress(ProcessLookupError):
                     kill_group(running.pid)
                 await running.wait()
                 raise
             if code and (words := _read_if_exists(log)):
-                raise RuntimeServiceError(f"failed to exec in container: {last_line(words)}")
+                raise RuntimeServiceError(f"failed to exec in container: {last_output_line(words)}")
             return code
 
     async def exec_terminal(
@@ -125,7 +125,7 @@ class Engine:
             except RuntimeServiceError as error:
                 raise RuntimeServiceError(f"failed to exec in container: {error}") from None
             except BaseException:
-                await self._kill_process(folder)
+                await self._kill_process_from_pid_file(folder)
                 raise
 
     @contextmanager
@@ -135,13 +135,13 @@ class Engine:
         with ExitStack() as stack:
             stack.callback(shutil.rmtree, folder, ignore_errors=True)
             link = folder / "process.json"
-            file = specifications.write_spec(
+            file = specifications.write_oci_spec(
                 self._machine, container_id, f"{folder.name}.json", process, link
             )
             stack.callback(file.unlink, missing_ok=True)
             yield folder
 
-    async def _kill_process(self, folder: Path) -> None:
+    async def _kill_process_from_pid_file(self, folder: Path) -> None:
         if number := _read_if_exists(folder / "pid").decode():
             with suppress(MachineError):
                 await self._machine.run("kill", "-KILL", number)

@@ -6,7 +6,7 @@ from typing import Any, Final
 
 from kube.base.child_process import Process
 from kube.cri.interface import ExecSyncResponse, ExecTimeoutError
-from kube.cri.oci.engine import Engine
+from kube.cri.oci.engine import OciRuntimeCli
 
 _MAX_OUTPUT: Final = 16 * 1024 * 1024
 """Output beyond this size is dropped, as in containerd."""
@@ -14,7 +14,7 @@ _CHUNK_SIZE: Final = 64 * 1024
 
 
 async def exec_sync(
-    engine: Engine, container_id: str, process: Mapping[str, Any], seconds: float
+    engine: OciRuntimeCli, container_id: str, process: Mapping[str, Any], seconds: float
 ) -> ExecSyncResponse:
     """Runs a process and collects its output. Raises ExecTimeoutError after ``seconds``; 0 means no timeout."""
     output, errors = bytearray(), bytearray()

@@ -18,7 +18,7 @@ from kube.cri.interface import (
     ImageSpec,
     RuntimeServiceError,
 )
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import host_root
 from kube.cri.oci.host_files import find_data_mount_points
 from kube.cri.oci.rootfs import HOST, overlay_options_suffix
@@ -73,18 +73,18 @@ class HostImageService:
     async def image_fs_info(self) -> ImageFsInfo:
         return await self._others.image_fs_info()
 
-    async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
+    async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
         name = image_id.removeprefix(PREFIX)
         rule = None if name == image_id else find_host_image(self._rules, name)
         if rule is None:
-            return await self._others.rootfs(image_id, holder)
+            return await self._others.acquire_rootfs(image_id, holder)
         if "/" in holder:
             raise RuntimeServiceError(f"{name} is a host image, which can't be mounted as a volume")
         config = ImageConfig(entrypoint=rule.entrypoint, env=self._environment, working_dir=self._working_dir)
         return ImageRoot(config, (HOST,))
 
-    async def release(self, holder: str) -> None:
-        await self._others.release(holder)
+    async def release_rootfs_for_holder(self, holder: str) -> None:
+        await self._others.release_rootfs_for_holder(holder)
 
 
 def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
@@ -106,9 +106,9 @@ def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
 
 
 async def mount_host_rootfs(
-    machine: Machine, bundle: Path, config: ContainerConfig, image: ImageConfig
+    machine: NodeLinuxNamespaces, bundle: Path, config: ContainerConfig, image: ImageConfig
 ) -> None:
-    """Mounts the host's files at ``rootfs`` in the bundle. Raises RuntimeServiceError."""
+    """Mounts the host's files at ``acquire_rootfs`` in the bundle. Raises RuntimeServiceError."""
     if not (config.command or config.args or image.entrypoint):
         raise RuntimeServiceError(
             "no command specified: give the container a command, or give its host image an entry point "

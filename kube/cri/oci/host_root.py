@@ -54,8 +54,8 @@ class _RootfsBuilder:
             Path(os.fsdecode(os.fsencode(line.split()[4]).decode("unicode_escape").encode("latin-1")))
             for line in plan["mountinfo"].splitlines()
         }
-        self._targets = {_resolve_path(path): source for path, source in plan["targets"].items()}
-        code = set(map(_resolve_path, plan["code"]))
+        self._targets = {_resolve_host_path(path): source for path, source in plan["targets"].items()}
+        code = set(map(_resolve_host_path, plan["code"]))
         self._open = {each for path in code for each in (path, *path.parents) if os.path.isdir(each)}  # noqa: PTH112  # os.path.isdir never raises
         self._shown = set(map(Path, plan["disks"])) | (self._mounts & self._open)
         self._writable = sorted(self._open.union(_TEMPORARY, *(path.parents for path in self._targets)))
@@ -66,20 +66,20 @@ class _RootfsBuilder:
             _mount("tmpfs", folder, "tmpfs", 0, "mode=755")
             _mount("none", folder, "", _PRIVATE)
         for entry in _ROOT.iterdir():
-            self._mirror_host_entry(entry)
+            self._mirror_host_path(entry)
         self._create_if_missing(Path(HOME), 0o777)
         for path, source in self._targets.items():
             with suppress(OSError):  # crun or runc will retry and report a clearer error
                 self._create_if_missing(path, 0o755 if Path(source).is_dir() else None)
         if self._plan["readonly"]:  # crun and runc make only the root mount read-only, not nested mounts
             for place in self._overlays:
-                _make_read_only(place)
+                _remount_read_only(place)
         _call_libc("umount2", os.fsencode(self._scratch), _DETACH)  # the overlays keep the tmpfs alive
 
     def _path_in_rootfs(self, path: Path) -> Path:
         return self._root / path.relative_to(_ROOT)
 
-    def _mirror_host_entry(self, path: Path) -> None:
+    def _mirror_host_path(self, path: Path) -> None:
         """Recreates a host file, symlink or directory in the container's tmpfs root."""
         place = self._path_in_rootfs(path)
         # The entry may be deleted concurrently. An unreadable entry is left empty or omitted.
@@ -104,7 +104,7 @@ class _RootfsBuilder:
                 _bind_read_only(path, self._path_in_rootfs(path))
                 return
             for entry in path.iterdir():
-                self._mirror_host_entry(entry)
+                self._mirror_host_path(entry)
             return
         # An overlay does not include nested mounts, so mount them separately.
         shown = [each for each in inner if each in self._shown and each.is_dir()]
@@ -150,7 +150,7 @@ class _RootfsBuilder:
                 place.chmod(mode)
 
 
-def _resolve_path(path: str) -> Path:
+def _resolve_host_path(path: str) -> Path:
     return Path(os.path.realpath(_ROOT / path))
 
 
@@ -169,13 +169,13 @@ def _mount(source: Path | str, target: Path, kind: str, flags: int, options: str
 def _bind_read_only(path: Path, place: Path) -> None:
     _mount(path, place, "", _BIND)
     try:
-        _make_read_only(place)
+        _remount_read_only(place)
     except OSError:
         _call_libc("umount2", os.fsencode(place), _DETACH)
         raise
 
 
-def _make_read_only(place: Path) -> None:
+def _remount_read_only(place: Path) -> None:
     _mount("none", place, "", _REMOUNT | _BIND | _READ_ONLY | os.statvfs(place).f_flag & _LOCKED)
 
 

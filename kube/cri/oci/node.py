@@ -17,17 +17,17 @@ from kube.cri.images.image_root import ImageConfig
 from kube.cri.images.store import ImageStore
 from kube.cri.interface import ContainerConfig, ImageService, Mount, RuntimeService, RuntimeServiceError
 from kube.cri.linux import LinuxContainerUser
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.network.pod_network import PodNetwork
-from kube.cri.node_runtime import TRIAL_LIMITS, NodeOptions, NodeRuntime
+from kube.cri.node_runtime import TRIAL_LIMITS, NodeRuntime, NodeRuntimeOptions
 from kube.cri.oci.bundle import get_process_privileges
 from kube.cri.oci.conmon import SEARCH, ConmonExitWatcher
 from kube.cri.oci.containers import ContainerManager
-from kube.cri.oci.engine import Engine, find_engines
+from kube.cri.oci.engine import OciRuntimeCli, find_installed_oci_runtimes
 from kube.cri.oci.host_images import HostImageService, MountableImageService
 from kube.cri.oci.rootfs import overlay_options_suffix
 from kube.cri.oci.runtime import OciRuntime
-from kube.cri.oci.spec import NodeSpecInputs, build_runtime_spec, container_capabilities
+from kube.cri.oci.spec import OciSpecNodeInputs, build_runtime_spec, compute_container_capabilities
 from kube.cri.oci.streams import OciStreams
 from kube.cri.streaming import StreamingService
 
@@ -50,7 +50,7 @@ class OciNode:
 
     def __init__(
         self,
-        options: NodeOptions,
+        options: NodeRuntimeOptions,
         images: MountableImageService,
         name: str = "oci",
         make_containers: Callable[..., ContainerManager] = ContainerManager,
@@ -58,7 +58,7 @@ class OciNode:
         self._network = options.network
         self._number = options.number
         self._is_lasting = options.lasting
-        self.machine = Machine(
+        self.machine = NodeLinuxNamespaces(
             options.name, options.root / "machine", lasting=options.lasting, within=options.network.router
         )
         pods = PodNetwork(self.machine, self._route_pod_cidrs)
@@ -77,7 +77,7 @@ class OciNode:
         self.streams: StreamingService = self._streams
         self.cgroup_root = self.machine.cgroup if self.machine.is_root else ""
         self.node_ip = ""
-        self.resolv_conf = options.network.resolv_conf
+        self.build_resolv_conf = options.network.resolv_conf
         self._ips: tuple[str, ...] = ()
 
     def _route_pod_cidrs(self, pod_cidrs: tuple[str, ...]) -> Awaitable[None]:
@@ -97,7 +97,7 @@ class OciNode:
         await self._streams.aclose()
         await self._runtime.aclose()
         if self._is_lasting:
-            self.machine.disconnect()
+            self.machine.disconnect_from_init_process()
         else:
             try:
                 if self.machine.is_running:
@@ -106,28 +106,30 @@ class OciNode:
                 await self.machine.close()
 
 
-def make(options: NodeOptions) -> NodeRuntime:
+def make(options: NodeRuntimeOptions) -> NodeRuntime:
     store = ImageStore(options.images, options.registries, options.clock)
     return OciNode(options, HostImageService(options.host_images, store) if options.host_images else store)
 
 
-async def trial(folder: Path, *, in_memory: bool = False) -> str:
+async def run_test_container(folder: Path, *, in_memory: bool = False) -> str:
     """Runs a test container and returns the engine's name and version. With ``in_memory``, the writable layer
     is on a tmpfs instead of in ``folder``.
     """
-    programs.require_programs(programs.find_missing_programs("conmon", programs.ENGINE, path=SEARCH))
-    name, path = next(iter(find_engines().items()))
-    machine = Machine("trial", folder)
+    programs.require_host_executables(programs.find_missing_programs("conmon", programs.ENGINE, path=SEARCH))
+    name, path = next(iter(find_installed_oci_runtimes().items()))
+    machine = NodeLinuxNamespaces("trial", folder)
     await machine.start()
     try:
-        engine = Engine(machine, path, folder)
+        engine = OciRuntimeCli(machine, path, folder)
         await _run_test_container(machine, engine, in_memory=in_memory)
         return f"{name} {await engine.version()}"
     finally:
         await machine.close()
 
 
-async def _run_test_container(machine: Machine, engine: Engine, *, in_memory: bool) -> None:
+async def _run_test_container(
+    machine: NodeLinuxNamespaces, engine: OciRuntimeCli, *, in_memory: bool
+) -> None:
     """Runs the host's ``true`` in a container whose bundle is the machine's directory. Raises RuntimeServiceError."""
     capabilities, lowest_oom_score = get_process_privileges(machine)
     config = ContainerConfig(
@@ -135,15 +137,15 @@ async def _run_test_container(machine: Machine, engine: Engine, *, in_memory: bo
         image="",
         image_ref="",
         command=("true",),
-        mounts=_host_program_mounts(),
+        mounts=_host_binary_mounts(),
         linux=TRIAL_LIMITS,
     )
-    place = NodeSpecInputs(
+    place = OciSpecNodeInputs(
         hostname="trial",
         rootfs="rootfs",
         namespaces={},
         cgroup=f"{machine.cgroup}/trial" if machine.is_root else "",
-        capabilities=container_capabilities(config, capabilities),
+        capabilities=compute_container_capabilities(config, capabilities),
         lowest_oom_score=lowest_oom_score,
         is_unified=is_cgroup_v2(),
     )
@@ -166,5 +168,5 @@ async def _run_test_container(machine: Machine, engine: Engine, *, in_memory: bo
         raise RuntimeServiceError(f"the test container running `true` exited with code {code}")
 
 
-def _host_program_mounts() -> tuple[Mount, ...]:
+def _host_binary_mounts() -> tuple[Mount, ...]:
     return tuple(Mount(path, path, readonly=True) for path in _PROGRAMS if Path(path).exists())

@@ -17,7 +17,7 @@ APPARMOR: Final = Path("/sys/kernel/security/apparmor/profiles")
 _DEFAULTS: Final = ("cri-containerd.apparmor.d", "crio-default", "docker-default")
 
 
-def seccomp_profile(
+def resolve_seccomp_profile(
     context: LinuxContainerSecurityContext, machine: str, capabilities: Collection[str]
 ) -> dict[str, Any] | None:
     """Returns ``linux.seccomp`` for the OCI spec, or None to allow all system calls. Raises RuntimeServiceError."""

@@ -20,7 +20,7 @@ _ESCAPED: Final = re.compile("[\udc80-\udcff%\\\\]")
 _VARIABLE: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
-def wrap_in_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
+def wrap_in_byte_decoding_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
     """Wraps a process spec in a shell that decodes the non-UTF-8 bytes. Returns the spec unchanged if an
     environment variable has a name such as ``a.b``, because a shell may drop such variables.
     """

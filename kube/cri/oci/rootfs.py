@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from kube.cri.host.user_namespace import in_user_namespace
 from kube.cri.images.image_root import RootFileSystems
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files
 
 MOUNT_OVERLAY: Final = "env LIBMOUNT_FORCE_MOUNT2=always mount -t overlay overlay"
@@ -76,8 +76,9 @@ other containers are unmounted from the result, or the number of mounts would do
 """
 
 
-async def mount_rootfs(machine: Machine, bundle: Path, layers: Sequence[Path]) -> None:
-    """Mounts the root file system at ``rootfs`` in the bundle. ``layers`` are ordered from top to bottom.
+async def mount_rootfs(machine: NodeLinuxNamespaces, bundle: Path, layers: Sequence[Path]) -> None:
+    """Mounts the root file system at ``acquire_rootfs`` in the bundle. ``layers`` are ordered from top to
+    bottom.
 
     The special layer ``HOST`` gives the container the host's files. Writes are then kept in memory, because
     overlayfs forbids an upper directory inside a lower layer.
@@ -94,7 +95,7 @@ async def mount_rootfs(machine: Machine, bundle: Path, layers: Sequence[Path]) -
     await machine.run(*MOUNT_OVERLAY.split(), "-o", options, "rootfs", cwd=bundle)
 
 
-def overlay_options_suffix(machine: Machine) -> str:
+def overlay_options_suffix(machine: NodeLinuxNamespaces) -> str:
     """Returns the extra overlay mount option that a user namespace needs. There, layers mark opaque
     directories with a ``user.*`` extended attribute (see ``kube.cri.images.unpack``).
     """
@@ -102,7 +103,7 @@ def overlay_options_suffix(machine: Machine) -> str:
 
 
 async def copy_image_declared_volumes(
-    machine: Machine, bundle: Path, volumes: Iterable[str], config: ContainerConfig
+    machine: NodeLinuxNamespaces, bundle: Path, volumes: Iterable[str], config: ContainerConfig
 ) -> ContainerConfig:
     """Copies each of the image's ``volumes`` that no mount overrides, and returns the config with mounts for
     the copies. The root file system must be mounted. Raises RuntimeServiceError.
@@ -123,7 +124,7 @@ def _to_absolute_path(path: str) -> str:
 
 
 async def mount_image_volumes(
-    machine: Machine, images: RootFileSystems, bundle: Path, config: ContainerConfig
+    machine: NodeLinuxNamespaces, images: RootFileSystems, bundle: Path, config: ContainerConfig
 ) -> ContainerConfig:
     """Mounts the container's image volumes and returns the config with their host paths filled in. Raises
     RuntimeServiceError.
@@ -131,7 +132,7 @@ async def mount_image_volumes(
     mounts = []
     for number, mount in enumerate(config.mounts):
         if mount.image is not None:
-            image = await images.rootfs(mount.image.image, f"{bundle.name}/{number}")
+            image = await images.acquire_rootfs(mount.image.image, f"{bundle.name}/{number}")
             folder = bundle / "volumes" / str(number)
             (folder / "l").mkdir(parents=True)
             arguments = (
@@ -149,7 +150,7 @@ async def mount_image_volumes(
     return replace(config, mounts=tuple(mounts))
 
 
-async def create_missing_mount_sources(machine: Machine, mounts: Iterable[Mount]) -> None:
+async def create_missing_mount_sources(machine: NodeLinuxNamespaces, mounts: Iterable[Mount]) -> None:
     """Creates missing mount sources as directories on the node, as containerd does. Raises RuntimeServiceError."""
     paths = [mount.host_path for mount in mounts if _may_be_missing_on_node(machine, mount.host_path)]
     if paths:
@@ -157,12 +158,12 @@ async def create_missing_mount_sources(machine: Machine, mounts: Iterable[Mount]
         await machine.run("sh", "-ec", script, "sh", *paths)
 
 
-def _may_be_missing_on_node(machine: Machine, path: str) -> bool:
+def _may_be_missing_on_node(machine: NodeLinuxNamespaces, path: str) -> bool:
     """Returns whether a path may be missing on the node. The node has its own /run, so a path there is looked
     up through the node's root directory.
     """
     place = Path(path).resolve()
-    return not (machine.resolve_path(place) if place.is_relative_to("/run") else place).exists()
+    return not (machine.to_host_path(place) if place.is_relative_to("/run") else place).exists()
 
 
 def _symlink_layers(folder: Path, layers: Sequence[Path]) -> str:

@@ -25,11 +25,11 @@ from kube.cri.interface import (
     SandboxState,
     require_user_namespace_support,
 )
-from kube.cri.machine import MACHINE_STOPPED_MESSAGE, Machine
+from kube.cri.machine import MACHINE_STOPPED_MESSAGE, NodeLinuxNamespaces
 from kube.cri.network.pod_network import PodNetwork
 from kube.cri.oci import records
 from kube.cri.oci.containers import ContainerManager
-from kube.cri.oci.engine import Engine, find_engines
+from kube.cri.oci.engine import OciRuntimeCli, find_installed_oci_runtimes
 from kube.cri.oci.records import ContainerRecord, SandboxRecord, translate_os_errors
 from kube.cri.oci.sandbox import SandboxManager, network_namespace
 from kube.cri.oci.stats import StatsReader
@@ -50,11 +50,11 @@ class OciRuntime:
     arguments as ``ContainerManager``.
     """
 
-    recursive_read_only = True
+    supports_recursive_read_only = True
 
     def __init__(
         self,
-        machine: Machine,
+        machine: NodeLinuxNamespaces,
         images: RootFileSystems,
         network: PodNetwork,
         clock: Clock,
@@ -70,7 +70,10 @@ class OciRuntime:
         self._clock = clock
         self._rng = chance
         bundles, self._folder = (machine.folder.absolute() / name for name in ("containers", "sandboxes"))
-        engines = {name: Engine(machine, path, bundles) for name, path in find_engines().items()}
+        engines = {
+            name: OciRuntimeCli(machine, path, bundles)
+            for name, path in find_installed_oci_runtimes().items()
+        }
         self._engines = {"": next(iter(engines.values())), **engines}
         self._shared = SandboxManager(machine, self._folder)
         self._sandboxes: dict[str, SandboxRecord] = {}
@@ -101,7 +104,9 @@ class OciRuntime:
     @property
     def handlers(self) -> tuple[RuntimeHandler, ...]:
         has_users = self.machine.is_root and self.containers.can_map_files
-        return tuple(RuntimeHandler(name, self.recursive_read_only, has_users) for name in self._engines)
+        return tuple(
+            RuntimeHandler(name, self.supports_recursive_read_only, has_users) for name in self._engines
+        )
 
     # Runtime lifecycle
 
@@ -158,7 +163,7 @@ class OciRuntime:
         if not self.machine.is_running:
             return MACHINE_STOPPED_MESSAGE
         try:
-            find_engines()
+            find_installed_oci_runtimes()
         except RuntimeServiceError as error:
             return str(error)
         return ""

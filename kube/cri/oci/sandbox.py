@@ -16,7 +16,7 @@ from kube.cri.host.user_namespace import in_user_namespace
 from kube.cri.interface import DNSConfig, Mount, PodSandboxConfig
 from kube.cri.linux import NamespaceMode, UserNamespace
 from kube.cri.local_sockets import open_reply_pipe
-from kube.cri.machine import Machine, MachineError
+from kube.cri.machine import MachineError, NodeLinuxNamespaces
 from kube.cri.oci import pause, user_namespace
 from kube.cri.oci.user_namespace import PodUserNamespace
 
@@ -47,7 +47,7 @@ def network_namespace(sandbox_id: str) -> str:
 class SandboxManager:
     """Creates and removes sandboxes. ``folder`` has a subdirectory for each sandbox."""
 
-    def __init__(self, machine: Machine, folder: Path) -> None:
+    def __init__(self, machine: NodeLinuxNamespaces, folder: Path) -> None:
         self._machine = machine
         self._folder = folder
 
@@ -91,9 +91,9 @@ class SandboxManager:
             namespace="" if config.host_network else network_namespace(sandbox_id),
         )
         if config.linux.security_context.namespace_options.pid is NamespaceMode.POD:
-            await self._start_pause(place)
+            await self._start_pause_process(place)
 
-    async def _start_pause(self, place: str) -> None:
+    async def _start_pause_process(self, place: str) -> None:
         async with open_reply_pipe() as (answer, writing):
             try:
                 process = await self._machine.spawn(
@@ -124,7 +124,9 @@ class SandboxManager:
         users = config.linux.security_context.namespace_options.userns_options
         return PodUserNamespace(f"{_SHARED}/{sandbox_id}/user", users.uids[0].host_id, users.gids[0].host_id)
 
-    def shared_namespaces(self, sandbox_id: str, config: PodSandboxConfig) -> Iterator[tuple[str, str]]:
+    def iter_shared_namespace_paths(
+        self, sandbox_id: str, config: PodSandboxConfig
+    ) -> Iterator[tuple[str, str]]:
         """Yields the type and path of each namespace that the pod's containers share."""
         options = config.linux.security_context.namespace_options
         if not config.host_users:
@@ -137,7 +139,9 @@ class SandboxManager:
         if options.pid is NamespaceMode.POD:
             yield "pid", f"{_SHARED}/{sandbox_id}/pid"
 
-    def shared_mounts(self, sandbox_id: str, config: PodSandboxConfig, *, readonly: bool) -> Iterator[Mount]:
+    def iter_pod_level_mounts(
+        self, sandbox_id: str, config: PodSandboxConfig, *, readonly: bool
+    ) -> Iterator[Mount]:
         """Yields the pod-level mounts that every container gets."""
         own = self._folder / sandbox_id
         is_node = config.linux.security_context.namespace_options.ipc is NamespaceMode.NODE

@@ -99,15 +99,15 @@ def default_seccomp_profile(machine: str, capabilities: Collection[str]) -> dict
     calls = [
         {"names": names, "action": "SCMP_ACT_ALLOW"},
         # Allow all address families except AF_ALG and AF_VSOCK, which many exploits target.
-        _allow_syscall_if("socket", _AF_ALG, "SCMP_CMP_LT"),
-        _allow_syscall_if("socket", _AF_ALG + 1, "SCMP_CMP_EQ"),
-        _allow_syscall_if("socket", _AF_VSOCK, "SCMP_CMP_GT"),
-        *[_allow_syscall_if("personality", value, "SCMP_CMP_EQ") for value in _PERSONALITIES],
+        _build_conditional_syscall_rule("socket", _AF_ALG, "SCMP_CMP_LT"),
+        _build_conditional_syscall_rule("socket", _AF_ALG + 1, "SCMP_CMP_EQ"),
+        _build_conditional_syscall_rule("socket", _AF_VSOCK, "SCMP_CMP_GT"),
+        *[_build_conditional_syscall_rule("personality", value, "SCMP_CMP_EQ") for value in _PERSONALITIES],
     ]
     if "CAP_SYS_ADMIN" not in capabilities:
         index = 1 if machine == "s390x" else 0
         calls += [
-            _allow_syscall_if("clone", _NEW_NAMESPACES, "SCMP_CMP_MASKED_EQ", index),
+            _build_conditional_syscall_rule("clone", _NEW_NAMESPACES, "SCMP_CMP_MASKED_EQ", index),
             # Reject clone3, because seccomp can't inspect its arguments. The error ENOSYS makes the C library
             # fall back to clone.
             {"names": ["clone3"], "action": "SCMP_ACT_ERRNO", "errnoRet": _ENOSYS},
@@ -119,6 +119,6 @@ def default_seccomp_profile(machine: str, capabilities: Collection[str]) -> dict
     }
 
 
-def _allow_syscall_if(name: str, value: int, comparison: str, index: int = 0) -> dict[str, Any]:
+def _build_conditional_syscall_rule(name: str, value: int, comparison: str, index: int = 0) -> dict[str, Any]:
     argument = {"index": index, "value": value, "valueTwo": 0, "op": comparison}
     return {"names": [name], "action": "SCMP_ACT_ALLOW", "args": [argument]}

@@ -43,7 +43,7 @@ _PROPAGATION: Final = {
 }
 
 
-class NodeSpecInputs(msgspec.Struct, frozen=True, kw_only=True):
+class OciSpecNodeInputs(msgspec.Struct, frozen=True, kw_only=True):
     """The node-specific inputs to a container's OCI spec.
 
     ``namespaces`` maps each OCI namespace type to the path of the shared namespace to join. ``cgroup`` is
@@ -70,11 +70,11 @@ def build_runtime_spec(
     config: ContainerConfig,
     image: ImageConfig,
     user: LinuxContainerUser,
-    place: NodeSpecInputs,
+    place: OciSpecNodeInputs,
 ) -> dict[str, Any]:
     """Builds the container's ``config.json``. Raises RuntimeServiceError."""
     context = config.linux.security_context
-    mounts = tuple(_build_mounts(config, place))
+    mounts = tuple(_build_oci_mounts(config, place))
     linux: dict[str, Any] = {
         "namespaces": list(_build_namespaces(config, place)),
         "resources": {
@@ -177,7 +177,7 @@ def _build_env(config: ContainerConfig, image: ImageConfig, hostname: str) -> li
     return [f"{name}={value}" for name, value in variables.items()]
 
 
-def stop_signal(config: ContainerConfig, image: ImageConfig) -> str:
+def resolve_stop_signal(config: ContainerConfig, image: ImageConfig) -> str:
     """Returns the stop signal in a form that both crun and runc accept. Real-time signals, which systemd
     uses, are converted to numbers because runc does not know their names.
     """
@@ -186,7 +186,7 @@ def stop_signal(config: ContainerConfig, image: ImageConfig) -> str:
     return name if found is None else str((34 if found[1] == "MIN" else 64) + int(found[2] or 0))
 
 
-def container_capabilities(config: ContainerConfig, held: Collection[str]) -> list[str]:
+def compute_container_capabilities(config: ContainerConfig, held: Collection[str]) -> list[str]:
     """Returns the container's capabilities, limited to those that the node itself has (``held``)."""
     context = config.linux.security_context
     if context.privileged:
@@ -200,7 +200,7 @@ def container_capabilities(config: ContainerConfig, held: Collection[str]) -> li
     return [name for name in names if name in held and name.removeprefix("CAP_") not in dropped]
 
 
-def _build_namespaces(config: ContainerConfig, place: NodeSpecInputs) -> Iterator[dict[str, str]]:
+def _build_namespaces(config: ContainerConfig, place: OciSpecNodeInputs) -> Iterator[dict[str, str]]:
     options = config.linux.security_context.namespace_options
     yield {"type": "mount"}
     if options.pid is NamespaceMode.CONTAINER:
@@ -211,7 +211,7 @@ def _build_namespaces(config: ContainerConfig, place: NodeSpecInputs) -> Iterato
         yield {"type": kind, "path": path}
 
 
-def _build_mounts(config: ContainerConfig, place: NodeSpecInputs) -> Iterator[dict[str, Any]]:
+def _build_oci_mounts(config: ContainerConfig, place: OciSpecNodeInputs) -> Iterator[dict[str, Any]]:
     """Yields the OCI mounts, parent directories first. A container mount replaces the default mount at the
     same path.
     """

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files, raw_bytes
 
 FOLDER: Final = Path("/run/specifications")
@@ -21,15 +21,15 @@ _ORIGINAL: Final = "original.json"
 """The file that keeps a container's original process spec, if the spec given to crun or runc had to be rewritten."""
 
 
-def write_spec(
-    machine: Machine, container_id: str, name: str, content: Mapping[str, Any], link: Path
+def write_oci_spec(
+    machine: NodeLinuxNamespaces, container_id: str, name: str, content: Mapping[str, Any], link: Path
 ) -> Path:
     """Writes a spec to the tmpfs, and creates the symlink ``link`` to it in the bundle. ``content`` is a full
     OCI spec if ``name`` is ``CONFIG``, and otherwise a process spec. The container's root file system must be
     mounted. Returns the file's path as seen from this process. Raises OSError.
     """
     inside = FOLDER / container_id / name
-    file = machine.resolve_path(inside)
+    file = machine.to_host_path(inside)
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
         file.write_bytes(msgspec.json.encode(content))
@@ -37,7 +37,7 @@ def write_spec(
         if name == CONFIG:
             file.with_name(_ORIGINAL).write_text(json.dumps(content["process"]), "ascii")
         bundle = next(each for each in link.resolve().parents if each.name == container_id)
-        file.write_bytes(_encode_with_raw_bytes(content, machine.resolve_path(bundle / "rootfs")))
+        file.write_bytes(_encode_with_raw_bytes(content, machine.to_host_path(bundle / "rootfs")))
     link.symlink_to(inside)
     return file
 
@@ -47,26 +47,26 @@ def _encode_with_raw_bytes(content: Mapping[str, Any], root: Path) -> bytes:
     U+FFFD, as in containerd.
     """
     if image_files.resolve_in_root(root, raw_bytes.SHELL).is_file():
-        process = raw_bytes.wrap_in_shell(content.get("process", content))
+        process = raw_bytes.wrap_in_byte_decoding_shell(content.get("process", content))
         content = {**content, "process": process} if "process" in content else process
     text = json.dumps(content, ensure_ascii=False)
     return text.encode("utf-8", "surrogateescape").decode("utf-8", "replace").encode()
 
 
-def load_process_spec(machine: Machine, bundle: Path) -> Mapping[str, Any]:
+def load_process_spec(machine: NodeLinuxNamespaces, bundle: Path) -> Mapping[str, Any]:
     """Loads the process spec of a container created before a restart. Returns an empty mapping if the machine
     has stopped since then. Raises OSError.
     """
     link = bundle / CONFIG
     try:
         spec: dict[str, Any] = msgspec.json.decode(
-            (machine.resolve_path(link.readlink()) if link.is_symlink() else link).read_bytes()
+            (machine.to_host_path(link.readlink()) if link.is_symlink() else link).read_bytes()
         )
     except (FileNotFoundError, msgspec.DecodeError):
         return {}
     if not link.is_symlink():  # migrate an old-format spec from disk to the tmpfs
         link.unlink()
-        write_spec(machine, bundle.name, CONFIG, spec, link)
-    original = machine.resolve_path(FOLDER / bundle.name / _ORIGINAL)
+        write_oci_spec(machine, bundle.name, CONFIG, spec, link)
+    original = machine.to_host_path(FOLDER / bundle.name / _ORIGINAL)
     process: Mapping[str, Any] = json.loads(original.read_bytes()) if original.exists() else spec["process"]
     return process

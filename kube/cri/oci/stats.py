@@ -11,9 +11,9 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.base.clock import Clock
-from kube.cri.disk_usage import disk_usage
+from kube.cri.disk_usage import measure_disk_usage
 from kube.cri.interface import ContainerState, SandboxState
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import cgroups
 from kube.cri.oci.records import ContainerRecord, SandboxRecord
 from kube.cri.stats import (
@@ -33,7 +33,7 @@ _COLUMNS: Final = (0, 2, 8, 10, 1, 3, 9, 11)
 class StatsReader:
     """Reads pod and container statistics. ``bundles`` has a subdirectory for each container."""
 
-    def __init__(self, machine: Machine, bundles: Path, clock: Clock) -> None:
+    def __init__(self, machine: NodeLinuxNamespaces, bundles: Path, clock: Clock) -> None:
         self._machine = machine
         self._bundles = bundles
         self._clock = clock
@@ -71,23 +71,23 @@ class StatsReader:
         return replace(
             stats,
             cpu=cgroups.cpu_usage(group, now),
-            memory=cgroups.memory_usage(group, now),
+            memory=cgroups.read_memory_usage(group, now),
             process_count=cgroups.process_count(group),
             swap=cgroups.swap_usage(group, now),
             pressure=cgroups.read_cgroup_pressure(group),
-            disks=cgroups.disk_io(group),
+            disks=cgroups.read_disk_io_counters(group),
         )
 
     def _read_container_stats(self, record: ContainerRecord, now: float) -> ContainerStats:
         status = record.status
         stats = ContainerStats(status.id, status.name, status.attempt)
         if record.cgroup:
-            stats = cgroups.container_stats(record.cgroup, status, now)
+            stats = cgroups.read_container_stats(record.cgroup, status, now)
         usage = self._writable_layer_usage.get(status.id)
         if usage is None or now - usage.timestamp >= _DISK_SECONDS:
             upper = self._bundles / status.id / "upper"
             usage = self._writable_layer_usage[status.id] = FilesystemUsage(
-                now, str(self._bundles), *disk_usage(upper)
+                now, str(self._bundles), *measure_disk_usage(upper)
             )
         return replace(stats, writable_layer=usage)
 

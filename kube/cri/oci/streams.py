@@ -14,7 +14,7 @@ from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner, wait_for_task
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket
-from kube.cri.log_file import LogFile
+from kube.cri.log_file import ContainerLogFile
 from kube.cri.oci.conmon import resize_terminal
 from kube.cri.oci.runtime import OciRuntime
 from kube.cri.relay import PodPortRelay, Streams
@@ -38,7 +38,7 @@ class OciStreams:
         path = container.record.status.log_path
         if not path:
             raise RuntimeServiceError(f"container {container_id} has no log")
-        return LogFile(Path(path), lambda: not container.exited.is_set(), self._clock.sleep)
+        return ContainerLogFile(Path(path), lambda: not container.exited.is_set(), self._clock.sleep)
 
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
         containers = self._runtime.containers

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from kube.cri.interface import ContainerConfig, MountPropagation
 from kube.cri.linux import UserNamespace
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import idmap
 from kube.cri.oci.rootfs import MOUNT_OVERLAY, overlay_options_suffix
 
@@ -70,7 +70,9 @@ def container_rootfs_path(container_id: str, users: PodUserNamespace | None) -> 
     return "rootfs" if users is None else f"/run/roots/{container_id}"
 
 
-def prepare_idmapped_volumes(machine: Machine, bundle: Path, config: ContainerConfig) -> ContainerConfig:
+def prepare_idmapped_volumes(
+    machine: NodeLinuxNamespaces, bundle: Path, config: ContainerConfig
+) -> ContainerConfig:
     """Returns the config with each volume's source replaced by a new mount point, where the volume will be
     mounted with ID mapping. Volumes with mount propagation are left unchanged. Image volumes are also left
     unchanged, because most kernels can't ID-map an overlay.
@@ -92,7 +94,7 @@ def prepare_idmapped_volumes(machine: Machine, bundle: Path, config: ContainerCo
 
 
 async def mount_idmapped(
-    machine: Machine,
+    machine: NodeLinuxNamespaces,
     bundle: Path,
     layers: Sequence[Path],
     users: PodUserNamespace,

@@ -35,14 +35,14 @@ def resolve_container_user(
     if name and context.supplemental_groups_policy is SupplementalGroupsPolicy.MERGE:
         # Skip the group that has the user's name. It is taken to be the user's primary group, which
         # runAsGroup replaces.
-        others = (fields for fields in _parse_entries(group, 4) if fields[0] != name)
+        others = (fields for fields in _parse_passwd_or_group_lines(group, 4) if fields[0] != name)
         groups.update(int(fields[2]) for fields in others if name in fields[3].split(","))
     return LinuxContainerUser(uid, gid, tuple(sorted(groups)))
 
 
 def _find_user(wanted: str, passwd: str) -> tuple[str, int, int]:
     """Returns a user's name, UID and GID. A numeric user does not need a passwd entry."""
-    for fields in _parse_entries(passwd, 4):
+    for fields in _parse_passwd_or_group_lines(passwd, 4):
         is_wanted = int(fields[2]) == int(wanted) if _is_number(wanted) else fields[0] == wanted
         if is_wanted and _is_number(fields[3]):
             return fields[0], int(fields[2]), int(fields[3])
@@ -54,13 +54,13 @@ def _find_user(wanted: str, passwd: str) -> tuple[str, int, int]:
 def _find_group(wanted: str, group: str) -> int:
     if _is_number(wanted):
         return int(wanted)
-    for fields in _parse_entries(group, 3):
+    for fields in _parse_passwd_or_group_lines(group, 3):
         if fields[0] == wanted:
             return int(fields[2])
     raise RuntimeServiceError(f"no groups found: the image has no group {wanted}")
 
 
-def _parse_entries(text: str, count: int) -> Iterator[list[str]]:
+def _parse_passwd_or_group_lines(text: str, count: int) -> Iterator[list[str]]:
     """Yields the fields of each passwd or group line that has at least ``count`` fields and a numeric ID."""
     for line in text.splitlines():
         fields = line.strip().split(":")

@@ -24,7 +24,7 @@ from kube.cri.programs.launcher import ACCOUNT_PATH
 from kube.cri.programs.references import HOST
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule
-from kube.cri.programs.runner import HostPrograms
+from kube.cri.programs.runner import HostProgramRunner
 
 _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
 """The mounts that the kubelet adds. Unlike volumes, they are not moved, because they hide nothing that a host
@@ -32,10 +32,10 @@ program needs.
 """
 
 
-class ProgramContainers(ContainerManager):
+class HostProgramContainerManager(ContainerManager):
     can_map_files = False
 
-    def __init__(self, programs: HostPrograms, *arguments: Any, **options: Any) -> None:
+    def __init__(self, programs: HostProgramRunner, *arguments: Any, **options: Any) -> None:
         super().__init__(*arguments, **options)
         self._programs = programs
         self._wanted: dict[str, tuple[ContainerConfig, ImageRule]] = {}
@@ -49,7 +49,7 @@ class ProgramContainers(ContainerManager):
     ) -> str:
         if config.image_ref.startswith(host_images.PREFIX):
             return await super().create_container(sandbox_id, config, sandbox_config)
-        rule = self._programs.find_rule(config.image)
+        rule = self._programs.find_image_rule(config.image)
         if rule is None:
             raise RuntimeServiceError(f'no program of the host may run for the image "{config.image}"')
         environment = {name: value for name, value in os.environ.items() if name != "KUBECONFIG"}
@@ -101,7 +101,7 @@ class ProgramContainers(ContainerManager):
             return super().build_exec_spec(container_id, command, terminal=terminal)
         program = command[0]
         names = (program, shutil.which(program) or program)
-        if all(self._programs.find_rule(f"{HOST}{name}") is None for name in names):
+        if all(self._programs.find_image_rule(f"{HOST}{name}") is None for name in names):
             raise RuntimeServiceError(
                 f'exec: "{program}": pods may run only commands that the cluster\'s owner allows, with '
                 f"kube up --program {HOST}{names[1]}, or with programs= of Cluster"

@@ -5,26 +5,26 @@ from pathlib import Path
 from kube.base.clock import Clock
 from kube.cri.images.image_root import ImageConfig, ImageRoot
 from kube.cri.interface import AuthConfig, Image, ImageSpec, RuntimeServiceError
-from kube.cri.programs.references import is_program_reference
-from kube.cri.programs.runner import HostPrograms
+from kube.cri.programs.references import is_host_program_image
+from kube.cri.programs.runner import HostProgramRunner
 from kube.cri.stats import FilesystemUsage, ImageFsInfo
 
 
-class ProgramImages:
+class HostProgramImageService:
     """Implements ImageService and RootFileSystems."""
 
-    def __init__(self, programs: HostPrograms, clock: Clock) -> None:
+    def __init__(self, programs: HostProgramRunner, clock: Clock) -> None:
         self._programs = programs
         self._clock = clock
 
     async def image_status(self, spec: ImageSpec) -> Image | None:
-        return None if self._programs.find_rule(spec.image) is None else Image(id=spec.image)
+        return None if self._programs.find_image_rule(spec.image) is None else Image(id=spec.image)
 
     async def pull_image(self, spec: ImageSpec, auth: AuthConfig | None = None) -> Image:  # noqa: ARG002  # there is no registry
         found = await self.image_status(spec)
         if found is not None:
             return found
-        if is_program_reference(spec.image):
+        if is_host_program_image(spec.image):
             raise RuntimeServiceError(
                 f'pull access denied for "{spec.image}": pods may name only programs that the cluster\'s owner allows, with '
                 f"kube up --program {spec.image}, or with programs= of Cluster"
@@ -44,8 +44,8 @@ class ProgramImages:
     async def image_fs_info(self) -> ImageFsInfo:
         return ImageFsInfo(image_filesystems=(FilesystemUsage(self._clock.now(), "/", 0, 0),))
 
-    async def rootfs(self, image_id: str, holder: str = "") -> ImageRoot:  # noqa: ARG002  # host files are never removed
+    async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:  # noqa: ARG002  # host files are never removed
         return ImageRoot(ImageConfig(), (Path("/"),))
 
-    async def release(self, holder: str) -> None:
+    async def release_rootfs_for_holder(self, holder: str) -> None:
         """Does nothing, because there are no layers to release."""

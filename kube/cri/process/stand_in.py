@@ -14,13 +14,13 @@ from msgspec.structs import replace
 from kube.base.tasks import TaskOwner
 from kube.cri.interface import ContainerConfig, RuntimeServiceError
 from kube.cri.local_sockets import connect_unix_socket
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci.container import Container
 from kube.cri.oci.records import SandboxRecord
 from kube.cri.oci.sandbox import network_namespace
-from kube.cri.programs.file_names import symlink_renamed_files
+from kube.cri.programs.file_names import symlink_renamed_file_mounts
 from kube.cri.programs.rules import ImageRule
-from kube.cri.programs.runner import HostPrograms, Program
+from kube.cri.programs.runner import ContainerProgramRun, HostProgramRunner
 from kube.cri.relay import Streams, TCPProxy
 
 SCRIPT: Final = (
@@ -45,11 +45,13 @@ the exit code.
 class ExternalProgramBridge:
     """Connects a coroutine or external program to ``container``, which runs SCRIPT."""
 
-    def __init__(self, machine: Machine, programs: HostPrograms, container: Container) -> None:
+    def __init__(
+        self, machine: NodeLinuxNamespaces, programs: HostProgramRunner, container: Container
+    ) -> None:
         self._machine = machine
         self._programs = programs
         self._container = container
-        self._program: Program | None = None
+        self._program: ContainerProgramRun | None = None
         self._passages: list[TCPProxy] = []
         # Ignore task errors, which are expected when the container exits.
         self._tasks = TaskOwner("stand-in", on_error=lambda *_: None)
@@ -62,20 +64,22 @@ class ExternalProgramBridge:
             mounts = [
                 replace(mount, host_path=f"{self._machine.root}{mount.host_path}") for mount in config.mounts
             ]
-            config = symlink_renamed_files(replace(config, mounts=tuple(mounts)), self._container.bundle)
+            config = symlink_renamed_file_mounts(
+                replace(config, mounts=tuple(mounts)), self._container.bundle
+            )
             program = await self._programs.start(rule, sandbox.config, config, lambda _: None)
             self._program = program
-            self._tasks.start(self._forward_log(client, program), name="log")
+            self._tasks.start(self._stream_log_and_exit_code(client, program), name="log")
             self._tasks.start(self._kill_on_container_exit(client, program), name="end")
         if not sandbox.config.host_network:
             # Remove duplicates, because a port may be listed for both TCP and UDP.
             for port in dict.fromkeys(port for _, port in config.ports):
-                await self._forward_port(sandbox, config.image, port)
+                await self._forward_pod_port_to_host(sandbox, config.image, port)
 
-    async def _forward_port(self, sandbox: SandboxRecord, image: str, port: int) -> None:
+    async def _forward_pod_port_to_host(self, sandbox: SandboxRecord, image: str, port: int) -> None:
         """Listens in the pod's network and forwards connections to the program's port on the host."""
 
-        async def dial() -> Streams:
+        async def connect_to_program_port() -> Streams:
             found = await self._programs.resolve_port(image, sandbox.config.uid, port, self._program)
             if found is None:
                 raise RuntimeServiceError(f"no program of the pod listens at its port {port}")
@@ -86,21 +90,21 @@ class ExternalProgramBridge:
         family, host = (socket.AF_INET6, "::") if has_ipv6 else (socket.AF_INET, "0.0.0.0")
         opened = await self._machine.open_socket(family, namespace=network_namespace(sandbox.status.id))
         opened.bind((host, port))
-        passage = TCPProxy(f"port {port}", lambda _: dial())
+        passage = TCPProxy(f"port {port}", lambda _: connect_to_program_port())
         self._passages.append(passage)
-        await passage.serve(opened)
+        await passage.start_accepting(opened)
 
-    async def _forward_log(self, client: socket.socket, program: Program) -> None:
+    async def _stream_log_and_exit_code(self, client: socket.socket, program: ContainerProgramRun) -> None:
         loop, log, number = asyncio.get_running_loop(), program.log, 0
         while await log.wait_for_line(number):
-            number = max(number, log.line_numbers().start)
+            number = max(number, log.available_line_range().start)
             line = log.read_line(number)
             mark = b"e" if line.stream == "stderr" else b"o"
             await loop.sock_sendall(client, mark + line.text.rstrip(b"\n") + b"\n")
             number += 1
         await loop.sock_sendall(client, f"x{program.exit_code}\n".encode())
 
-    async def _kill_on_container_exit(self, client: socket.socket, program: Program) -> None:
+    async def _kill_on_container_exit(self, client: socket.socket, program: ContainerProgramRun) -> None:
         """Discards the container's output from conmon until the container exits, then kills the program."""
         with client, suppress(OSError):
             while await asyncio.get_running_loop().sock_recv(client, 65536):

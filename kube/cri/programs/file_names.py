@@ -15,7 +15,7 @@ def mount_changes_file_name(mount: Mount) -> bool:
     return Path(mount.host_path).name != Path(mount.container_path).name and os.path.isfile(mount.host_path)  # noqa: PTH113  # os.path.isfile never raises
 
 
-def symlink_renamed_files(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:
+def symlink_renamed_file_mounts(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:
     """Replaces each renamed file mount with a symlink that has the in-container file name. Raises OSError."""
     mounts = list(container.mounts)
     for number, mount in enumerate(mounts):

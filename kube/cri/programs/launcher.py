@@ -22,7 +22,7 @@ _BIND, _RECURSIVE, _PRIVATE = 0x1000, 0x4000, 0x4_0000
 def main() -> None:
     empty, account, *program = sys.argv[1:]
     with suppress(OSError):  # without the mount, KUBECONFIG provides the same credentials
-        _enter_namespace()
+        _enter_new_mount_namespace()
         _mount_service_account(Path(empty), account)
     try:
         os.execvp(program[0], program)  # noqa: S606  # the program comes from a trusted rule
@@ -41,7 +41,7 @@ def _mount(source: str, target: str, kind: str, flags: int) -> None:
     _call_libc("mount", source.encode(), target.encode(), kind.encode(), ctypes.c_ulong(flags), None)
 
 
-def _enter_namespace() -> None:
+def _enter_new_mount_namespace() -> None:
     """Enters a new mount namespace. An unprivileged user needs a new user namespace for that."""
     own = Path("/proc/self").stat()
     user, group = own.st_uid, own.st_gid
@@ -66,7 +66,7 @@ def _mount_service_account(empty: Path, account: str) -> None:
     if existing != path:
         _mount("tmpfs", str(empty), "tmpfs", 0)
         for entry in target.iterdir():
-            _mirror_entry(entry, empty / entry.name)
+            _bind_mount_host_path(entry, empty / entry.name)
         inner = empty / path.relative_to(existing)
         inner.mkdir(parents=True)
         _mount(account, str(inner), "", _BIND | _RECURSIVE)
@@ -75,7 +75,7 @@ def _mount_service_account(empty: Path, account: str) -> None:
         _mount(account, str(target), "", _BIND | _RECURSIVE)
 
 
-def _mirror_entry(entry: Path, place: Path) -> None:
+def _bind_mount_host_path(entry: Path, place: Path) -> None:
     """Makes a host file or directory also appear at ``place``."""
     if entry.is_symlink():
         place.symlink_to(entry.readlink())

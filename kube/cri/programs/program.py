@@ -16,7 +16,7 @@ _LINE_BYTES: Final = 128
 """The memory overhead per line, in bytes."""
 
 
-class ProgramLog:
+class HostProgramContainerLog:
     """Keeps the output of one program. Implements ContainerLog."""
 
     def __init__(self, now: Callable[[], float]) -> None:
@@ -27,7 +27,7 @@ class ProgramLog:
         self._is_complete = False
         self._changed = asyncio.Event()
 
-    def line_numbers(self) -> range:
+    def available_line_range(self) -> range:
         return range(self._start, self._start + len(self._lines))
 
     def read_line(self, number: int) -> LogLine:
@@ -60,7 +60,7 @@ class ProgramLog:
         self._changed.set()
 
 
-class LaunchHooks(NamedTuple):
+class PodProcessLaunchHooks(NamedTuple):
     """Hooks for a coroutine that starts the pod's process itself, as ``kube shake`` does in order to kill and
     restart it.
     """
@@ -82,9 +82,9 @@ class PodProgram:
         container: ContainerConfig,
         environment: Mapping[str, str],
         port: Callable[[int], int],
-        log: ProgramLog,
+        log: HostProgramContainerLog,
         *,
-        launch: LaunchHooks | None = None,
+        launch: PodProcessLaunchHooks | None = None,
     ) -> None:
         self.launch = launch
         """Internal, and subject to change."""

@@ -19,7 +19,7 @@ _REFERENCE: Final = re.compile(r"host://(?!(?:.*/)?\.\.(?:/|$))\S+|python://\w+(
 """Matches a program reference. ``..`` is rejected, because it could escape the directory that a rule allows."""
 
 
-def is_program_reference(image: str) -> bool:
+def is_host_program_image(image: str) -> bool:
     return _REFERENCE.fullmatch(image) is not None
 
 

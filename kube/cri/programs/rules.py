@@ -11,7 +11,7 @@ from kube.api.helpers.images import parse_image_name
 from kube.apimachinery import config_files
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.cache import memoize
-from kube.cri.programs.references import HOST, PYTHON, import_coroutine_function, is_program_reference
+from kube.cri.programs.references import HOST, PYTHON, import_coroutine_function, is_host_program_image
 from kube.cri.wildcard import matches_wildcard
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         if not self.image:
             raise ValueError("a rule needs an image")
         answers = bool(self.command) + (self.run is not None) + bool(self.address)
-        if self.allows_reference:
+        if self.is_host_or_python_reference:
             if answers:
                 raise ValueError(f"{self.image} already names a program, so its rule can't specify one")
         elif answers != 1:
@@ -63,7 +63,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return shlex.split(self.command) if isinstance(self.command, str) else list(self.command)
 
     @property
-    def allows_reference(self) -> bool:
+    def is_host_or_python_reference(self) -> bool:
         return self.image.startswith((HOST, PYTHON))
 
     @property
@@ -73,14 +73,16 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
         return host.strip("[]"), int(port)
 
 
-def find_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
+def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
     """Returns the first rule that matches the image, or None. For an allowed program reference, returns a
     rule that runs that program.
 
     Raises RuntimeServiceError if the referenced coroutine function does not exist.
     """
-    if is_program_reference(image):
-        if not any(rule.allows_reference and matches_wildcard(rule.image, image) for rule in rules):
+    if is_host_program_image(image):
+        if not any(
+            rule.is_host_or_python_reference and matches_wildcard(rule.image, image) for rule in rules
+        ):
             return None
         if image.startswith(HOST):
             return ImageRule(image="*", command=(image.removeprefix(HOST),))
@@ -92,10 +94,10 @@ def find_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
 
 
 def has_rule(rules: Sequence[ImageRule], image: str) -> bool:
-    """Returns whether ``find_rule`` would find a rule, without importing a coroutine function."""
-    if is_program_reference(image):
-        return any(rule.allows_reference and matches_wildcard(rule.image, image) for rule in rules)
-    return find_rule(rules, image) is not None
+    """Returns whether ``find_image_rule`` would find a rule, without importing a coroutine function."""
+    if is_host_program_image(image):
+        return any(rule.is_host_or_python_reference and matches_wildcard(rule.image, image) for rule in rules)
+    return find_image_rule(rules, image) is not None
 
 
 @memoize(1024)

@@ -22,9 +22,9 @@ from kube.base.tasks import TaskOwner, wait_for_task
 from kube.cri.interface import ContainerConfig, PodSandboxConfig, RuntimeServiceError
 from kube.cri.programs import guard, launcher
 from kube.cri.programs.listeners import is_session_listening
-from kube.cri.programs.program import MAX_LINE, LaunchHooks, PodProgram, ProgramLog
+from kube.cri.programs.program import MAX_LINE, HostProgramContainerLog, PodProcessLaunchHooks, PodProgram
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
-from kube.cri.programs.rules import ImageRule, find_rule
+from kube.cri.programs.rules import ImageRule, find_image_rule
 
 _LAST_OUTPUT_SECONDS: Final = 1.0
 """The seconds to wait for remaining output after a program exits. The wait is limited because the program's
@@ -39,10 +39,10 @@ Access = Callable[[], tuple[str, bytes] | None]
 """Returns the API server's URL and CA certificate (PEM), or None if it has no URL."""
 
 
-class Program:
+class ContainerProgramRun:
     """The process or coroutine that runs for one container. ``exit_code`` is None while it runs."""
 
-    def __init__(self, log: ProgramLog) -> None:
+    def __init__(self, log: HostProgramContainerLog) -> None:
         self.log = log
         self.exit_code: int | None = None
         self._open: set[int] = set()
@@ -51,7 +51,7 @@ class Program:
         """The program's PID and process group ID, or 0 for a coroutine."""
         self._adopted = 0
 
-    def adopt_session(self, session: int) -> None:
+    def adopt_process_session(self, session: int) -> None:
         """Registers a process session that the coroutine started, so that connections to the pod's ports may
         be forwarded to its processes.
         """
@@ -69,13 +69,13 @@ class Program:
 
     def terminate(self) -> None:
         """Sends SIGTERM, or cancels the coroutine."""
-        self._signal_or_cancel(lambda pid: os.kill(pid, signal.SIGTERM))
+        self._signal_process_or_cancel_task(lambda pid: os.kill(pid, signal.SIGTERM))
 
     def kill(self) -> None:
         """Kills the program and its children, as happens when a container's PID 1 exits."""
-        self._signal_or_cancel(kill_group)
+        self._signal_process_or_cancel_task(kill_group)
 
-    def _signal_or_cancel(self, end: Callable[[int], None]) -> None:
+    def _signal_process_or_cancel_task(self, end: Callable[[int], None]) -> None:
         if self.exit_code is not None:
             return
         if self.pid:
@@ -92,7 +92,7 @@ class Program:
             await wait_for_task(self.task, _KILL_SECONDS)
 
 
-class HostPrograms:
+class HostProgramRunner:
     """Runs the host programs for all nodes of a cluster."""
 
     def __init__(self, rules: Sequence[ImageRule], clock: Clock, access: Access) -> None:
@@ -100,14 +100,14 @@ class HostPrograms:
         self._clock = clock
         self._access = access
         self._tasks = TaskOwner("programs")
-        self._programs: dict[Program, None] = {}
+        self._programs: dict[ContainerProgramRun, None] = {}
         self._ports: dict[str, dict[int, int]] = {}
         self._root: Path | None = None
         self._memory: Path | None = None
         self._guard: asyncio.subprocess.Process | None = None
 
-    def find_rule(self, image: str) -> ImageRule | None:
-        return find_rule(self._rules, image)
+    def find_image_rule(self, image: str) -> ImageRule | None:
+        return find_image_rule(self._rules, image)
 
     def ensure_pod_dir(self, pod_uid: str) -> Path:
         if self._root is None:
@@ -134,10 +134,10 @@ class HostPrograms:
             shutil.rmtree(root / pod_uid, ignore_errors=True)
 
     async def resolve_port(
-        self, image: str, pod_uid: str, port: int, program: Program | None
+        self, image: str, pod_uid: str, port: int, program: ContainerProgramRun | None
     ) -> tuple[str, int] | None:
         """Returns the host address for a pod's port, or None if ``program`` is not listening there."""
-        rule = self.find_rule(image)
+        rule = self.find_image_rule(image)
         if rule is not None and rule.address:
             return rule.target
         given = self._ports.get(pod_uid, {}).get(port)
@@ -151,14 +151,14 @@ class HostPrograms:
         pod: PodSandboxConfig,
         container: ContainerConfig,
         exited: Callable[[int], None],
-    ) -> Program:
+    ) -> ContainerProgramRun:
         """Starts a container's program. ``exited`` is later called with the shell-style exit code. Raises
         RuntimeServiceError.
         """
         self.ensure_pod_dir(pod.uid)
         if self._guard is None:
             await self._start_watchdog()
-        program = Program(ProgramLog(self._clock.now))
+        program = ContainerProgramRun(HostProgramContainerLog(self._clock.now))
         ports = [number for _, number in container.ports]
         folders = {mount.container_path: mount.host_path for mount in container.mounts}
         host_port = partial(self._allocate_host_port, pod.uid)
@@ -183,13 +183,13 @@ class HostPrograms:
             return words
 
         if rule.run is not None:
-            launch = LaunchHooks(
+            launch = PodProcessLaunchHooks(
                 build_command,
-                program.adopt_session,
+                program.adopt_process_session,
                 lambda port: self.resolve_port(container.image, pod.uid, port, program),
             )
             answered = PodProgram(pod, container, variables, host_port, program.log, launch=launch)
-            work = _run_coroutine(rule.run, answered, program)
+            work = _run_coroutine_program(rule.run, answered, program)
         else:
             process = await self._spawn(build_command(rule.argv), environment)
             program.pid = process.pid
@@ -276,7 +276,9 @@ class HostPrograms:
                 self._guard.stdin.write(f"{line}\n".encode())
                 await self._guard.stdin.drain()
 
-    async def _monitor_process(self, process: asyncio.subprocess.Process, program: Program) -> None:
+    async def _monitor_process(
+        self, process: asyncio.subprocess.Process, program: ContainerProgramRun
+    ) -> None:
         """Copies a process's output to its log until it exits, then records the exit code."""
         assert process.stdout is not None
         assert process.stderr is not None
@@ -295,7 +297,7 @@ class HostPrograms:
         program.exit_code = code if code >= 0 else 128 - code
         await self._notify_watchdog(f"-{process.pid}")
 
-    def _on_program_exit(self, program: Program, exited: Callable[[int], None]) -> None:
+    def _on_program_exit(self, program: ContainerProgramRun, exited: Callable[[int], None]) -> None:
         if program.exit_code is None:  # the task that ran the program was cancelled
             program.exit_code = 128 + signal.SIGTERM
         program.log.mark_complete()
@@ -316,8 +318,8 @@ class HostPrograms:
             await self._guard.wait()
 
 
-async def _run_coroutine(
-    answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgram, program: Program
+async def _run_coroutine_program(
+    answer: Callable[[PodProgram], Awaitable[object]], pod: PodProgram, program: ContainerProgramRun
 ) -> None:
     try:
         result = await answer(pod)
@@ -329,7 +331,7 @@ async def _run_coroutine(
 
 
 async def _copy_to_log(
-    stream: asyncio.StreamReader, log: ProgramLog, name: Literal["stdout", "stderr"]
+    stream: asyncio.StreamReader, log: HostProgramContainerLog, name: Literal["stdout", "stderr"]
 ) -> None:
     rest = b""
     while data := await stream.read(MAX_LINE):

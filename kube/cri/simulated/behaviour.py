@@ -23,10 +23,10 @@ from kube.cri.simulated.script_values import (
     PROCESSORS,
     TEXT,
     TRANSCRIPT,
-    ValueType,
+    ScriptValueType,
 )
-from kube.cri.simulated.timelines import Timeline, constant_timeline
-from kube.cri.simulated.transcript import TranscriptEntry
+from kube.cri.simulated.timelines import NumericTimeline, constant_timeline
+from kube.cri.simulated.transcript import ScriptedCommand
 
 PREFIX: Final = "sim.kube-actors.dev/"
 USAGE: Final = "kwok.x-k8s.io/usage-"
@@ -41,7 +41,7 @@ STOP_EXIT_CODE: Final = 143
 """The exit code of a process without a handler for SIGTERM: 128 + 15."""
 
 
-KEYS: Final[Mapping[str, tuple[str, ValueType]]] = {
+KEYS: Final[Mapping[str, tuple[str, ScriptValueType]]] = {
     "start-delay": ("start_delay", DURATION),
     "run-time": ("run_time", DURATION),
     "exit-code": ("exit_code", EXIT_CODE),
@@ -76,7 +76,7 @@ class BehaviourError(ValueError):
     """An annotation is unknown or its value is invalid. The message says what is allowed."""
 
 
-class Behaviour(msgspec.Struct, frozen=True):
+class ContainerRunBehaviour(msgspec.Struct, frozen=True):
     """The behaviour of one run of a container. Times are in seconds, and infinity means "never" or "forever"."""
 
     start_delay: float = 0.0
@@ -87,19 +87,19 @@ class Behaviour(msgspec.Struct, frozen=True):
     ready_after: float = 0.0
     live_until: float = FOREVER
     started_after: float = 0.0
-    readiness: Timeline = ALWAYS_TRUE
+    readiness: NumericTimeline = ALWAYS_TRUE
     """The results of the readiness probe over time. The probe always fails before ``ready_after``."""
-    liveness: Timeline = ALWAYS_TRUE
-    startup: Timeline = ALWAYS_TRUE
+    liveness: NumericTimeline = ALWAYS_TRUE
+    startup: NumericTimeline = ALWAYS_TRUE
     create_error: str = ""
     termination_message: str = ""
     logs: str = ""
     log_interval: float = 0.0
     log_repeat: float = 1
-    exec: tuple[TranscriptEntry, ...] = ()
-    cpu_usage: Timeline = constant_timeline(1_000_000)
+    exec: tuple[ScriptedCommand, ...] = ()
+    cpu_usage: NumericTimeline = constant_timeline(1_000_000)
     """CPU usage in nanocores."""
-    memory_usage: Timeline = constant_timeline(1 << 20)
+    memory_usage: NumericTimeline = constant_timeline(1 << 20)
     """Memory usage in bytes."""
     output: tuple[tuple[float, str], ...] = ()
     """The lines that the container's shell command would print, as (seconds since start, line). Ignored if
@@ -117,9 +117,9 @@ class PullBehaviour(msgspec.Struct, frozen=True):
     """Whether the image is initially missing from the node and must be pulled."""
 
 
-ALWAYS: Final = Behaviour()
-_FINISHES: Final = Behaviour(run_time=DEFAULT_RUN_TIME)
-_EXITS_IMMEDIATELY: Final = Behaviour(run_time=0.0)
+ALWAYS: Final = ContainerRunBehaviour()
+_FINISHES: Final = ContainerRunBehaviour(run_time=DEFAULT_RUN_TIME)
+_EXITS_IMMEDIATELY: Final = ContainerRunBehaviour(run_time=0.0)
 _PRESENT: Final = PullBehaviour()
 
 
@@ -132,7 +132,7 @@ def container_has_script(annotations: Mapping[str, str], container: str) -> bool
     return any(_find_annotation(annotations, key, container) is not None for key in KEYS)
 
 
-def strict_mode_failing_behaviour(image: str) -> Behaviour:
+def failing_behaviour_for_strict_mode(image: str) -> ContainerRunBehaviour:
     """Returns the behaviour that strict mode gives to a container without a script, which is to fail with an
     explanatory message.
     """
@@ -140,7 +140,7 @@ def strict_mode_failing_behaviour(image: str) -> Behaviour:
         f"The node is simulated and does not run {image}, and the simulation is strict. "
         f"Give the pod a script, or accept the image with the rule pods: [{{image: '{image}'}}]."
     )
-    return Behaviour(run_time=0.0, exit_code=1, logs=why, termination_message=why)
+    return ContainerRunBehaviour(run_time=0.0, exit_code=1, logs=why, termination_message=why)
 
 
 def default_behaviour(
@@ -149,7 +149,7 @@ def default_behaviour(
     command: tuple[str, ...] = (),
     variables: tuple[tuple[str, str], ...] = (),
     files: frozenset[str] = frozenset(),
-) -> Behaviour:
+) -> ContainerRunBehaviour:
     """Returns the behaviour of a container without annotations. ``files`` are the paths that exist in its
     volumes.
 
@@ -158,7 +158,7 @@ def default_behaviour(
     restart policy.
     """
     if command and (found := simulate_command(command, variables, files)) is not None:
-        return Behaviour(
+        return ContainerRunBehaviour(
             run_time=found.run_time, exit_code=found.exit_code, output=found.output, touched=found.touched
         )
     if container_type == "init":
@@ -172,11 +172,11 @@ def resolve_behaviour(
     annotations: Mapping[str, str],
     container: str,
     attempt: int,
-    default: Behaviour,
+    default: ContainerRunBehaviour,
     chance: random.Random,
     *,
     who: str = "",
-) -> Behaviour:
+) -> ContainerRunBehaviour:
     """Returns a container's behaviour for its ``attempt``-th start, counted from 0. ``who`` is the pod name,
     which is combined with the ``seed`` annotation to make random values repeatable. Raises BehaviourError.
     """
@@ -191,9 +191,9 @@ def resolve_behaviour(
     return msgspec.structs.replace(default, **changes)
 
 
-def update_behaviour(
-    behaviour: Behaviour,
-    default: Behaviour,
+def update_behaviour_from_annotations(
+    behaviour: ContainerRunBehaviour,
+    default: ContainerRunBehaviour,
     before: Mapping[str, str],
     annotations: Mapping[str, str],
     *,
@@ -201,7 +201,7 @@ def update_behaviour(
     attempt: int,
     chance: random.Random,
     who: str = "",
-) -> Behaviour:
+) -> ContainerRunBehaviour:
     """Returns a container's behaviour after its pod's annotations have changed. Random values are redrawn
     only for changed annotations. Raises BehaviourError.
     """
@@ -284,7 +284,7 @@ def validate_annotation_value(key: str, text: str) -> None:
     (KEYS[key][1] if key in KEYS else POD_LEVEL_KEYS[key]).parse(text)
 
 
-def _parse_annotation(annotation: str, text: str, kind: ValueType) -> Any:
+def _parse_annotation(annotation: str, text: str, kind: ScriptValueType) -> Any:
     try:
         return kind.parse(text)
     except ValueError as error:

@@ -114,14 +114,14 @@ class Weighted(Distribution, frozen=True):
     def draw(self, chance: random.Random) -> float:
         """Returns a random value from this distribution."""
         (found,) = chance.choices(tuple(self.weights), tuple(self.weights.values()))
-        value: float = sample_value(found, chance)
+        value: float = draw_if_distribution(found, chance)
         return value
 
     def __str__(self) -> str:
         return f"weighted({', '.join([f'{value}: {weight}' for value, weight in self.weights.items()])})"
 
 
-def sample_value(value: Any, chance: random.Random) -> Any:
+def draw_if_distribution(value: Any, chance: random.Random) -> Any:
     """Draws from ``value`` if it is a distribution, and otherwise returns it unchanged."""
     return value.draw(chance) if isinstance(value, Distribution) else value
 
@@ -172,7 +172,7 @@ def parse_duration_range(text: str) -> float | Uniform:
     return low if low == high else Uniform(low, high)
 
 
-def parse_time(given: Any) -> float | Distribution:
+def parse_duration_or_distribution(given: Any) -> float | Distribution:
     """Converts a number, string or distribution to seconds or a Distribution. Raises ValueError with a
     message for users.
     """

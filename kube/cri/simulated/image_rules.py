@@ -11,7 +11,11 @@ from msgspec.structs import force_setattr
 from kube.apimachinery.config_files import FieldError
 from kube.cri.programs.rules import image_name_variants
 from kube.cri.simulated.behaviour import PullBehaviour
-from kube.cri.simulated.distributions import Distribution, parse_time, sample_value
+from kube.cri.simulated.distributions import (
+    Distribution,
+    draw_if_distribution,
+    parse_duration_or_distribution,
+)
 from kube.cri.wildcard import matches_wildcard
 
 if TYPE_CHECKING:
@@ -36,7 +40,7 @@ class ImageScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True,
 
     def __post_init__(self) -> None:
         try:
-            force_setattr(self, "pull_time", parse_time(self.pull_time))
+            force_setattr(self, "pull_time", parse_duration_or_distribution(self.pull_time))
         except ValueError as error:
             raise FieldError("pull-time", str(error)) from None
 
@@ -53,5 +57,5 @@ def find_pull_behaviour(
     rule = find_image_script(rules, image)
     if rule is None:
         return None
-    delay, failures = sample_value(rule.pull_time, chance), 0.0 if rule.exists else inf
+    delay, failures = draw_if_distribution(rule.pull_time, chance), 0.0 if rule.exists else inf
     return PullBehaviour(delay=delay, failures=failures, absent=bool(delay or failures))

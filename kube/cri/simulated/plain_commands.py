@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 from kube.base.cache import memoize
 from kube.cri.simulated import annotation_values
-from kube.cri.simulated.transcript import is_shell, is_shell_script
+from kube.cri.simulated.transcript import is_sh_dash_c_command, is_shell
 
 MAX_SCRIPT: Final = 4096
 _JOINED: Final = (";", "&&")
@@ -67,7 +67,7 @@ def simulate_command(
     """
     if command == ("pause",):  # the no-op command of the Kubernetes e2e test images
         return CommandEffects(inf, 0, ())
-    is_script = is_shell_script(command) and len(command[2]) <= MAX_SCRIPT
+    is_script = is_sh_dash_c_command(command) and len(command[2]) <= MAX_SCRIPT
     try:
         if is_script:
             script, known = command[2], dict(variables)

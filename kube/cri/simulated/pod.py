@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Protocol
 from msgspec import Struct
 
 from kube.cri.interface import ContainerConfig, ContainerStatus, PodSandboxConfig, PodSandboxStatus, PodStatus
-from kube.cri.simulated.behaviour import ALWAYS, Behaviour
+from kube.cri.simulated.behaviour import ALWAYS, ContainerRunBehaviour
 
 if TYPE_CHECKING:
-    from kube.cri.programs.runner import Program
+    from kube.cri.programs.runner import ContainerProgramRun
 
 
 class Timer(Protocol):
@@ -18,21 +18,21 @@ class Timer(Protocol):
 
 
 After = Callable[[float, Callable[[], object]], Timer]
-"""Schedules a callback after a delay in seconds (``kube.base.timers.Timers.call_later``)."""
+"""Schedules a callback after a delay in seconds (``kube.base.timers.TimerScheduler.call_later``)."""
 
 
 class SimulatedContainer(Struct, eq=False):
     pod: "SimulatedPod"
     status: ContainerStatus
-    behaviour: Behaviour
-    default: Behaviour = ALWAYS
+    behaviour: ContainerRunBehaviour
+    default: ContainerRunBehaviour = ALWAYS
     """The behaviour that the container would have without annotations."""
     memory_limit: int = 0
     """The limit in bytes, or 0 if unlimited."""
     timer: Timer | None = None
     config: ContainerConfig | None = None
     """The container's config, which is stored only if a host program runs for the container."""
-    program: "Program | None" = None
+    program: "ContainerProgramRun | None" = None
     waiters: set[asyncio.Future[None]] | None = None
     """Futures that are resolved when the container exits."""
 

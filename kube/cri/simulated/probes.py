@@ -18,7 +18,7 @@ class SimulatedProbes:
         self._runtime = runtime
         self._clock = clock
 
-    def implies_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
+    def is_ready_without_probing(self, annotations: Mapping[str, str], container: str) -> bool:
         return has_readiness_annotation(annotations, container)
 
     async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Probe) -> tuple[bool, str]:
@@ -43,10 +43,10 @@ class SimulatedProbes:
     async def _probe_host_program(
         self, container: SimulatedContainer, pod_ip: str, probe: Probe
     ) -> tuple[bool, str]:
-        from kube.cri.probes import Streams, probe_port  # noqa: PLC0415  # most clusters have no programs
+        from kube.cri.probes import Streams, run_network_probe  # noqa: PLC0415  # most clusters have no programs
 
         async def dial(_: str, port: int) -> Streams:
             address = await self._runtime.port_address(container.pod.sandbox.uid, port)
             return await asyncio.open_connection(*address)
 
-        return await probe_port(probe, pod_ip, dial)
+        return await run_network_probe(probe, pod_ip, dial)

@@ -30,9 +30,9 @@ class SimulatedProcesses:
 
     def start(self, container: SimulatedContainer, delay: float = 0.0) -> None:
         if not delay:
-            self._start_now(container)
+            self._start_container_now(container)
         elif delay < FOREVER:
-            container.timer = self._after(delay, lambda: self._start_and_notify(container))
+            container.timer = self._after(delay, lambda: self._start_container_and_notify(container))
 
     def mark_running(self, container: SimulatedContainer) -> None:
         container.status = replace(
@@ -98,11 +98,11 @@ class SimulatedProcesses:
             if timer is not None:
                 timer.cancel()
 
-    def _start_and_notify(self, container: SimulatedContainer) -> None:
-        self._start_now(container)
+    def _start_container_and_notify(self, container: SimulatedContainer) -> None:
+        self._start_container_now(container)
         self._emit_event(EventType.STARTED, container)
 
-    def _start_now(self, container: SimulatedContainer) -> None:
+    def _start_container_now(self, container: SimulatedContainer) -> None:
         container.timer = None
         self.mark_running(container)
         if not container.behaviour.run_time:

@@ -36,13 +36,13 @@ from kube.cri.linux import LinuxContainerResources
 from kube.cri.simulated.behaviour import (
     ALWAYS,
     UNSCRIPTED,
-    Behaviour,
     BehaviourError,
+    ContainerRunBehaviour,
     default_behaviour,
+    failing_behaviour_for_strict_mode,
     has_simulation_annotations,
     resolve_behaviour,
-    strict_mode_failing_behaviour,
-    update_behaviour,
+    update_behaviour_from_annotations,
     validate_annotation_keys,
 )
 from kube.cri.simulated.files import SimulatedFiles
@@ -52,7 +52,7 @@ from kube.cri.simulated.processes import KILLED_EXIT_CODE, SimulatedProcesses
 from kube.cri.stats import PodSandboxStats
 
 if TYPE_CHECKING:
-    from kube.cri.programs.runner import HostPrograms
+    from kube.cri.programs.runner import HostProgramRunner
     from kube.cri.simulated import stats
 else:
     stats = LazyModule("kube.cri.simulated.stats")
@@ -67,10 +67,10 @@ class SimulatedRuntime:
     name = "simulated"
     version = VERSION
     handlers: tuple[RuntimeHandler, ...] = ()
-    recursive_read_only = True
+    supports_recursive_read_only = True
 
     def __init__(
-        self, clock: Clock, after: After, chance: SeededRandom, programs: "HostPrograms | None" = None
+        self, clock: Clock, after: After, chance: SeededRandom, programs: "HostProgramRunner | None" = None
     ) -> None:
         """``programs`` runs host programs for the images that match its rules."""
         self._programs = programs
@@ -125,7 +125,9 @@ class SimulatedRuntime:
 
         A pod that runs a host program is not restored, so the kubelet starts its containers again.
         """
-        if self._programs is not None and any(self._programs.find_rule(each.image) for each, _ in containers):
+        if self._programs is not None and any(
+            self._programs.find_image_rule(each.image) for each, _ in containers
+        ):
             return
         pod = self._pods[sandbox.uid] = SimulatedPod(sandbox, config)
         if self._programs is not None:
@@ -228,13 +230,13 @@ class SimulatedRuntime:
         )
         container = self._containers[status.id] = SimulatedContainer(pod, status, behaviour, default)
         container.memory_limit = config.linux.resources.memory_limit_in_bytes
-        if self._programs is not None and self._programs.find_rule(config.image) is not None:
+        if self._programs is not None and self._programs.find_image_rule(config.image) is not None:
             container.config = config
         pod.containers.insert(0, container)
         pod.view = None
         return status.id
 
-    def _get_default_behaviour(self, config: ContainerConfig) -> Behaviour:
+    def _get_default_behaviour(self, config: ContainerConfig) -> ContainerRunBehaviour:
         words = config.annotations
         command = (*config.command, *config.args)
         if command in ((), ("pause",)) and config.image.rpartition("/")[2].partition(":")[0] in _IDLE:
@@ -250,7 +252,9 @@ class SimulatedRuntime:
             self._files.add(default.touched, config.mounts)
         return default
 
-    def _resolve_behaviour(self, pod: SimulatedPod, config: ContainerConfig, default: Behaviour) -> Behaviour:
+    def _resolve_behaviour(
+        self, pod: SimulatedPod, config: ContainerConfig, default: ContainerRunBehaviour
+    ) -> ContainerRunBehaviour:
         """Returns a container's behaviour. Raises RuntimeServiceError if an annotation is invalid, or says
         that creating the container fails.
         """
@@ -265,11 +269,11 @@ class SimulatedRuntime:
         if behaviour.create_error:
             raise RuntimeServiceError(behaviour.create_error)
         is_refused = UNSCRIPTED in pod.annotations and config.name in pod.annotations[UNSCRIPTED].split(",")
-        if is_refused and (self._programs is None or self._programs.find_rule(config.image) is None):
-            return strict_mode_failing_behaviour(config.image)
+        if is_refused and (self._programs is None or self._programs.find_image_rule(config.image) is None):
+            return failing_behaviour_for_strict_mode(config.image)
         return behaviour
 
-    def apply_annotations(
+    def apply_simulation_annotations(
         self, pod_uid: str, annotations: Mapping[str, str], container_names: tuple[str, ...]
     ) -> bool:
         """Applies a pod's changed annotations to its containers immediately. Returns whether any old or new
@@ -287,7 +291,7 @@ class SimulatedRuntime:
         validate_annotation_keys(annotations, container_names)
         alive = [each for each in pod.containers if each.status.state is not ContainerState.EXITED]
         found = [
-            update_behaviour(
+            update_behaviour_from_annotations(
                 each.behaviour,
                 each.default,
                 before,
@@ -310,16 +314,16 @@ class SimulatedRuntime:
         container = self.get_container(container_id)
         if container.status.state is not ContainerState.CREATED or container.timer is not None:
             raise RuntimeServiceError(f"container {container_id} has already been started")
-        if container.config is not None and await self._start_program(container, container.config):
+        if container.config is not None and await self._start_host_program(container, container.config):
             return
         self._processes.start(container, container.behaviour.start_delay + self.delay)
 
-    async def _start_program(self, container: SimulatedContainer, config: ContainerConfig) -> bool:
+    async def _start_host_program(self, container: SimulatedContainer, config: ContainerConfig) -> bool:
         """Starts the container's host program. Returns False if there is nothing to start, because the image
         rule points to an already running server. Raises RuntimeServiceError.
         """
         programs, pod = self._programs, container.pod.config
-        rule = None if programs is None else programs.find_rule(config.image)
+        rule = None if programs is None else programs.find_image_rule(config.image)
         assert programs is not None
         assert pod is not None
         assert rule is not None
@@ -390,7 +394,7 @@ class SimulatedRuntime:
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
         now = self._clock.now()
         return tuple(
-            stats.sandbox_stats(
+            stats.build_sandbox_stats(
                 pod.sandbox.id,
                 uid,
                 [(each.status, None if each.program else each.behaviour) for each in pod.containers],

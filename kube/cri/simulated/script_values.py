@@ -8,14 +8,14 @@ from msgspec import Struct
 
 from kube.base.cache import memoize
 from kube.cri.simulated import annotation_values, distributions, timelines, transcript
-from kube.cri.simulated.distributions import parse_duration_range, sample_value
-from kube.cri.simulated.timelines import Timeline
+from kube.cri.simulated.distributions import draw_if_distribution, parse_duration_range
+from kube.cri.simulated.timelines import NumericTimeline
 
 _MAX_QUOTED_LENGTH: Final = 100
 """The maximum number of characters of a value to quote in an error message."""
 
 
-class ValueType(Struct, frozen=True):
+class ScriptValueType(Struct, frozen=True):
     """A value type. ``read`` parses a value, ``pick`` selects the value for one container start, and
     ``allowed`` describes the type in error messages.
     """
@@ -34,10 +34,10 @@ class ValueType(Struct, frozen=True):
 
 
 def _pick_value_for_attempt(steps: tuple[Any, ...], attempt: int, chance: random.Random) -> object:
-    return sample_value(steps[min(attempt, len(steps) - 1)], chance)
+    return draw_if_distribution(steps[min(attempt, len(steps) - 1)], chance)
 
 
-def _pick_constant_value(value: object, _: int, __: random.Random) -> object:
+def _return_value_unchanged(value: object, _: int, __: random.Random) -> object:
     return value
 
 
@@ -57,43 +57,45 @@ def _parse_exit_codes(text: str) -> tuple[Any, ...]:
     )
 
 
-def _make_timeline_parser(plain: Callable[[str], float]) -> Callable[[str], Timeline]:
+def _make_timeline_parser(plain: Callable[[str], float]) -> Callable[[str], NumericTimeline]:
     return memoize(256)(lambda text: timelines.parse_timeline(text, plain))
 
 
 _OVER_TIME: Final = "or such values over time, as in {0} for 30s, {1} for 1m, repeat"
-DURATION: Final = ValueType(
+DURATION: Final = ScriptValueType(
     _parse_durations,
     _pick_value_for_attempt,
     "a duration (500ms, 1m30s, 5 for seconds, forever), a range (1s..5s), a distribution (exponential(30s)) or a list of "
     "these, one for each start",
 )
-EXIT_CODE: Final = ValueType(
+EXIT_CODE: Final = ScriptValueType(
     _parse_exit_codes,
     _pick_value_for_attempt,
     "a number from 0 to 255, a signal such as SIGKILL, weighted(0: 9, 1: 1) or a list of these, one for each start",
 )
-COUNT: Final = ValueType(annotation_values.parse_count, _pick_constant_value, "a number of times or forever")
-OUTCOME: Final = ValueType(
+COUNT: Final = ScriptValueType(
+    annotation_values.parse_count, _return_value_unchanged, "a number of times or forever"
+)
+OUTCOME: Final = ScriptValueType(
     _make_timeline_parser(annotation_values.parse_bool),
-    _pick_constant_value,
+    _return_value_unchanged,
     f"true or false, {_OVER_TIME.format('true', 'false')}",
 )
-TEXT: Final = ValueType(str, _pick_constant_value, "a text")
-PROCESSORS: Final = ValueType(
+TEXT: Final = ScriptValueType(str, _return_value_unchanged, "a text")
+PROCESSORS: Final = ScriptValueType(
     _make_timeline_parser(annotation_values.parse_nano_quantity),
-    _pick_constant_value,
+    _return_value_unchanged,
     f"a CPU quantity such as 250m or 1.5, {_OVER_TIME.format('100m', '100m..2')}",
 )
-BYTES: Final = ValueType(
+BYTES: Final = ScriptValueType(
     _make_timeline_parser(annotation_values.parse_whole_quantity),
-    _pick_constant_value,
+    _return_value_unchanged,
     f"an amount of memory such as 64Mi, {_OVER_TIME.format('64Mi', '64Mi..1Gi')}",
 )
 
-TRANSCRIPT: Final = ValueType(
+TRANSCRIPT: Final = ScriptValueType(
     transcript.parse_transcript,
-    _pick_constant_value,
+    _return_value_unchanged,
     "a transcript: lines with a $ and a command, each followed by the command's output and, where needed, "
     "[exit CODE], [sleep DURATION] or [stdin]",
 )

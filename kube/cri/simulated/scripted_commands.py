@@ -3,7 +3,7 @@
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final
 
-from kube.cri.simulated.transcript import Step, TranscriptEntry, find_command_steps, is_shell
+from kube.cri.simulated.transcript import ScriptedCommand, ScriptedCommandStep, find_command_steps, is_shell
 from kube.cri.streaming import Terminal
 
 NOT_FOUND: Final = 127
@@ -15,24 +15,26 @@ _INTERRUPT, _END, _ERASE = 0x03, 0x04, 0x7F
 Sleep = Callable[[float], Awaitable[None]]
 
 
-async def run_command(
-    answers: Sequence[TranscriptEntry], command: Sequence[str], terminal: Terminal, sleep: Sleep
+async def replay_scripted_command(
+    answers: Sequence[ScriptedCommand], command: Sequence[str], terminal: Terminal, sleep: Sleep
 ) -> int:
     """Replays a command and returns its exit code. An interactive shell reads commands from stdin and replays
     each of them.
     """
     steps = find_command_steps(answers, command)
     if steps is not None:
-        return await _replay_steps(steps, terminal, sleep)
+        return await _replay_scripted_actions(steps, terminal, sleep)
     if is_shell(command) and len(command) == 1:
         return await _run_interactive_shell(answers, terminal, sleep)
     message = f'"{" ".join(command)}" has no scripted output: this container is simulated.'
     hint = "The annotation sim.kube-actors.dev/exec of its pod can script one."
-    await _print(terminal, f"{message} {hint}\n".encode(), error=True)
+    await _write_to_terminal(terminal, f"{message} {hint}\n".encode(), error=True)
     return NOT_FOUND
 
 
-async def _replay_steps(steps: Sequence[Step], terminal: Terminal, sleep: Sleep) -> int:
+async def _replay_scripted_actions(
+    steps: Sequence[ScriptedCommandStep], terminal: Terminal, sleep: Sleep
+) -> int:
     for action, value in steps:
         match action:
             case "exit":
@@ -43,15 +45,15 @@ async def _replay_steps(steps: Sequence[Step], terminal: Terminal, sleep: Sleep)
                 while data := await terminal.read():
                     await terminal.write(data)
             case _:
-                await _print(terminal, str(value).encode(), error=action == "stderr")
+                await _write_to_terminal(terminal, str(value).encode(), error=action == "stderr")
     return 0
 
 
-async def _print(terminal: Terminal, text: bytes, *, error: bool = False) -> None:
+async def _write_to_terminal(terminal: Terminal, text: bytes, *, error: bool = False) -> None:
     await terminal.write(text.replace(b"\n", b"\r\n") if terminal.is_tty else text, error=error)
 
 
-async def _run_interactive_shell(answers: Sequence[TranscriptEntry], terminal: Terminal, sleep: Sleep) -> int:
+async def _run_interactive_shell(answers: Sequence[ScriptedCommand], terminal: Terminal, sleep: Sleep) -> int:
     code = 0
     lines = _LineReader(terminal)
     while (line := await lines.read_line()) is not None:
@@ -59,7 +61,7 @@ async def _run_interactive_shell(answers: Sequence[TranscriptEntry], terminal: T
         if words[:1] == ["exit"]:
             return int(words[1]) & 255 if words[1:] and words[1].isdecimal() else code
         if words:
-            code = await run_command(answers, ("sh", "-c", line), terminal, sleep)
+            code = await replay_scripted_command(answers, ("sh", "-c", line), terminal, sleep)
     return code
 
 

@@ -53,7 +53,7 @@ class ScriptedLog:
         self._now = now
         self._pause = pause
 
-    def line_numbers(self) -> range:
+    def available_line_range(self) -> range:
         status, script = self._status(), self._script
         if not status.started_at or not script.lines:
             return range(0)
@@ -72,7 +72,7 @@ class ScriptedLog:
         return self._status().started_at + before * self._script.period + self._script.lines[index][0]
 
     async def wait_for_line(self, number: int) -> bool:
-        while number >= self.line_numbers().stop:
+        while number >= self.available_line_range().stop:
             status = self._status()
             if status.finished_at:
                 return False

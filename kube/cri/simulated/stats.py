@@ -3,12 +3,15 @@
 from collections.abc import Iterable
 
 from kube.cri.interface import ContainerState, ContainerStatus
-from kube.cri.simulated.behaviour import Behaviour
+from kube.cri.simulated.behaviour import ContainerRunBehaviour
 from kube.cri.stats import ContainerStats, CpuUsage, MemoryUsage, PodSandboxStats
 
 
-def sandbox_stats(
-    sandbox_id: str, uid: str, containers: Iterable[tuple[ContainerStatus, Behaviour | None]], now: float
+def build_sandbox_stats(
+    sandbox_id: str,
+    uid: str,
+    containers: Iterable[tuple[ContainerStatus, ContainerRunBehaviour | None]],
+    now: float,
 ) -> PodSandboxStats:
     """Returns a pod's statistics. A container that runs a host program is passed with None as its behaviour,
     and reports no usage.
@@ -22,7 +25,9 @@ def sandbox_stats(
     )
 
 
-def _container_stats(status: ContainerStatus, behaviour: Behaviour | None, now: float) -> ContainerStats:
+def _container_stats(
+    status: ContainerStatus, behaviour: ContainerRunBehaviour | None, now: float
+) -> ContainerStats:
     if behaviour is None:
         return ContainerStats(status.id, status.name, status.attempt)
     age = max(now - status.started_at, 0.0)

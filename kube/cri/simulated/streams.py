@@ -45,7 +45,7 @@ class SimulatedStreams:
 
     async def exec(self, container_id: str, command: Sequence[str], terminal: Terminal) -> int:
         answers = self._runtime.get_container(container_id).behaviour.exec
-        return await scripted_commands.run_command(answers, command, terminal, self._clock.sleep)
+        return await scripted_commands.replay_scripted_command(answers, command, terminal, self._clock.sleep)
 
     def close_pod_ports(self, pod_uid: str) -> None:
         """Does nothing, because the host programs own the ports of simulated pods."""
@@ -56,8 +56,8 @@ class SimulatedStreams:
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         """Streams new log lines to the client and ignores its input."""
         log = self.container_log(container_id)
-        number = log.line_numbers().stop
+        number = log.available_line_range().stop
         while await log.wait_for_line(number):
-            number = max(number, log.line_numbers().start)
+            number = max(number, log.available_line_range().start)
             await terminal.write(log.read_line(number).text)
             number += 1

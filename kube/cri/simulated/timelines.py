@@ -30,7 +30,7 @@ class Phase(Struct, frozen=True):
         return f"{value}{ramp}" if self.seconds == inf else f"{value}{ramp} for {self.seconds!r}s"
 
 
-class Timeline(Struct, frozen=True):
+class NumericTimeline(Struct, frozen=True):
     """A numeric value over time. The last value holds forever, unless the timeline ``repeats``."""
 
     phases: tuple[Phase, ...]
@@ -51,10 +51,10 @@ class Timeline(Struct, frozen=True):
         found = 0.0
         if self.repeats:
             rounds, age = divmod(age, self._period)
-            found = rounds * sum(_phase_integral(phase, phase.seconds) for phase in self.phases)
+            found = rounds * sum(_integrate_phase_usage(phase, phase.seconds) for phase in self.phases)
         for phase in self.phases:
             spent = min(age, phase.seconds)
-            found += _phase_integral(phase, spent)
+            found += _integrate_phase_usage(phase, spent)
             age -= spent
         return found + age * _phase_value_at(self.phases[-1], self.phases[-1].seconds) if age > 0 else found
 
@@ -81,26 +81,26 @@ def _phase_value_at(phase: Phase, age: float) -> float:
     return float(phase.value + (phase.to - phase.value) * age / phase.seconds)
 
 
-def _phase_integral(phase: Phase, age: float) -> float:
+def _integrate_phase_usage(phase: Phase, age: float) -> float:
     return (phase.value + _phase_value_at(phase, age)) / 2 * age if age else 0.0
 
 
-def constant_timeline(value: float) -> Timeline:
-    return Timeline((Phase(value),))
+def constant_timeline(value: float) -> NumericTimeline:
+    return NumericTimeline((Phase(value),))
 
 
-def parse_timeline(text: str, plain: Callable[[str], float]) -> Timeline:
+def parse_timeline(text: str, plain: Callable[[str], float]) -> NumericTimeline:
     """Parses a timeline, using ``plain`` to parse each value. Raises ValueError."""
     parts = [part.strip() for part in text.split(",")]
     repeats = len(parts) > 1 and parts[-1].casefold() == REPEAT
-    phases = [_parse_phase(part, plain) for part in (parts[:-1] if repeats else parts)]
+    phases = [_parse_timeline_phase(part, plain) for part in (parts[:-1] if repeats else parts)]
     endless = [phase.seconds == inf for phase in phases]
     if any(endless[:-1]) or (repeats and endless[-1]) or any(phase.seconds <= 0 for phase in phases):
         raise ValueError(text)
-    return Timeline(tuple(phases), repeats)
+    return NumericTimeline(tuple(phases), repeats)
 
 
-def _parse_phase(text: str, plain: Callable[[str], float]) -> Phase:
+def _parse_timeline_phase(text: str, plain: Callable[[str], float]) -> Phase:
     found = _PHASE.fullmatch(text)
     if found is None:
         raise ValueError(text)

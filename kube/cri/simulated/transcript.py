@@ -25,7 +25,7 @@ _DIRECTIVE: Final = re.compile(r"\[(exit|sleep|stdin)(?: +([^\]]+))?\]\s*")
 _SHELLS: Final = ("sh", "bash", "ash", "zsh")
 
 
-class Step(NamedTuple):
+class ScriptedCommandStep(NamedTuple):
     """One step of a scripted command. ``value`` is the output text, the seconds for ``sleep`` or the code for
     ``exit``. The ``stdin`` action copies input to output.
     """
@@ -34,46 +34,52 @@ class Step(NamedTuple):
     value: str | float = ""
 
 
-class TranscriptEntry(NamedTuple):
+class ScriptedCommand(NamedTuple):
     command: str
     """The words of the command, separated by spaces."""
-    steps: tuple[Step, ...]
+    steps: tuple[ScriptedCommandStep, ...]
 
 
 @memoize(32)
-def parse_transcript(text: str) -> tuple[TranscriptEntry, ...]:
+def parse_transcript(text: str) -> tuple[ScriptedCommand, ...]:
     """Raises ValueError if the transcript is invalid."""
-    answers: list[tuple[str, list[Step]]] = []
+    answers: list[tuple[str, list[ScriptedCommandStep]]] = []
     for line in text.splitlines():
         if line.startswith("$"):
             answers.append((" ".join(shlex.split(line[1:])), []))
         elif answers:
-            answers[-1][1].append(_parse_step(line))
+            answers[-1][1].append(_parse_transcript_line(line))
         elif line.strip():
             raise ValueError(line)
-    return tuple(TranscriptEntry(command, tuple(steps)) for command, steps in answers)
+    return tuple(ScriptedCommand(command, tuple(steps)) for command, steps in answers)
 
 
-def _parse_step(line: str) -> Step:
+def _parse_transcript_line(line: str) -> ScriptedCommandStep:
     directive = _DIRECTIVE.fullmatch(line)
     if directive is None:
-        return Step("stderr", f"{line[3:]}\n") if line.startswith("2> ") else Step("stdout", f"{line}\n")
+        return (
+            ScriptedCommandStep("stderr", f"{line[3:]}\n")
+            if line.startswith("2> ")
+            else ScriptedCommandStep("stdout", f"{line}\n")
+        )
     match directive.groups():
         case "exit", str(code):
-            return Step("exit", annotation_values.parse_exit_code(code))
+            return ScriptedCommandStep("exit", annotation_values.parse_exit_code(code))
         case "sleep", str(duration):
-            return Step("sleep", annotation_values.parse_durations(duration)[0][0])
+            return ScriptedCommandStep("sleep", annotation_values.parse_durations(duration)[0][0])
         case "stdin", None:
-            return Step("stdin")
+            return ScriptedCommandStep("stdin")
     raise ValueError(line)
 
 
-def find_command_steps(answers: Sequence[TranscriptEntry], command: Sequence[str]) -> tuple[Step, ...] | None:
+def find_command_steps(
+    answers: Sequence[ScriptedCommand], command: Sequence[str]
+) -> tuple[ScriptedCommandStep, ...] | None:
     """Returns the steps of the first matching entry, or None. ``sh -c COMMAND`` also matches an entry for
     COMMAND alone.
     """
     texts = [" ".join(command)]
-    if is_shell_script(command):
+    if is_sh_dash_c_command(command):
         texts.append(" ".join(_split_words(command[2])))
     for answer in answers:
         if any(matches_wildcard(answer.command, text) for text in texts):
@@ -88,7 +94,7 @@ def _split_words(line: str) -> list[str]:
         return line.split()
 
 
-def is_shell_script(command: Sequence[str]) -> bool:
+def is_sh_dash_c_command(command: Sequence[str]) -> bool:
     """Returns whether the command is ``sh -c SCRIPT``."""
     return len(command) == 3 and is_shell(command) and command[1] in ("-c", "-ec", "-lc")
 

@@ -21,7 +21,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from kube.base.wire.protowire import WireError, to_signed
-from kube.etcd.backup.bolt.reader import Bucket, Database
+from kube.etcd.backup.bolt.reader import BoltDatabase, Bucket
 from kube.etcd.backup.bolt.writer import STEP
 from kube.etcd.backup.bolt.writer import Bucket as BucketToWrite
 from kube.etcd.backup.key_values import (
@@ -83,7 +83,7 @@ class _InMemoryBucket:
         self.name = name
         self._entries = sorted(entries)
 
-    def sizes(self) -> Iterator[tuple[int, int]]:
+    def iter_key_and_value_sizes(self) -> Iterator[tuple[int, int]]:
         return ((len(key), len(value)) for key, value in self._entries)
 
     def items(self) -> Iterator[tuple[bytes, bytes]]:
@@ -99,7 +99,7 @@ class _KeyBucket:
         self._bases = bases
         self._changes = changes
 
-    def sizes(self) -> Iterator[tuple[int, int]]:
+    def iter_key_and_value_sizes(self) -> Iterator[tuple[int, int]]:
         for kv in chain(self._bases, self._changes):
             if kv.version:
                 yield _REVISION.size, encoded_key_value_size(kv)
@@ -129,7 +129,7 @@ class _LeaseBucket:
     def __init__(self, leases: Sequence[LeaseSnapshot]) -> None:
         self._leases = leases
 
-    def sizes(self) -> Iterator[tuple[int, int]]:
+    def iter_key_and_value_sizes(self) -> Iterator[tuple[int, int]]:
         return ((len(key), len(value)) for key, value in self.items())
 
     def items(self) -> Iterator[tuple[bytes, bytes]]:
@@ -163,7 +163,7 @@ def build_buckets(
         _LeaseBucket(leases),
         _InMemoryBucket(b"members", [(b"%x" % each.id, _encode_member(each)) for each in state.members]),
         _InMemoryBucket(b"members_removed", [(b"%x" % each, b"removed") for each in state.removed_members]),
-        _InMemoryBucket(_META, _meta_bucket_entries(snapshot, state.kv)),
+        _InMemoryBucket(_META, _build_meta_bucket_key_values(snapshot, state.kv)),
     )
 
 
@@ -183,7 +183,7 @@ def sort_incrementally(items: Sequence[_T], key: Callable[[_T], Any]) -> Generat
     return found
 
 
-def _meta_bucket_entries(snapshot: Snapshot, kv: KVSnapshot) -> list[tuple[bytes, bytes]]:
+def _build_meta_bucket_key_values(snapshot: Snapshot, kv: KVSnapshot) -> list[tuple[bytes, bytes]]:
     found = [
         (b"confState", _encode_conf_state(snapshot.conf)),
         (b"consistent_index", _NUMBER.pack(snapshot.index)),
@@ -216,7 +216,7 @@ def _encode_member(member: MemberInfo) -> bytes:
 # ---- Decoding etcd's buckets
 
 
-def read_state(database: Database) -> EtcdState:
+def read_state(database: BoltDatabase) -> EtcdState:
     """Reads the store's state from an etcd database. Raises CorruptFileError or SchemaError."""
     buckets = dict(database.buckets())
     for needed in (KEY, _META):

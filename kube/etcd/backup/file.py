@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.etcd.backup.bolt.reader import CorruptFileError, Database, newest_meta
+from kube.etcd.backup.bolt.reader import BoltDatabase, CorruptFileError, read_newest_meta_page
 from kube.etcd.backup.bolt.writer import BulkWriter
 from kube.etcd.backup.etcd_schema import (
     KEY,
@@ -88,7 +88,7 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
     digest = hashlib.sha256()
     waiting: list[bytes] = []
     size = made = 0
-    for elements, node in writer.encode_nodes():
+    for elements, node in writer.encode_btree_nodes():
         digest.update(node)
         waiting.append(node)
         size += len(node)
@@ -108,7 +108,7 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
 
 def read_backup_size(piece: bytes) -> int:
     """Returns the total size of a backup stream, given its first chunk. Raises CorruptFileError."""
-    meta = newest_meta(memoryview(piece))
+    meta = read_newest_meta_page(memoryview(piece))
     return meta.pages * meta.page_bytes + DIGEST_BYTES
 
 
@@ -118,7 +118,7 @@ def _get_snapshot_state(snapshot: Snapshot) -> StateSnapshot:
     return StateMachine(lambda: 0.0).snapshot()
 
 
-def replay_storage(storage: Storage) -> Snapshot:
+def rebuild_snapshot_from_storage(storage: Storage) -> Snapshot:
     """Rebuilds a stopped member's state from its snapshot and its entire log. Entries after the member's
     commit index are applied too, because the cluster may have committed them without this member knowing.
     Does blocking I/O.
@@ -128,7 +128,7 @@ def replay_storage(storage: Storage) -> Snapshot:
     last = storage.last_index()
     for entry in storage.entries(snapshot.index + 1, last + 1):
         if isinstance(entry.data, ConfChange):
-            machine.change_members(entry.data)
+            machine.apply_membership_change(entry.data)
         elif entry.data is not None:
             machine.apply(entry.data)
     return Snapshot(last, storage.term(last), snapshot.conf, machine.snapshot())
@@ -169,7 +169,7 @@ def backup_status(path: Path) -> BackupStatus:
         raise BackupError(f"{path} cannot be used as a backup: {error}") from None
 
 
-def _compute_status(database: Database, *, has_digest: bool) -> BackupStatus:
+def _compute_status(database: BoltDatabase, *, has_digest: bool) -> BackupStatus:
     import google_crc32c  # noqa: PLC0415  # only this command needs it
 
     crc = keys = revision = 0
@@ -229,12 +229,12 @@ def _check_digest(path: Path, size: int, digest: bytes, given: bytes) -> None:
         raise BackupError(f"{path} is damaged: its SHA-256 is wrong")
 
 
-def _open_database(path: Path, size: int) -> Database:
+def _open_database(path: Path, size: int) -> BoltDatabase:
     """Memory-maps the first ``size`` bytes of the file as a database. Raises CorruptFileError."""
     if not size:
         raise CorruptFileError(0, "the file is empty")
     with path.open("rb") as file:
-        return Database(memoryview(mmap.mmap(file.fileno(), size, access=mmap.ACCESS_READ)))
+        return BoltDatabase(memoryview(mmap.mmap(file.fileno(), size, access=mmap.ACCESS_READ)))
 
 
 def _to_backup_error(path: Path, error: CorruptFileError) -> BackupError:

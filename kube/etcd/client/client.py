@@ -25,7 +25,7 @@ from kube.etcd.client.errors import (
     EMPTY_REQUEST_CONTEXT,
     AccessDeniedError,
     ConnectionLostError,
-    RequestContext,
+    RequestErrorContext,
     StaleTokenError,
     StoreReplacedError,
     UnexpectedError,
@@ -90,7 +90,7 @@ class EtcdClient:
         self,
         path: str,
         request: Any,
-        asked: RequestContext = EMPTY_REQUEST_CONTEXT,
+        asked: RequestErrorContext = EMPTY_REQUEST_CONTEXT,
         *,
         is_write: bool = False,
     ) -> Any:
@@ -120,7 +120,7 @@ class EtcdClient:
         endpoint: Endpoint,
         path: str,
         request: Any,
-        asked: RequestContext = EMPTY_REQUEST_CONTEXT,
+        asked: RequestErrorContext = EMPTY_REQUEST_CONTEXT,
         *,
         seconds: float = 0.0,
     ) -> Any:
@@ -141,7 +141,7 @@ class EtcdClient:
             ) from None
         if endpoint.failures:
             self.endpoints.record_success(endpoint)
-        self._record_header(response.header, floor, endpoint)
+        self._validate_and_record_header(response.header, floor, endpoint)
         return response
 
     async def get_call_metadata(self, endpoint: Endpoint) -> tuple[tuple[str, str], ...]:
@@ -175,7 +175,7 @@ class EtcdClient:
         self,
         code: grpc.StatusCode,
         details: str | None,
-        asked: RequestContext,
+        asked: RequestErrorContext,
         endpoint: Endpoint,
         token: str | None = None,
     ) -> StoreError:
@@ -228,7 +228,7 @@ class EtcdClient:
         """
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
-    def _record_header(self, header: Any, floor: int, endpoint: Endpoint) -> None:
+    def _validate_and_record_header(self, header: Any, floor: int, endpoint: Endpoint) -> None:
         """Validates and records a response header. Raises StoreReplacedError if the revision is below
         ``floor`` or the cluster ID has changed.
         """
@@ -279,11 +279,11 @@ class EtcdClient:
             self._reads -= 1
             if self._shared is not None and not self._tasks.closed:
                 shared, self._shared = self._shared, None
-                self._tasks.start(self._resolve_shared_read(shared), name="revision")
+                self._tasks.start(self._read_revision_for_waiters(shared), name="revision")
         revision: int = response.header.revision
         return revision
 
-    async def _resolve_shared_read(self, shared: "asyncio.Future[int | StoreError]") -> None:
+    async def _read_revision_for_waiters(self, shared: "asyncio.Future[int | StoreError]") -> None:
         answer: int | StoreError = StoppedError()
         try:
             answer = await self._read_revision()

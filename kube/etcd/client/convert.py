@@ -41,7 +41,7 @@ Message: TypeAlias = Any
 """A message of ``kube.etcd.protobuf.messages``."""
 
 
-class Converter:
+class EtcdMessageConverter:
     """Converts requests and results to and from protobuf messages. ``scope`` is the (key, range_end) of all
     keys under the prefix. ``pulse`` is a reserved key in that range, which the client writes to make an idle
     watch advance.
@@ -56,7 +56,7 @@ class Converter:
 
     # ---- keys
 
-    def prefix_key(self, key: bytes) -> bytes:
+    def add_prefix_to_key(self, key: bytes) -> bytes:
         """Adds the prefix to a key. Raises EmptyKeyError for an empty key, because etcd would see only the
         prefix and accept it.
         """
@@ -66,7 +66,7 @@ class Converter:
             raise EmptyKeyError
         return self.prefix + key
 
-    def prefix_range_end(self, range_end: bytes) -> bytes:
+    def add_prefix_to_range_end(self, range_end: bytes) -> bytes:
         if not range_end or not self._cut:
             return range_end
         return self._all_end if range_end == ALL_KEYS_END else self.prefix + range_end
@@ -78,8 +78,8 @@ class Converter:
 
     def to_range_request(self, request: Range, *, serializable: bool = False) -> Message:
         return messages.RangeRequest(
-            key=self.prefix_key(request.key),
-            range_end=self.prefix_range_end(request.range_end),
+            key=self.add_prefix_to_key(request.key),
+            range_end=self.add_prefix_to_range_end(request.range_end),
             revision=request.revision,
             limit=request.limit,
             sort_order=int(request.sort_order),
@@ -95,7 +95,7 @@ class Converter:
 
     def to_put_request(self, request: Put) -> Message:
         return messages.PutRequest(
-            key=self.prefix_key(request.key),
+            key=self.add_prefix_to_key(request.key),
             value=request.value,
             lease=request.lease,
             prev_kv=request.prev_kv,
@@ -105,8 +105,8 @@ class Converter:
 
     def to_delete_range_request(self, request: DeleteRange) -> Message:
         return messages.DeleteRangeRequest(
-            key=self.prefix_key(request.key),
-            range_end=self.prefix_range_end(request.range_end),
+            key=self.add_prefix_to_key(request.key),
+            range_end=self.add_prefix_to_range_end(request.range_end),
             prev_kv=request.prev_kv,
         )
 
@@ -120,8 +120,8 @@ class Converter:
     def _to_compare_message(self, compare: Compare) -> Message:
         operand: dict[str, Any] = {_OPERANDS[compare.target]: compare.operand}
         return messages.Compare(
-            key=self.prefix_key(compare.key),
-            range_end=self.prefix_range_end(compare.range_end),
+            key=self.add_prefix_to_key(compare.key),
+            range_end=self.add_prefix_to_range_end(compare.range_end),
             target=int(compare.target),
             result=int(compare.result),
             **operand,

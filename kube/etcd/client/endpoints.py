@@ -15,7 +15,7 @@ from kube.base.clock import Clock
 from kube.base.tasks import wait_for_task
 from kube.base.wire import pem
 from kube.etcd.client.config import Etcd3Config, EtcdURLError
-from kube.etcd.protobuf.descriptors import Method, methods_by_path
+from kube.etcd.protobuf.descriptors import GrpcMethod, methods_by_path
 
 _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)
 """The back-off after an endpoint fails. An endpoint that is backing off is used only if all other endpoints
@@ -66,7 +66,7 @@ class Endpoint:
                 call = self._calls[path] = partial(_call_stream_once, call)
         return call
 
-    def _get_stub_factory(self, method: Method) -> Callable[..., Callable[..., Any]]:
+    def _get_stub_factory(self, method: GrpcMethod) -> Callable[..., Callable[..., Any]]:
         makers: Mapping[tuple[bool, bool], Callable[..., Callable[..., Any]]] = {
             (False, False): self.channel.unary_unary,
             (False, True): self.channel.unary_stream,

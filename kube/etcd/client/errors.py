@@ -97,7 +97,7 @@ class UnexpectedError(StoreError):
         return f"etcd answered {self.status}: {self.detail}"
 
 
-class RequestContext(Struct, frozen=True):
+class RequestErrorContext(Struct, frozen=True):
     """The request details needed to construct an error. ``current_revision`` and ``compact_revision`` are the
     newest values known to the client.
     """
@@ -112,7 +112,7 @@ class RequestContext(Struct, frozen=True):
     compact_revision: int = 0
 
 
-EMPTY_REQUEST_CONTEXT: Final = RequestContext()
+EMPTY_REQUEST_CONTEXT: Final = RequestErrorContext()
 
 _LOCAL: Final = (
     errors.StoreError,
@@ -140,7 +140,7 @@ _NOT_CONNECTED: Final = ("failed to connect to all addresses", "DNS resolution f
 _TOO_LARGE: Final = "message larger than max"
 
 
-def error_from_message(detail: str, asked: RequestContext = EMPTY_REQUEST_CONTEXT) -> StoreError | None:
+def error_from_message(detail: str, asked: RequestErrorContext = EMPTY_REQUEST_CONTEXT) -> StoreError | None:
     """Returns the error for one of etcd's error messages, or None if the message is unknown."""
     kind = _BY_MESSAGE.get(detail)
     if kind is not None:
@@ -155,7 +155,7 @@ def error_from_message(detail: str, asked: RequestContext = EMPTY_REQUEST_CONTEX
     return denied(detail) if denied is not None else None
 
 
-def error_from_rpc(code: str, detail: str, asked: RequestContext, endpoint: str) -> StoreError:
+def error_from_rpc(code: str, detail: str, asked: RequestErrorContext, endpoint: str) -> StoreError:
     """Converts a gRPC failure to a StoreError. ``code`` is the status code's name, and ``endpoint`` is the
     member's address.
     """

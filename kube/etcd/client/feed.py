@@ -24,7 +24,7 @@ RECENT_BYTES: Final = 16 * 1024 * 1024
 log = get_logger(__name__)
 
 
-class FeedSubscription(Subscription):
+class SharedFeedWatch(Subscription):
     """A watch on the feed. ``joined`` is true once it has caught up with the feed's position."""
 
     def __init__(
@@ -36,7 +36,7 @@ class FeedSubscription(Subscription):
         filters: tuple[WatchFilter, ...],
         progress_notify: bool,
         sink: WatchSink | None,
-        ask_progress: "Callable[[FeedSubscription], None]",
+        ask_progress: "Callable[[SharedFeedWatch], None]",
     ) -> None:
         super().__init__(
             key, range_end, start_revision, filters=filters, progress_notify=progress_notify, sink=sink
@@ -47,7 +47,7 @@ class FeedSubscription(Subscription):
         """The watch gets a progress notification when it reaches this revision. 0 means that no notification
         was requested.
         """
-        self.feed: Feed | None = None
+        self.feed: WatchEventFeed | None = None
         self.catching_up: asyncio.Task[None] | None = None
         self._ask_progress = ask_progress
 
@@ -80,7 +80,7 @@ class FeedSubscription(Subscription):
             log.exception("the receiver of a watch failed when the watch ended", key=self.key)
 
 
-class Feed:
+class WatchEventFeed:
     """Distributes changes to watches. ``position`` is the revision up to which all changes have been
     received. ``began`` is the revision at which the feed started.
     """
@@ -91,19 +91,19 @@ class Feed:
         self._recent_bytes = 0
         self._recent_after = position
         """All events with a revision above this one are still buffered in ``_recent``."""
-        self._index: WatchIndex[FeedSubscription] = WatchIndex()
-        self._all: dict[FeedSubscription, None] = {}
-        self._waiting: dict[FeedSubscription, None] = {}
+        self._index: WatchIndex[SharedFeedWatch] = WatchIndex()
+        self._all: dict[SharedFeedWatch, None] = {}
+        self._waiting: dict[SharedFeedWatch, None] = {}
 
     def __len__(self) -> int:
         return len(self._all)
 
-    def subscriptions(self) -> tuple[FeedSubscription, ...]:
+    def subscriptions(self) -> tuple[SharedFeedWatch, ...]:
         return tuple(self._all)
 
     # ---- adding and removing watches
 
-    def add(self, subscription: FeedSubscription) -> bool:
+    def add(self, subscription: SharedFeedWatch) -> bool:
         """Adds a watch. Returns False if the watch needs events that the feed has not buffered. The caller
         must then read those events from etcd and pass them to ``deliver_history``.
         """
@@ -116,7 +116,7 @@ class Feed:
         self._mark_caught_up(subscription)
         return True
 
-    def deliver_history(self, subscription: FeedSubscription, events: Sequence[Event], revision: int) -> bool:
+    def deliver_history(self, subscription: SharedFeedWatch, events: Sequence[Event], revision: int) -> bool:
         """Delivers historical events up to ``revision`` to a watch. Returns True once the watch has caught up
         or ended.
         """
@@ -131,7 +131,7 @@ class Feed:
             self._mark_caught_up(subscription)
         return subscription.joined or subscription.over
 
-    def _mark_caught_up(self, subscription: FeedSubscription) -> None:
+    def _mark_caught_up(self, subscription: SharedFeedWatch) -> None:
         if subscription.over or subscription not in self._all:
             return
         subscription.joined = True
@@ -139,7 +139,7 @@ class Feed:
         if subscription.wanted:
             self.request_progress(subscription, subscription.wanted)
 
-    def remove(self, subscription: FeedSubscription) -> None:
+    def remove(self, subscription: SharedFeedWatch) -> None:
         """Does nothing if the watch was already removed."""
         if subscription in self._all:
             del self._all[subscription]
@@ -153,7 +153,7 @@ class Feed:
         """Delivers the next changes, in order, up to and including ``revision``."""
         self._buffer_recent_events(events)
         self.position = revision
-        touched: dict[FeedSubscription, list[Event]] = {}
+        touched: dict[SharedFeedWatch, list[Event]] = {}
         matching = self._index.find_matching
         for event in events:
             for subscription in matching(event.kv.key):
@@ -176,7 +176,7 @@ class Feed:
             self._recent_bytes -= len(oldest.kv.value)
             self._recent_after = oldest.kv.mod_revision
 
-    def request_progress(self, subscription: FeedSubscription, target: int) -> None:
+    def request_progress(self, subscription: SharedFeedWatch, target: int) -> None:
         """Sends a progress notification as soon as the watch has reached ``target``."""
         if subscription.joined and self.position >= target:
             self._clear_progress_request(subscription)
@@ -187,11 +187,11 @@ class Feed:
             subscription.wanted = max(target, 1)
             self._waiting[subscription] = None
 
-    def _clear_progress_request(self, subscription: FeedSubscription) -> None:
+    def _clear_progress_request(self, subscription: SharedFeedWatch) -> None:
         subscription.wanted = 0
         self._waiting.pop(subscription, None)
 
-    def watches_awaiting_progress(self) -> list[FeedSubscription]:
+    def watches_awaiting_progress(self) -> list[SharedFeedWatch]:
         """Returns the watches that are waiting for a progress notification."""
         return list(self._waiting)
 
@@ -210,7 +210,7 @@ class Feed:
                 subscription.end_with_error(error)
 
 
-def _filter_by_key_range(subscription: FeedSubscription, events: Iterable[Event]) -> list[Event]:
+def _filter_by_key_range(subscription: SharedFeedWatch, events: Iterable[Event]) -> list[Event]:
     key, end = subscription.key, subscription.range_end
     if not end:
         return [event for event in events if event.kv.key == key]

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from kube.base.clock import Clock
 from kube.etcd.client.client import CLUSTER, KV, LEASE, MAINTENANCE, EtcdClient
 from kube.etcd.client.config import Etcd3Config
-from kube.etcd.client.convert import Converter
-from kube.etcd.client.errors import AccessDeniedError, RequestContext
+from kube.etcd.client.convert import EtcdMessageConverter
+from kube.etcd.client.errors import AccessDeniedError, RequestErrorContext
 from kube.etcd.client.watches import WatchManager
 from kube.etcd.protobuf import messages
 from kube.store.errors import EmptyKeyError, FutureRevisionError, LeaseNotFoundError
@@ -32,8 +32,8 @@ from kube.store.kv import (
     WatchFilter,
     WatchSink,
     WatchStream,
+    build_optimistic_put_txn,
     optimistic_delete_txn,
-    optimistic_put_txn,
 )
 from kube.store.ranges import RangeReader
 from kube.store.requests import check_txn, has_writes, request_size
@@ -56,7 +56,7 @@ class Etcd3Store(RangeReader):
         """
         self._client = EtcdClient(config, clock, lambda error: self._watches.on_store_replaced(error))  # noqa: PLW0108  # _watches is set below
         self.config = config
-        self._convert = Converter(config.prefix)
+        self._convert = EtcdMessageConverter(config.prefix)
         self._watches: WatchManager = WatchManager(self._client, self._convert, clock)
 
     async def ready(self) -> None:
@@ -83,7 +83,7 @@ class Etcd3Store(RangeReader):
     ) -> PutResult:
         put = Put(key, value, lease, prev_kv, ignore_value, ignore_lease)
         request = self._convert.to_put_request(put)
-        asked = RequestContext(key=key, lease=lease, size=request_size(put))
+        asked = RequestErrorContext(key=key, lease=lease, size=request_size(put))
         return self._convert.to_put_result(await self._client.call(KV + "Put", request, asked, is_write=True))
 
     async def delete_range(
@@ -91,7 +91,7 @@ class Etcd3Store(RangeReader):
     ) -> DeleteRangeResult:
         request = self._convert.to_delete_range_request(DeleteRange(key, range_end, prev_kv))
         response = await self._client.call(
-            KV + "DeleteRange", request, RequestContext(key=key), is_write=True
+            KV + "DeleteRange", request, RequestErrorContext(key=key), is_write=True
         )
         return self._convert.to_delete_range_result(response)
 
@@ -100,7 +100,7 @@ class Etcd3Store(RangeReader):
             check_txn(txn, sys.maxsize)  # validate before prefixing, to report errors in etcd's order
         request = self._convert.to_txn_request(txn)
         puts = [op for op in _flatten_ops(txn) if isinstance(op, Put)]
-        asked = RequestContext(
+        asked = RequestErrorContext(
             key=_first_duplicate_key(puts),
             lease=next((put.lease for put in puts if put.lease), 0),
             revision=max((op.revision for op in _flatten_ops(txn) if isinstance(op, Range)), default=0),
@@ -118,14 +118,16 @@ class Etcd3Store(RangeReader):
         *,
         note: object | None = None,  # noqa: ARG002  # etcd stores only bytes
     ) -> OptimisticResult:
-        return _to_optimistic_result(await self.txn(optimistic_put_txn(key, value, mod_revision, lease)))
+        return _to_optimistic_result(
+            await self.txn(build_optimistic_put_txn(key, value, mod_revision, lease))
+        )
 
     async def optimistic_delete(self, key: bytes, mod_revision: int) -> OptimisticResult:
         return _to_optimistic_result(await self.txn(optimistic_delete_txn(key, mod_revision)))
 
     async def compact(self, revision: int) -> None:
         request = messages.CompactionRequest(revision=revision)
-        asked = RequestContext(revision=revision)
+        asked = RequestErrorContext(revision=revision)
         await self._client.call(KV + "Compact", request, asked, is_write=True)
         self._client.record_compaction(revision)
 
@@ -135,7 +137,7 @@ class Etcd3Store(RangeReader):
         if request.revision > _LAST_REVISION:  # API clients may send any revision, but etcd uses int64
             raise FutureRevisionError(request.revision, self._client.revision)
         message = self._convert.to_range_request(request, serializable=serializable)
-        asked = RequestContext(key=request.key, revision=request.revision)
+        asked = RequestErrorContext(key=request.key, revision=request.revision)
         return self._convert.to_range_result(await self._client.call(KV + "Range", message, asked))
 
     async def current_revision(self) -> int:
@@ -176,24 +178,24 @@ class Etcd3Store(RangeReader):
 
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
         request = messages.LeaseGrantRequest(TTL=ttl, ID=lease)
-        asked = RequestContext(lease=lease, ttl=ttl)
+        asked = RequestErrorContext(lease=lease, ttl=ttl)
         response = await self._client.call(LEASE + "Grant", request, asked, is_write=True)
         return LeaseGrant(response.ID, response.TTL)
 
     async def revoke(self, lease: int) -> None:
         request = messages.LeaseRevokeRequest(ID=lease)
-        await self._client.call(LEASE + "Revoke", request, RequestContext(lease=lease), is_write=True)
+        await self._client.call(LEASE + "Revoke", request, RequestErrorContext(lease=lease), is_write=True)
 
     async def keep_alive(self, lease: int) -> LeaseGrant:
         request = messages.LeaseKeepAliveRequest(ID=lease)
-        response = await self._client.call(LEASE + "KeepAlive", request, RequestContext(lease=lease))
+        response = await self._client.call(LEASE + "KeepAlive", request, RequestErrorContext(lease=lease))
         if response.TTL <= 0:
             raise LeaseNotFoundError(lease)
         return LeaseGrant(lease, response.TTL)
 
     async def time_to_live(self, lease: int, *, keys: bool = False) -> LeaseStatus:
         request = messages.LeaseTimeToLiveRequest(ID=lease, keys=keys)
-        response = await self._client.call(LEASE + "TimeToLive", request, RequestContext(lease=lease))
+        response = await self._client.call(LEASE + "TimeToLive", request, RequestErrorContext(lease=lease))
         if response.TTL < 0:
             raise LeaseNotFoundError(lease)
         held = tuple(sorted(self._convert.strip_prefix(response.keys)))

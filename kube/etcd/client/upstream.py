@@ -23,7 +23,12 @@ from kube.base.backoff import Backoff, BackoffState
 from kube.base.logging import get_logger
 from kube.etcd.client.client import WATCH, EtcdClient
 from kube.etcd.client.endpoints import Endpoint
-from kube.etcd.client.errors import AccessDeniedError, RequestContext, UnexpectedError, error_from_message
+from kube.etcd.client.errors import (
+    AccessDeniedError,
+    RequestErrorContext,
+    UnexpectedError,
+    error_from_message,
+)
 from kube.etcd.protobuf import messages
 from kube.store.errors import CompactedError, NoLeaderError, RequestTimeoutError, StoreError
 
@@ -59,7 +64,9 @@ async def watch_with_reconnect(
     while True:
         endpoint = client.endpoints.next_endpoint()
         try:
-            async for events in _watch_endpoint(client, endpoint, key, range_end, following, prev_kv=prev_kv):
+            async for events in _stream_events_from_endpoint(
+                client, endpoint, key, range_end, following, prev_kv=prev_kv
+            ):
                 retry.reset()
                 denied = False
                 yield events
@@ -77,7 +84,7 @@ async def watch_with_reconnect(
         await client.clock.sleep(retry.next())
 
 
-async def _watch_endpoint(
+async def _stream_events_from_endpoint(
     client: EtcdClient,
     endpoint: Endpoint,
     key: bytes,
@@ -144,6 +151,6 @@ def _cancellation_error(response: Any, next_revision: int) -> StoreError:
     if response.compact_revision:
         return CompactedError(next_revision, response.compact_revision)
     reason = response.cancel_reason
-    return error_from_message(reason, RequestContext(revision=next_revision)) or UnexpectedError(
+    return error_from_message(reason, RequestErrorContext(revision=next_revision)) or UnexpectedError(
         "CANCELLED", reason
     )

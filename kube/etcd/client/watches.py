@@ -13,9 +13,9 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.etcd.client.client import KV, EtcdClient
-from kube.etcd.client.convert import Converter, Message
+from kube.etcd.client.convert import EtcdMessageConverter, Message
 from kube.etcd.client.errors import UnexpectedError
-from kube.etcd.client.feed import Feed, FeedSubscription
+from kube.etcd.client.feed import SharedFeedWatch, WatchEventFeed
 from kube.etcd.client.upstream import WatchCursor, watch_with_reconnect
 from kube.etcd.protobuf import messages
 from kube.store.errors import CompactedError, RequestTimeoutError, StoppedError, StoreError
@@ -40,17 +40,17 @@ revision, so a missing revision is probably just late.
 log = get_logger(__name__)
 
 
-def _watch_and_feed_revisions(subscription: FeedSubscription) -> tuple[int, int]:
+def _watch_and_feed_revisions(subscription: SharedFeedWatch) -> tuple[int, int]:
     return subscription.next_revision, 0 if subscription.feed is None else subscription.feed.position
 
 
 class WatchManager:
-    def __init__(self, client: EtcdClient, convert: Converter, clock: Clock) -> None:
+    def __init__(self, client: EtcdClient, convert: EtcdMessageConverter, clock: Clock) -> None:
         self._client = client
         self._convert = convert
         self._clock = clock
         self._tasks = TaskOwner("etcd3", on_error=self._on_task_error)
-        self._feeds: dict[bool, Feed] = {}
+        self._feeds: dict[bool, WatchEventFeed] = {}
         self._opening: dict[bool, asyncio.Future[StoreError | None]] = {}
         """Futures for the feeds that are still opening. Each resolves to an error or None, and never raises."""
         self._readers: dict[bool, asyncio.Task[None]] = {}
@@ -78,7 +78,7 @@ class WatchManager:
         A watch that starts in the past then reads its history, which a compaction may still interrupt, as in
         etcd. Raises StoreError if etcd is unavailable.
         """
-        subscription = FeedSubscription(
+        subscription = SharedFeedWatch(
             key,
             range_end,
             start_revision,
@@ -91,7 +91,7 @@ class WatchManager:
         await self._start_subscription(subscription, prev_kv=prev_kv)
         return stream
 
-    async def _start_subscription(self, subscription: FeedSubscription, *, prev_kv: bool) -> None:
+    async def _start_subscription(self, subscription: SharedFeedWatch, *, prev_kv: bool) -> None:
         now = 0
         if prev_kv not in self._feeds or not subscription.next_revision:
             now = await self._client.current_revision()
@@ -101,7 +101,7 @@ class WatchManager:
             reading = self._catch_up(feed, subscription, prev_kv=prev_kv)
             subscription.catching_up = self._tasks.start(reading, name="history")
 
-    async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> Feed:
+    async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> WatchEventFeed:
         """Returns the open feed, or opens one that starts at revision ``now`` or later. If the caller is
         cancelled, the new feed stays open until the periodic cleanup finds it unused.
         """
@@ -117,7 +117,9 @@ class WatchManager:
                 self._tasks.start(self._run_sweep_loop(), name="sweep")
             if (opening := self._opening.get(prev_kv)) is None:
                 opening = self._opening[prev_kv] = asyncio.get_running_loop().create_future()
-                self._readers[prev_kv] = self._tasks.start(self._run_feed(now, prev_kv=prev_kv), name="feed")
+                self._readers[prev_kv] = self._tasks.start(
+                    self._run_shared_watch_feed(now, prev_kv=prev_kv), name="feed"
+                )
             if (error := await asyncio.shield(opening)) is not None:
                 raise error
 
@@ -130,7 +132,7 @@ class WatchManager:
     def _remove_subscription(self, subscription: Subscription) -> None:
         """Removes a watch that its caller has cancelled."""
         subscription.close(None)
-        if isinstance(subscription, FeedSubscription):
+        if isinstance(subscription, SharedFeedWatch):
             if subscription.feed is not None:
                 subscription.feed.remove(subscription)
             if subscription.catching_up is not None:
@@ -138,7 +140,7 @@ class WatchManager:
 
     # ---- reading
 
-    async def _run_feed(self, now: int, *, prev_kv: bool) -> None:
+    async def _run_shared_watch_feed(self, now: int, *, prev_kv: bool) -> None:
         """Opens a feed within the request timeout, and reads it until an unrecoverable error."""
         key, range_end = self._convert.scope
         following = WatchCursor(now + 1, is_live=True)
@@ -155,7 +157,7 @@ class WatchManager:
             except StoreError as error:
                 self._notify_feed_waiters(error, prev_kv=prev_kv)
                 return
-            feed = self._feeds[prev_kv] = Feed(following.next_revision - 1)
+            feed = self._feeds[prev_kv] = WatchEventFeed(following.next_revision - 1)
             self._notify_feed_waiters(None, prev_kv=prev_kv)
             try:
                 async for batch in batches:
@@ -164,7 +166,7 @@ class WatchManager:
                 log.warning("the watch stream of etcd ended", error=str(error))
                 self._close_feed(feed, error)
 
-    async def _catch_up(self, feed: Feed, subscription: FeedSubscription, *, prev_kv: bool) -> None:
+    async def _catch_up(self, feed: WatchEventFeed, subscription: SharedFeedWatch, *, prev_kv: bool) -> None:
         """Replays history to a watch until it has caught up with the feed."""
         key, range_end = self._convert.scope
         following = WatchCursor(subscription.next_revision)
@@ -187,7 +189,7 @@ class WatchManager:
         convert, pulse = self._convert, self._convert.pulse
         return [convert.to_event(event) for event in batch if not convert.prefix or event.kv.key != pulse]
 
-    def _close_feed(self, feed: Feed, error: StoreError) -> None:
+    def _close_feed(self, feed: WatchEventFeed, error: StoreError) -> None:
         """Ends every watch of the feed with ``error``. The next watch opens a new feed."""
         for flag, each in tuple(self._feeds.items()):
             if each is feed:
@@ -219,15 +221,15 @@ class WatchManager:
 
     # ---- progress
 
-    def _request_progress(self, subscription: FeedSubscription) -> None:
+    def _request_progress(self, subscription: SharedFeedWatch) -> None:
         if subscription.feed is None or self._closed:
             return
         subscription.feed.request_progress(subscription, self._client.revision)
         if subscription.wanted and not self._nudging:
             self._nudging = True
-            self._tasks.start(self._force_progress(), name="progress")
+            self._tasks.start(self._force_progress_notification(), name="progress")
 
-    async def _force_progress(self) -> None:
+    async def _force_progress_notification(self) -> None:
         """Writes a dummy key while a watch is waiting for progress and no events arrive.
 
         This is needed if the newest revision is outside of the prefix, or was compacted before a catching-up

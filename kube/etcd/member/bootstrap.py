@@ -18,11 +18,11 @@ import msgspec
 from kube.base.clock import Clock
 from kube.etcd.member.standalone import initial_snapshot
 from kube.etcd.peer.frames import FrameKind
-from kube.etcd.peer.handshake import Channel, Hello, MembersResponse, RejectionReason
+from kube.etcd.peer.handshake import Hello, MembersResponse, PeerConnectionPurpose, RejectionReason
 from kube.etcd.peer.link import CONNECT_TIMEOUT, HandshakeRejectedError, OutboundConnection
 from kube.etcd.urls import AddressError
 from kube.store.administration import MemberInfo
-from kube.store.membership import MemberTable, cluster_id, initial_members, member_id
+from kube.store.membership import MemberTable, build_initial_members, cluster_id, compute_member_id
 from kube.store.raft.messages import Snapshot
 
 RETRY_INTERVAL = 0.2
@@ -35,7 +35,7 @@ _WHY: Mapping[RejectionReason, str] = {
 _decode_members = msgspec.msgpack.Decoder(MembersResponse).decode
 
 
-class NewMember(msgspec.Struct, frozen=True):
+class MemberBootstrapState(msgspec.Struct, frozen=True):
     """The IDs and first snapshot of a starting member. In a new store, the snapshot holds the member list.
     For a member that joins an existing store, it is empty.
     """
@@ -49,7 +49,7 @@ class BootstrapError(Exception):
     """The member can't start. The message says why and what to do."""
 
 
-class InitialCluster(msgspec.Struct, frozen=True, kw_only=True):
+class InitialClusterFlags(msgspec.Struct, frozen=True, kw_only=True):
     """The values of etcd's flags for the initial cluster. ``members`` maps names to peer URLs."""
 
     name: str
@@ -74,13 +74,13 @@ class InitialCluster(msgspec.Struct, frozen=True, kw_only=True):
         return tuple(url for name, urls in self.members.items() if name != self.name for url in urls)
 
 
-def bootstrap_new_cluster(cluster: InitialCluster) -> NewMember:
+def bootstrap_new_cluster(cluster: InitialClusterFlags) -> MemberBootstrapState:
     """Prepare a member of a new store. Raises AddressError."""
     cluster.validate()
-    members = initial_members(cluster.members, cluster.token)
+    members = build_initial_members(cluster.members, cluster.token)
     snapshot = initial_snapshot(MemberTable(members))
-    own = member_id(cluster.members[cluster.name], cluster.token)
-    return NewMember(cluster_id(each.id for each in members), own, snapshot)
+    own = compute_member_id(cluster.members[cluster.name], cluster.token)
+    return MemberBootstrapState(cluster_id(each.id for each in members), own, snapshot)
 
 
 class MemberTableClient:
@@ -114,7 +114,7 @@ class MemberTableClient:
         found: MembersResponse | None = None
         for url in urls:
             try:
-                found = await self.fetch_members(url, Hello(0, 0, 0, Channel.MEMBERS))
+                found = await self.fetch_members(url, Hello(0, 0, 0, PeerConnectionPurpose.MEMBERS))
             except (OSError, HandshakeRejectedError):
                 continue
             if wanted(found):
@@ -122,7 +122,9 @@ class MemberTableClient:
         return found
 
 
-async def check_not_bootstrapped(new: NewMember, cluster: InitialCluster, asker: MemberTableClient) -> None:
+async def check_not_bootstrapped(
+    new: MemberBootstrapState, cluster: InitialClusterFlags, asker: MemberTableClient
+) -> None:
     """Raises BootstrapError if a peer knows that the member was started before.
 
     The request omits the cluster ID. Peers that were restored from a backup have a different ID and would
@@ -138,7 +140,9 @@ async def check_not_bootstrapped(new: NewMember, cluster: InitialCluster, asker:
         raise BootstrapError(_already_started_message(cluster.name, new.member))
 
 
-async def join_existing_cluster(cluster: InitialCluster, asker: MemberTableClient) -> NewMember:
+async def join_existing_cluster(
+    cluster: InitialClusterFlags, asker: MemberTableClient
+) -> MemberBootstrapState:
     """Prepares a member that was added to a running store. Raises AddressError or BootstrapError."""
     cluster.validate()
     if not cluster.other_urls:
@@ -163,7 +167,7 @@ async def join_existing_cluster(cluster: InitialCluster, asker: MemberTableClien
         )
     if own[0].name:
         raise BootstrapError(_already_started_message(cluster.name, own[0].id))
-    return NewMember(found.cluster, own[0].id, Snapshot())
+    return MemberBootstrapState(found.cluster, own[0].id, Snapshot())
 
 
 def _already_started_message(name: str, member: int) -> str:
@@ -173,8 +177,8 @@ def _already_started_message(name: str, member: int) -> str:
     )
 
 
-async def announce_incarnation(
-    new: NewMember,
+async def announce_member_incarnation(
+    new: MemberBootstrapState,
     name: str,
     others: Iterable[MemberInfo],
     asker: MemberTableClient,
@@ -190,7 +194,7 @@ async def announce_incarnation(
     if a peer already knows a different incarnation.
     """
     incarnation = rng.getrandbits(63) or 1
-    hello = Hello(new.cluster_id, new.member, 0, Channel.MEMBERS, incarnation=incarnation)
+    hello = Hello(new.cluster_id, new.member, 0, PeerConnectionPurpose.MEMBERS, incarnation=incarnation)
     for other in others:
         answer = await _fetch_members_with_retry(asker, other.peer_urls[0], hello, clock, waiting)
         if answer.known != incarnation:

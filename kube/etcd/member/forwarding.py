@@ -11,7 +11,7 @@ import msgspec
 
 from kube.etcd.peer.messages import Forward, Forwarded, deserialize_error, serialize_error
 from kube.store.errors import RequestTimeoutError, TooManyRequestsError
-from kube.store.proposals import PendingProposals, Proposal
+from kube.store.proposals import PendingProposal, PendingProposals
 from kube.store.raft.confchange import ConfChangeError
 from kube.store.raft.messages import ConfChange
 from kube.store.raft.raft import ProposalDroppedError
@@ -24,7 +24,7 @@ MAX_FORWARD_BYTES = 1 << 20
 class _ProposalBatch(msgspec.Struct, frozen=True):
     leader: int
     term: int
-    proposals: list[Proposal]
+    proposals: list[PendingProposal]
 
 
 class ProposalForwarder:
@@ -37,7 +37,7 @@ class ProposalForwarder:
         member: int,
         say: Callable[[Forward], bool],
         proposals: PendingProposals,
-        retry: Callable[[Sequence[Proposal]], None],
+        retry: Callable[[Sequence[PendingProposal]], None],
         first_number: int,
     ) -> None:
         """``say`` sends a message, and returns False if it will never be sent. ``first_number`` is the first
@@ -55,9 +55,9 @@ class ProposalForwarder:
     def __len__(self) -> int:
         return len(self._batches)
 
-    def send(self, proposals: Sequence[Proposal], leader: int, term: int) -> None:
+    def send(self, proposals: Sequence[PendingProposal], leader: int, term: int) -> None:
         """Sends proposals in batches to the leader of ``term``."""
-        batch: list[Proposal] = []
+        batch: list[PendingProposal] = []
         size = 0
         for proposal in proposals:
             alone = type(proposal.request) is ConfChange
@@ -72,7 +72,7 @@ class ProposalForwarder:
         if batch:
             self._send_batch(batch, leader, term)
 
-    def _send_batch(self, proposals: list[Proposal], leader: int, term: int) -> None:
+    def _send_batch(self, proposals: list[PendingProposal], leader: int, term: int) -> None:
         self._number += 1
         items = tuple((proposal.request, proposal.size) for proposal in proposals)
         if not self._send_message(Forward(leader, self._member, self._number, term, items)):
@@ -103,7 +103,7 @@ class ProposalForwarder:
     def _record_log_indexes(
         self, batch: _ProposalBatch, first: int, applied_index: int, applied_term: int
     ) -> None:
-        self._proposals.record_appended(batch.proposals, batch.term, first)
+        self._proposals.record_log_positions(batch.proposals, batch.term, first)
         # This member may already have applied the proposals' indexes by installing a snapshot, which uses a
         # separate connection and can overtake the response. Their results are then unknown, so fail them.
         self._proposals.fail_through_index(applied_index)
@@ -113,7 +113,7 @@ class ProposalForwarder:
                 self._proposals.forget(proposal)
             self._retry_lost_proposals(lost)
 
-    def _retry_lost_proposals(self, proposals: list[Proposal]) -> None:
+    def _retry_lost_proposals(self, proposals: list[PendingProposal]) -> None:
         for proposal in proposals:
             proposal.term = 0
         self._retry(proposals)
@@ -141,7 +141,7 @@ def handle_forwarded_batch(node: RawNode, forward: Forward) -> Forwarded:
     first, error = 0, None
     if raft.term == forward.term and forward.items:
         try:
-            first = _propose(node, forward.items)
+            first = _propose_entries_or_conf_change(node, forward.items)
         except ProposalDroppedError:
             first = 0
         except ConfChangeError:
@@ -149,7 +149,7 @@ def handle_forwarded_batch(node: RawNode, forward: Forward) -> Forwarded:
     return Forwarded(forward.from_, forward.to, forward.number, first, error)
 
 
-def _propose(node: RawNode, items: tuple[tuple[object, int], ...]) -> int:
+def _propose_entries_or_conf_change(node: RawNode, items: tuple[tuple[object, int], ...]) -> int:
     """Proposes the items and returns the index of the first entry. Raises ProposalDroppedError or ConfChangeError."""
     data, size = items[0]
     if isinstance(data, ConfChange):

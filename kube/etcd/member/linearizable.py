@@ -46,18 +46,18 @@ class LinearizableReads:
         that member. Callers must not keep the result, because the Member object is replaced when it is
         rebuilt from the log.
 
-        Times out after ``sweeps`` calls to ``check_timeouts``. Raises the errors passed to ``fail_all`` and
-        ``check_timeouts``.
+        Times out after ``sweeps`` calls to ``retry_or_fail_timed_out_reads``. Raises the errors passed to
+        ``fail_all`` and ``retry_or_fail_timed_out_reads``.
         """
         loop = asyncio.get_running_loop()
         reader = _PendingRead(loop.create_future(), self._sweep + sweeps)
         self._waiting.append(reader)
         if not self._asked and not self._scheduled:
             self._scheduled = True
-            loop.call_soon(self._start_next_batch)  # let reads in this loop iteration share the request
+            loop.call_soon(self._start_next_read_batch)  # let reads in this loop iteration share the request
         return await reader.future
 
-    def _start_next_batch(self) -> None:
+    def _start_next_read_batch(self) -> None:
         self._scheduled = False
         if self._asked or not self._waiting:
             return
@@ -76,14 +76,14 @@ class LinearizableReads:
         for reader in asked:
             if not reader.future.done():
                 reader.future.set_result(member)
-        self._start_next_batch()
+        self._start_next_read_batch()
 
     def resend_request(self) -> None:
         """Resends the pending request after a leader change, since the old leader may never respond."""
         if self._asked:
             self._request_read_index()
 
-    def check_timeouts(self, error: Callable[[], StoreError]) -> None:
+    def retry_or_fail_timed_out_reads(self, error: Callable[[], StoreError]) -> None:
         """Resends a request that seems lost, and fails reads that have timed out."""
         self._sweep += 1
         for reader in (*self._asked, *self._waiting):
@@ -95,7 +95,7 @@ class LinearizableReads:
             if self._asked_sweep + 1 < self._sweep:
                 self._request_read_index()
         else:
-            self._start_next_batch()
+            self._start_next_read_batch()
 
     def fail_all(self, error: Callable[[], StoreError]) -> None:
         readers, self._asked, self._waiting = (*self._asked, *self._waiting), [], []

@@ -15,7 +15,7 @@ from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.errors import NotEnoughStartedError, UnhealthyClusterError
 from kube.store.local import LocalStore
-from kube.store.membership import MemberTable, member_id
+from kube.store.membership import MemberTable, compute_member_id
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfChangeType
 
 HEALTH_INTERVAL = 5.0
@@ -54,7 +54,7 @@ class StandaloneStore(LocalStore):
         """
         urls = validate_member_urls(peer_urls)
         info = MemberInfo(
-            member_id(urls, "", int(self._clock.now() * 1e6)), peer_urls=urls, is_learner=learner
+            compute_member_id(urls, "", int(self._clock.now() * 1e6)), peer_urls=urls, is_learner=learner
         )
         kind = ConfChangeType.ADD_LEARNER_NODE if learner else ConfChangeType.ADD_NODE
         change = _build_conf_change(kind, info.id, info)
@@ -94,7 +94,7 @@ class StandaloneStore(LocalStore):
         """Validates a change against the current member table and returns that table. Raises the errors of
         ``MemberTable.validate_change``.
         """
-        table = (await self.front.wait_for_read_member()).machine.members
+        table = (await self.front.wait_for_readable_member()).machine.members
         table.validate_change(change)
         return table
 

@@ -47,11 +47,11 @@ from kube.store.errors import (
     StoreError,
     TooManyRequestsError,
 )
-from kube.store.front import HASH_PAUSE, SWEEP_INTERVAL_SECONDS, Replica, StoreFrontend
-from kube.store.member import ENTRY_BYTES, Campaign, Input, Member, TransferLeadership
+from kube.store.front import HASH_PAUSE, SWEEP_INTERVAL_SECONDS, ReplicaSlot, StoreFrontend
+from kube.store.member import ENTRY_BYTES, Input, Member, StartElection, TransferLeadership
 from kube.store.membership import LEARNER_READY_FRACTION, MemberTable
-from kube.store.mvcc.hashing import KeySpaceHash
-from kube.store.proposals import Proposal
+from kube.store.mvcc.hashing import IncrementalKeySpaceHasher
+from kube.store.proposals import PendingProposal
 from kube.store.raft.confchange import ConfChangeError
 from kube.store.raft.config import Config
 from kube.store.raft.messages import (
@@ -64,7 +64,7 @@ from kube.store.raft.messages import (
 )
 from kube.store.raft.raft import ProposalDroppedError
 from kube.store.raft.storage import MemoryStorage, StableStorage
-from kube.store.requests import MemberAttributes, frees_space, request_size
+from kube.store.requests import MemberAttributes, only_removes_data, request_size
 from kube.store.wal.directory import StoreDirectory
 from kube.store.wal.storage import WalStorage
 
@@ -79,12 +79,12 @@ HASH_TIMEOUT = 60.0
 """How many seconds a peer may take to hash its key space."""
 
 
-class ReadIndexRequest(msgspec.Struct, frozen=True):
+class ReadIndexRequestInput(msgspec.Struct, frozen=True):
     context: int
 
 
-class ConfChangeProposed(msgspec.Struct, frozen=True, eq=False):
-    proposal: Proposal
+class ConfChangeProposalInput(msgspec.Struct, frozen=True, eq=False):
+    proposal: PendingProposal
 
 
 def initial_snapshot(table: MemberTable) -> Snapshot:
@@ -100,7 +100,7 @@ def initial_snapshot(table: MemberTable) -> Snapshot:
     return Snapshot(1, 1, ConfState(voters, learners), machine.snapshot())
 
 
-def memory_storage(table: MemberTable) -> MemoryStorage:
+def create_memory_storage(table: MemberTable) -> MemoryStorage:
     """Returns in-memory storage for a member. ``table`` is empty if the member is joining an existing store."""
     storage = MemoryStorage(())
     if table.members:
@@ -137,7 +137,7 @@ class StandaloneFrontend(StoreFrontend):
             )
         kept = storage if directory is None else directory.storages[member]
         assert kept is not None
-        self._local_replica = Replica(member, kept)
+        self._local_replica = ReplicaSlot(member, kept)
         super().__init__(config, clock, rng, network, directory, [self._local_replica], cluster)
         self.id = member
         self._network = network
@@ -148,7 +148,7 @@ class StandaloneFrontend(StoreFrontend):
         self._forwarding = ProposalForwarder(
             member, network.send_message, self._proposals, self._requeue_proposals, first
         )
-        self._to_forward: list[Proposal] = []
+        self._to_forward: list[PendingProposal] = []
         self._questions = PeerRequestClient(member, network.send_message, first)
         self._reads = LinearizableReads(self._request_read_index, first)
         self._raft_leader = 0
@@ -165,8 +165,8 @@ class StandaloneFrontend(StoreFrontend):
         config = self.config
         raft = Config(id=id_, election_ticks=config.election_ticks, heartbeat_ticks=config.heartbeat_ticks)
         handlers: dict[type, Callable[[Any], object]] = {
-            ReadIndexRequest: self._handle_read_index_request,
-            ConfChangeProposed: self._propose_conf_change,
+            ReadIndexRequestInput: self._handle_read_index_request,
+            ConfChangeProposalInput: self._propose_conf_change,
             Forward: self._handle_forward,
             Forwarded: self._handle_forward_response,
             Question: self._handle_peer_request,
@@ -181,10 +181,12 @@ class StandaloneFrontend(StoreFrontend):
         self._transport.attach(id_, submit)
         self.subscriptions.move_to_member(member.machine.watches)
         if member.node.conf_state.voters == (id_,):
-            submit(Campaign())
+            submit(StartElection())
         return member
 
-    def _enqueue_input(self, wanted: Proposal | ReadIndexRequest | ConfChangeProposed) -> bool:
+    def _submit_to_member(
+        self, wanted: PendingProposal | ReadIndexRequestInput | ConfChangeProposalInput
+    ) -> bool:
         """Put an input into the member's mailbox."""
         return self._local_replica.submit(wanted)  # type: ignore[arg-type]  # a custom handler accepts it
 
@@ -241,14 +243,14 @@ class StandaloneFrontend(StoreFrontend):
             self._submit_unsent_proposals()
         self._wake_all_waiters()
 
-    def members_changed(self, member: Member) -> None:
+    def on_members_changed(self, member: Member) -> None:
         self._set_member_table(member.machine.members)
 
-    def state_replaced(self, member: Member) -> None:
-        self._proposals.retry_older_terms(member.applied_term)
+    def on_snapshot_installed(self, member: Member) -> None:
+        self._proposals.retry_proposals_from_older_terms(member.applied_term)
         self.subscriptions.move_to_member(member.machine.watches)
 
-    def reads_ready(self, member: Member, contexts: Sequence[int]) -> None:
+    def on_reads_ready(self, member: Member, contexts: Sequence[int]) -> None:
         for context in contexts:
             self._reads.on_read_index_ready(context, member)
 
@@ -265,7 +267,7 @@ class StandaloneFrontend(StoreFrontend):
 
     # ---- proposals
 
-    def _submit(self, proposal: Proposal) -> None:
+    def _submit(self, proposal: PendingProposal) -> None:
         leader = self._raft_leader
         if self._closed:
             proposal.set_result(StoppedError())
@@ -280,10 +282,10 @@ class StandaloneFrontend(StoreFrontend):
                 self._loop.call_soon(self._forward_pending_proposals)
             self._to_forward.append(proposal)
 
-    def _submit_locally(self, proposal: Proposal) -> None:
+    def _submit_locally(self, proposal: PendingProposal) -> None:
         proposal.owner = self._local_replica.member
-        wanted = ConfChangeProposed(proposal) if isinstance(proposal.request, ConfChange) else proposal
-        if not self._enqueue_input(wanted):
+        wanted = ConfChangeProposalInput(proposal) if isinstance(proposal.request, ConfChange) else proposal
+        if not self._submit_to_member(wanted):
             proposal.owner = None
             self._unsent.append(proposal)
 
@@ -297,7 +299,7 @@ class StandaloneFrontend(StoreFrontend):
         else:
             self._forwarding.send(waiting, leader, member.raft.term)
 
-    def _requeue_proposals(self, proposals: Sequence[Proposal]) -> None:
+    def _requeue_proposals(self, proposals: Sequence[PendingProposal]) -> None:
         """Queues proposals to be retried on the next leader change or periodic check."""
         self._unsent.extend(proposals)
 
@@ -323,10 +325,10 @@ class StandaloneFrontend(StoreFrontend):
         storage = self._local_replica.storage
         if not isinstance(storage, WalStorage):
             return True
-        fits = storage.has_room(sum([size + ENTRY_BYTES for _, size in items]))
-        return fits and (not storage.full or all(frees_space(request) for request, _ in items))
+        fits = storage.has_disk_space_for(sum([size + ENTRY_BYTES for _, size in items]))
+        return fits and (not storage.is_disk_full or all(only_removes_data(request) for request, _ in items))
 
-    def _propose_conf_change(self, wanted: ConfChangeProposed) -> None:
+    def _propose_conf_change(self, wanted: ConfChangeProposalInput) -> None:
         proposal, member = wanted.proposal, self._member
         if proposal.owner is not member or proposal.future.done():
             return
@@ -342,7 +344,7 @@ class StandaloneFrontend(StoreFrontend):
             self._log.warning("a membership change was rejected", reason=str(error))
             proposal.set_result(TooManyRequestsError())
         else:
-            self._proposals.record_appended([proposal], member.raft.term, index)
+            self._proposals.record_log_positions([proposal], member.raft.term, index)
 
     def _on_peer_disconnected(self, lost: PeerDisconnected) -> None:
         self._forwarding.on_peer_disconnected(lost.peer)
@@ -352,7 +354,7 @@ class StandaloneFrontend(StoreFrontend):
 
     # ---- reads
 
-    def get_read_member_nowait(self) -> Member | None:
+    def get_linearizable_member_nowait(self) -> Member | None:
         """Returns the local member if it is the only voter, because it can then serve linearizable reads
         without a read index. Otherwise returns None.
         """
@@ -361,9 +363,9 @@ class StandaloneFrontend(StoreFrontend):
             return None
         return member
 
-    async def wait_for_read_member(self) -> Member:
+    async def wait_for_readable_member(self) -> Member:
         """Returns the local member once it is safe for a linearizable read."""
-        member = self.get_read_member_nowait()
+        member = self.get_linearizable_member_nowait()
         if member is not None:
             return member
         if self._closed:
@@ -371,9 +373,9 @@ class StandaloneFrontend(StoreFrontend):
         return await self._reads.wait_for_read_index(self._timeout_sweeps)
 
     def _request_read_index(self, context: int) -> bool:
-        return self._enqueue_input(ReadIndexRequest(context))
+        return self._submit_to_member(ReadIndexRequestInput(context))
 
-    def _handle_read_index_request(self, wanted: ReadIndexRequest) -> None:
+    def _handle_read_index_request(self, wanted: ReadIndexRequestInput) -> None:
         self._member.node.read_index(wanted.context)  # if there is no leader, this is retried later
 
     # ---- leader-only operations
@@ -386,7 +388,7 @@ class StandaloneFrontend(StoreFrontend):
 
     async def promote_learner(self, member: int) -> None:
         """Raises the errors of ``StandaloneStore.promote_member``."""
-        members = (await self.wait_for_read_member()).machine.members.members
+        members = (await self.wait_for_readable_member()).machine.members.members
         was_learner = any(each.id == member and each.is_learner for each in members)
         try:
             await self._call_leader(PromoteMember(member))
@@ -401,7 +403,7 @@ class StandaloneFrontend(StoreFrontend):
             leader = self._raft_leader
             try:
                 if leader == self.id:
-                    return await self._execute_locally(ask)
+                    return await self._execute_peer_request_locally(ask)
                 if leader:
                     seconds = max(
                         SWEEP_INTERVAL_SECONDS, (last_sweep - self._sweeps) * SWEEP_INTERVAL_SECONDS
@@ -423,12 +425,12 @@ class StandaloneFrontend(StoreFrontend):
         value: float | int | None = None
         error = None
         try:
-            value = await self._execute_locally(question.ask)
+            value = await self._execute_peer_request_locally(question.ask)
         except StoreError as raised:
             error = serialize_error(raised)
         self._network.send_message(Answer(question.from_, self.id, question.number, value, error))
 
-    async def _execute_locally(self, ask: Ask) -> float | int:
+    async def _execute_peer_request_locally(self, ask: Ask) -> float | int:
         """Executes a peer's request on the local member. All requests except HashAt require this member to be
         the leader. Raises NotLeaderError or the operation's own errors.
         """
@@ -437,7 +439,7 @@ class StandaloneFrontend(StoreFrontend):
             if made.compact_revision != ask.compact_revision:
                 raise CompactedError(ask.compact_revision, made.compact_revision)
             return made.hash
-        member = await self.wait_for_read_member()
+        member = await self.wait_for_readable_member()
         if not member.serving_term:
             raise NotLeaderError(self._raft_leader)
         match ask:
@@ -472,14 +474,14 @@ class StandaloneFrontend(StoreFrontend):
                 hashes[peer.id] = HashKV(int(answer or 0), own.revision, own.compact_revision)
         corrupt = find_divergent_members(hashes)
         for each in corrupt:
-            await self.raise_alarm(Alarm(each, AlarmType.CORRUPT))
+            await self.activate_alarm(Alarm(each, AlarmType.CORRUPT))
         return corrupt
 
     async def _hash_at_revision(self, revision: int, pause: float) -> HashKV:
         """Hashes the local key space at ``revision``. Raises CompactedError, or FutureRevisionError if this
         member is behind.
         """
-        making = KeySpaceHash(self._member.machine.kv, revision)
+        making = IncrementalKeySpaceHasher(self._member.machine.kv, revision)
         while (made := making.step()) is None:
             await self._clock.sleep(pause)
         return made
@@ -498,8 +500,10 @@ class StandaloneFrontend(StoreFrontend):
 
     # ---- periodic work and shutdown
 
-    def _after_sweep(self) -> None:
-        self._reads.check_timeouts(NoLeaderError if not self._raft_leader else RequestTimeoutError)
+    def _after_timeout_sweep(self) -> None:
+        self._reads.retry_or_fail_timed_out_reads(
+            NoLeaderError if not self._raft_leader else RequestTimeoutError
+        )
         self._forwarding.drop_abandoned_batches()
         self._step_down_if_disk_full()
 
@@ -518,7 +522,7 @@ class StandaloneFrontend(StoreFrontend):
 
     def _is_disk_full(self) -> bool:
         storage = self._local_replica.storage
-        return isinstance(storage, WalStorage) and storage.full
+        return isinstance(storage, WalStorage) and storage.is_disk_full
 
     def _pick_next_leader(self) -> int:
         """Returns the connected voter with the longest log, or 0 if there is no such voter or this member is

@@ -7,7 +7,7 @@ import msgspec
 from kube.store.administration import MemberInfo
 
 
-class Channel(Enum):
+class PeerConnectionPurpose(Enum):
     """The purpose of a connection."""
 
     MESSAGES = "messages"
@@ -30,7 +30,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True):
     cluster: int
     from_: int
     to: int
-    channel: Channel
+    channel: PeerConnectionPurpose
     urls: tuple[str, ...] = ()
     applied: int = 0
     incarnation: int = 0
@@ -66,7 +66,7 @@ class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
     known: int = 0
 
 
-class AdmissionPolicy(msgspec.Struct, frozen=True):
+class PeerHandshakePolicy(msgspec.Struct, frozen=True):
     """The listening member's view of the cluster, used to accept or reject connections."""
 
     cluster: int
@@ -81,7 +81,7 @@ class AdmissionPolicy(msgspec.Struct, frozen=True):
         An unknown sender is accepted if its applied index is higher than this member's, because the log entry
         that adds the sender may not have arrived yet. The sender may even be the leader.
         """
-        if hello.channel is Channel.MEMBERS and not hello.cluster:
+        if hello.channel is PeerConnectionPurpose.MEMBERS and not hello.cluster:
             return None
         if hello.cluster != self.cluster:
             return HandshakeRejection(

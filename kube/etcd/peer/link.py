@@ -186,7 +186,7 @@ class PeerLink:
             except HandshakeRejectedError as error:
                 self._handle_rejection(url, error)
             except OSError as error:
-                self._warn_once(f"cannot connect to {url}: {_describe_os_error(error)}")
+                self._log_warning_once(f"cannot connect to {url}: {_describe_os_error(error)}")
             await self._clock.sleep(self._backoff.next())
 
     async def _run_connection(self, url: str) -> None:
@@ -205,16 +205,16 @@ class PeerLink:
         finally:
             connection.abort("this member closed it")
             self._connection = self.since = None
-            self._warn_once(f"lost the connection: {dialled.why}")
+            self._log_warning_once(f"lost the connection: {dialled.why}")
             self._disconnected()
             await connection.wait_closed()
 
     def _handle_rejection(self, url: str, error: HandshakeRejectedError) -> None:
-        self._warn_once(f"{url} {error}")
+        self._log_warning_once(f"{url} {error}")
         if error.refusal.reason is RejectionReason.REMOVED:
             self._removed()
 
-    def _warn_once(self, what: str) -> None:
+    def _log_warning_once(self, what: str) -> None:
         """Logs a warning, unless it repeats the previous warning."""
         if what != self._last_warning:
             self._last_warning = what

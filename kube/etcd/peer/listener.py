@@ -10,12 +10,18 @@ from typing import Protocol
 
 import msgspec
 
-from kube.base.acceptor import Acceptor
+from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.etcd.peer.connection import Connection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
-from kube.etcd.peer.handshake import AdmissionPolicy, Channel, HandshakeRejection, Hello, MembersResponse
+from kube.etcd.peer.handshake import (
+    HandshakeRejection,
+    Hello,
+    MembersResponse,
+    PeerConnectionPurpose,
+    PeerHandshakePolicy,
+)
 from kube.etcd.peer.messages import PeerMessage, decode_messages
 from kube.etcd.urls import split_url
 from kube.store.codec import CodecError, SnapshotDecoder
@@ -51,7 +57,7 @@ class ListenError(Exception):
 class InboundHandler(Protocol):
     """The callbacks through which the listener reports inbound connections."""
 
-    def get_admission_policy(self) -> AdmissionPolicy: ...
+    def get_peer_admission_policy(self) -> PeerHandshakePolicy: ...
 
     def check_duplicate_member(self, hello: Hello) -> HandshakeRejection | None:
         """Returns a rejection if another process is already connected as the same member, otherwise None."""
@@ -59,7 +65,7 @@ class InboundHandler(Protocol):
 
     def build_members_response(self, hello: Hello) -> MembersResponse: ...
 
-    def on_admitted(self, incoming: "InboundConnection") -> None:
+    def on_handshake_complete(self, incoming: "InboundConnection") -> None:
         """Called when the handshake is complete. May raise ProtocolError to reject the connection."""
         ...
 
@@ -106,9 +112,9 @@ class InboundConnection:
             self._handle_hello(connection, payload)
         elif kind is FrameKind.PING:
             connection.send(FrameKind.PONG)
-        elif hello.channel is Channel.MESSAGES and kind is FrameKind.MESSAGES:
+        elif hello.channel is PeerConnectionPurpose.MESSAGES and kind is FrameKind.MESSAGES:
             self._receiver.deliver(self, self._check_sender_and_recipient(hello, decode_messages(payload)))
-        elif hello.channel is Channel.SNAPSHOT and kind in _SNAPSHOT_FRAMES:
+        elif hello.channel is PeerConnectionPurpose.SNAPSHOT and kind in _SNAPSHOT_FRAMES:
             self._handle_snapshot_frame(connection, kind, payload)
         else:
             raise ProtocolError(f"the peer sent {kind.name} on a connection for {hello.channel.value}")
@@ -116,9 +122,9 @@ class InboundConnection:
     def on_close(self, connection: Connection, why: str) -> None:
         self._forget(self)
         if self.hello is None:
-            self._strangers.log_closed(connection.address, why)
+            self._strangers.log_closed_connection(connection.address, why)
             return
-        if self.hello.channel is not Channel.MEMBERS:
+        if self.hello.channel is not PeerConnectionPurpose.MEMBERS:
             say = self._log.warning if connection.violated else self._log.info
             peer, channel = f"{self.hello.from_:x}", self.hello.channel.value
             say("a peer's connection was closed", peer=peer, channel=channel, why=why)
@@ -131,19 +137,19 @@ class InboundConnection:
             hello = _decode_hello(payload)
         except msgspec.DecodeError as error:
             raise CodecError(f"malformed handshake: {error}") from None
-        admission = self._receiver.get_admission_policy()
+        admission = self._receiver.get_peer_admission_policy()
         refusal = admission.check_hello(hello) or self._receiver.check_duplicate_member(hello)
         if refusal is not None:
             self._reject_handshake(connection, refusal)
             return
-        if hello.channel is Channel.MEMBERS:
+        if hello.channel is PeerConnectionPurpose.MEMBERS:
             self.hello = hello
             connection.send(FrameKind.WELCOME)
             connection.send(FrameKind.MEMBERS, _encode(self._receiver.build_members_response(hello)))
             connection.close("answered")
             return
         self.hello = hello
-        self._receiver.on_admitted(self)
+        self._receiver.on_handshake_complete(self)
         connection.allow_large_frames()
         connection.send(FrameKind.WELCOME)
 
@@ -200,7 +206,7 @@ class _FailedHandshakeLogger:
         self._said: dict[tuple[str, str], float] = {}
         self._log = get_logger(__name__)
 
-    def log_closed(self, by: str, why: str) -> None:
+    def log_closed_connection(self, by: str, why: str) -> None:
         now = self._now()
         self._said = {what: at for what, at in self._said.items() if now - at < WARNING_INTERVAL}
         what = (by.rpartition(":")[0], why)
@@ -209,29 +215,31 @@ class _FailedHandshakeLogger:
             self._log.warning("a connection to the peer port was closed", by=by, why=why)
 
 
-class Listener:
+class PeerListener:
     """Listens on the peer URLs of one member. ``close_idle_connections`` must be called about twice a second."""
 
     def __init__(self, receiver: InboundHandler, clock: Clock, tls: ssl.SSLContext | None) -> None:
         self._receiver = receiver
         self._clock = clock
         self._tls = tls
-        self._acceptors: list[Acceptor] = []
+        self._acceptors: list[ConnectionAcceptor] = []
         self._incoming: dict[InboundConnection, None] = {}
         self._closed = False
         self._strangers = _FailedHandshakeLogger(clock.monotonic)
 
     async def listen(self, urls: tuple[str, ...]) -> tuple[str, ...]:
         """Starts listening and returns the URLs with port 0 replaced by the actual port. Raises ListenError."""
-        return tuple([await self._listen(url) for url in urls])
+        return tuple([await self._listen_on_url(url) for url in urls])
 
-    async def _listen(self, url: str) -> str:
+    async def _listen_on_url(self, url: str) -> str:
         secure, host, port = split_url(url)
         if secure and self._tls is None:
             raise ListenError(
                 f"{url} needs TLS: give --peer-cert-file, --peer-key-file, --peer-trusted-ca-file"
             )
-        acceptor = Acceptor(self._accept, self._tls if secure else None, handshake_timeout=HANDSHAKE_TIMEOUT)
+        acceptor = ConnectionAcceptor(
+            self._accept, self._tls if secure else None, handshake_timeout=HANDSHAKE_TIMEOUT
+        )
         try:
             await acceptor.listen(host, port)
         except OSError as error:

@@ -15,7 +15,13 @@ from typing import Any, TypeAlias, get_args
 import msgspec
 
 from kube.store import errors
-from kube.store.codec import CodecError, decode_data, decode_entries, encode_data, encode_entries
+from kube.store.codec import (
+    CodecError,
+    decode_entries,
+    decode_entry_payload,
+    encode_entries,
+    encode_entry_payload,
+)
 from kube.store.errors import StoreError
 from kube.store.raft.messages import AppendEntries, Entry, InstallSnapshot, Message
 
@@ -207,7 +213,7 @@ class Encoder:
             )
             return wire, len(entries) + _OVERHEAD
         if type(message) is Forward:
-            items = tuple((encode_data(data), size) for data, size in message.items)
+            items = tuple((encode_entry_payload(data), size) for data, size in message.items)
             forward = _Forward(message.to, message.from_, message.number, message.term, items)
             return forward, sum([len(data) for data, _ in items]) + _OVERHEAD
         return message, _OVERHEAD
@@ -222,12 +228,12 @@ class Encoder:
 def decode_messages(payload: bytes) -> list[PeerMessage]:
     """Decodes the messages in one MESSAGES frame. Raises CodecError."""
     try:
-        return [_from_wire(wire) for wire in _decode_wire(payload)]
+        return [_decode_peer_message(wire) for wire in _decode_wire(payload)]
     except (msgspec.DecodeError, RecursionError) as error:
         raise CodecError(f"malformed messages: {error}") from None
 
 
-def _from_wire(wire: Any) -> PeerMessage:
+def _decode_peer_message(wire: Any) -> PeerMessage:
     kind = type(wire)
     if kind is _Append:
         entries = tuple(decode_entries(wire.entries))
@@ -236,7 +242,7 @@ def _from_wire(wire: Any) -> PeerMessage:
             wire.to, wire.from_, wire.term, wire.prev_index, wire.prev_term, entries, wire.commit
         )
     if kind is _Forward:
-        items = tuple((decode_data(data), size) for data, size in wire.items)
+        items = tuple((decode_entry_payload(data), size) for data, size in wire.items)
         return Forward(wire.to, wire.from_, wire.number, wire.term, items)
     if kind in _ANSWERS and wire.error is not None:
         deserialize_error(wire.error)  # raises CodecError for an invalid error

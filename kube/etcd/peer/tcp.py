@@ -19,15 +19,15 @@ from kube.base.tasks import TaskOwner
 from kube.etcd.peer.connection import Connection, ProtocolError
 from kube.etcd.peer.frames import FrameKind
 from kube.etcd.peer.handshake import (
-    AdmissionPolicy,
-    Channel,
     HandshakeRejection,
     Hello,
     MembersResponse,
+    PeerConnectionPurpose,
+    PeerHandshakePolicy,
     RejectionReason,
 )
 from kube.etcd.peer.link import HandshakeRejectedError, OutboundConnection, PeerLink
-from kube.etcd.peer.listener import InboundConnection, Listener, SnapshotHeader
+from kube.etcd.peer.listener import InboundConnection, PeerListener, SnapshotHeader
 from kube.etcd.peer.messages import Encoder, PeerMessage
 from kube.etcd.peer.network import NonRaftMessage, PeerDisconnected
 from kube.etcd.tls import TLSFiles
@@ -35,7 +35,7 @@ from kube.store.administration import MemberInfo
 from kube.store.codec import CodecError, encode_snapshot
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import InstallSnapshot, Message
-from kube.store.transport import Delivery, Inbox, PeerUnreachable, SnapshotReported
+from kube.store.transport import Delivery, Inbox, PeerUnreachable, SnapshotDeliveryReport
 
 KEEP_ALIVE = 0.5
 """The ping interval in seconds."""
@@ -81,7 +81,7 @@ class TCPNetwork:
         self._on_removed = removed
         self._client_tls: ssl.SSLContext | None = None if tls is None else tls.client_context()
         self._tasks = TaskOwner("peers")
-        self._listener = Listener(self, clock, None if tls is None else tls.server_context())
+        self._listener = PeerListener(self, clock, None if tls is None else tls.server_context())
         self._table = MemberTable()
         self._inbox: Callable[[Delivery | NonRaftMessage | PeerDisconnected], bool] | None = None
         self._links: dict[int, PeerLink] = {}
@@ -137,7 +137,7 @@ class TCPNetwork:
         for peer, batch in by_peer.items():
             link = self._links.get(peer)
             if link is None or link.since is None or not all(map(link.send, encoder.encode(batch))):
-                self._deliver(PeerUnreachable(peer))
+                self._deliver_to_inbox(PeerUnreachable(peer))
 
     def send_message(self, message: NonRaftMessage) -> bool:
         link = self._links.get(message.to)
@@ -164,7 +164,7 @@ class TCPNetwork:
             tls=self._client_tls,
             clock=self._clock,
             rng=random.Random(self._rng.getrandbits(64)),
-            hello=partial(self._build_hello, peer, Channel.MESSAGES),
+            hello=partial(self._build_hello, peer, PeerConnectionPurpose.MESSAGES),
             disconnected=partial(self._report_disconnect, peer),
             removed=self._on_removed,
         )
@@ -178,14 +178,14 @@ class TCPNetwork:
         if snapshot is not None:
             snapshot.cancel()
 
-    def _build_hello(self, peer: int, channel: Channel) -> Hello:
+    def _build_hello(self, peer: int, channel: PeerConnectionPurpose) -> Hello:
         urls = next((each.peer_urls for each in self._table.members if each.id == self.member), ())
         return Hello(self.cluster, self.member, peer, channel, urls, self.applied(), process=self._process)
 
     def _report_disconnect(self, peer: int) -> None:
-        self._deliver(PeerDisconnected(peer))
+        self._deliver_to_inbox(PeerDisconnected(peer))
 
-    def _deliver(self, delivery: Delivery | NonRaftMessage | PeerDisconnected) -> bool:
+    def _deliver_to_inbox(self, delivery: Delivery | NonRaftMessage | PeerDisconnected) -> bool:
         return self._inbox is not None and self._inbox(delivery)
 
     async def _keep_alive(self) -> None:
@@ -202,9 +202,9 @@ class TCPNetwork:
 
     # ---- incoming connections (listener.InboundHandler)
 
-    def get_admission_policy(self) -> AdmissionPolicy:
+    def get_peer_admission_policy(self) -> PeerHandshakePolicy:
         ids = tuple(each.id for each in self._table.members)
-        return AdmissionPolicy(self.cluster, self.member, ids, self._table.removed, self.applied())
+        return PeerHandshakePolicy(self.cluster, self.member, ids, self._table.removed, self.applied())
 
     def check_duplicate_member(self, hello: Hello) -> HandshakeRejection | None:
         """Rejects a second process that claims to be an already connected member.
@@ -235,10 +235,10 @@ class TCPNetwork:
             known = self._incarnations.setdefault(hello.from_, hello.incarnation)
         return MembersResponse(self.cluster, self._table.members, self._table.removed, known)
 
-    def on_admitted(self, incoming: InboundConnection) -> None:
+    def on_handshake_complete(self, incoming: InboundConnection) -> None:
         hello = incoming.hello
         assert hello is not None
-        if hello.channel is not Channel.MESSAGES:
+        if hello.channel is not PeerConnectionPurpose.MESSAGES:
             return
         older = self._inbound.get(hello.from_)
         self._inbound[hello.from_] = incoming
@@ -259,7 +259,7 @@ class TCPNetwork:
             inbox(message)
 
     def install_snapshot(self, message: InstallSnapshot) -> bool:
-        return self._deliver(message)
+        return self._deliver_to_inbox(message)
 
     def on_connection_closed(self, incoming: InboundConnection, why: str) -> None:  # noqa: ARG002  # already logged
         hello = incoming.hello
@@ -276,7 +276,7 @@ class TCPNetwork:
             or message.to not in self._links
             or self._tasks.closed
         ):
-            self._deliver(SnapshotReported(message.to, False))
+            self._deliver_to_inbox(SnapshotDeliveryReport(message.to, False))
             return
         name = f"snapshot-{message.to:x}"
         self._snapshots[message.to] = self._tasks.start(self._stream_snapshot(message), name=name)
@@ -292,12 +292,14 @@ class TCPNetwork:
                 "snapshot could not be sent", peer=f"{message.to:x}", why=str(error) or type(error).__name__
             )
         finally:
-            self._deliver(SnapshotReported(message.to, delivered))
+            self._deliver_to_inbox(SnapshotDeliveryReport(message.to, delivered))
 
     async def _transfer_snapshot(self, message: InstallSnapshot) -> None:
         """Sends a snapshot on a new connection. Raises OSError or HandshakeRejectedError."""
         url = self._links[message.to].url
-        dialled = OutboundConnection(self._build_hello(message.to, Channel.SNAPSHOT), FrameKind.RECEIVED)
+        dialled = OutboundConnection(
+            self._build_hello(message.to, PeerConnectionPurpose.SNAPSHOT), FrameKind.RECEIVED
+        )
         connection = await dialled.connect(url, self._client_tls, self._clock.monotonic)
         try:
             await self._send_snapshot_chunks(connection, message)

@@ -42,7 +42,7 @@ SCALARS: Final = {
 STREAMS: Final = ("none", "request", "response", "both")
 
 
-class Method(Struct, frozen=True):
+class GrpcMethod(Struct, frozen=True):
     """A method of a service. ``path`` is its name in HTTP/2: ``/etcdserverpb.KV/Range``."""
 
     service: str
@@ -57,7 +57,7 @@ class Method(Struct, frozen=True):
         return f"/{self.service}/{self.name}"
 
 
-def package_name(name: str) -> str:
+def get_protobuf_package(name: str) -> str:
     """Returns the package of a message or enum name: everything before the first capitalized part.
 
     >>> package_name("etcdserverpb.RangeRequest.SortOrder")
@@ -79,7 +79,7 @@ def parse_file_descriptors(text: str) -> dict[str, descriptor_pb2.FileDescriptor
     services: dict[str, descriptor_pb2.ServiceDescriptorProto] = {}
     for cells in rows:
         name = cells[1]
-        package = package_name(name)
+        package = get_protobuf_package(name)
         if package not in files:
             files[package] = descriptor_pb2.FileDescriptorProto(
                 name=f"kube/{package}", package=package, syntax="proto3"
@@ -111,7 +111,7 @@ def parse_file_descriptors(text: str) -> dict[str, descriptor_pb2.FileDescriptor
                 used = (request, response)
             case _:
                 raise ValueError(f"invalid table row: {cells}")
-        for each in map(package_name, used):
+        for each in map(get_protobuf_package, used):
             if each != package and f"kube/{each}" not in file.dependency:
                 file.dependency.append(f"kube/{each}")
     return files
@@ -173,10 +173,10 @@ def message_classes() -> dict[str, type[Message]]:
 
 
 @cache
-def methods_by_path() -> dict[str, Method]:
+def methods_by_path() -> dict[str, GrpcMethod]:
     classes = _build_message_classes()
     found = [
-        Method(
+        GrpcMethod(
             f"{package}.{service.name}",
             row.name,
             classes[row.input_type[1:]],

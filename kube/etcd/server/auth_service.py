@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, Final, NoReturn
 
 from kube.etcd.protobuf import messages
-from kube.etcd.server.service import Service
+from kube.etcd.server.service import GrpcService
 from kube.etcd.server.status import RpcError
 from kube.store.errors import Code
 
@@ -36,14 +36,18 @@ _REFUSED: Final = {
 }
 
 
-class AuthService(Service):
+class AuthService(GrpcService):
     name = "etcdserverpb.Auth"
 
-    def handler(self, method: str) -> Callable[[Any], Awaitable[Any]]:
+    def get_rpc_handler(self, method: str) -> Callable[[Any], Awaitable[Any]]:
         answer = _REFUSED.get(method)
-        return super().handler(method) if answer is None else partial(self.raise_rpc_error, answer)
+        return (
+            super().get_rpc_handler(method)
+            if answer is None
+            else partial(self.raise_canned_rpc_error, answer)
+        )
 
-    async def raise_rpc_error(self, answer: tuple[Code, str], request: Any) -> NoReturn:  # noqa: ARG002  # handler signature
+    async def raise_canned_rpc_error(self, answer: tuple[Code, str], request: Any) -> NoReturn:  # noqa: ARG002  # handler signature
         raise RpcError(*answer)
 
     async def auth_status(self, request: messages.AuthStatusRequest) -> messages.AuthStatusResponse:  # noqa: ARG002  # handler signature

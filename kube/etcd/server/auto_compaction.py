@@ -33,7 +33,7 @@ async def compact_periodically(store: LocalStore, clock: Clock, period: float) -
         revision = 0
         while samples and samples[0][0] <= now - period:
             revision = samples.popleft()[1]
-        await _compact(store, revision)
+        await _compact_to_revision(store, revision)
         due = now + interval
 
 
@@ -41,7 +41,7 @@ async def compact_revisions(store: LocalStore, clock: Clock, retention: int) -> 
     """Compacts forever, keeping the last ``retention`` revisions."""
     while True:
         await clock.sleep(REVISION_PERIOD)
-        await _compact(store, await _get_revision(store) - retention)
+        await _compact_to_revision(store, await _get_revision(store) - retention)
 
 
 async def _get_revision(store: LocalStore) -> int:
@@ -52,7 +52,7 @@ async def _get_revision(store: LocalStore) -> int:
         return 0
 
 
-async def _compact(store: LocalStore, revision: int) -> None:
+async def _compact_to_revision(store: LocalStore, revision: int) -> None:
     if revision <= 0:
         return
     try:

@@ -20,7 +20,7 @@ from kube.etcd.server.http2.connection import Connection
 from kube.etcd.server.http2.frames import ErrorCode
 from kube.etcd.server.http2.hpack import Headers, encode
 from kube.etcd.server.http2.stream import Stream
-from kube.etcd.server.page_call import PageCall
+from kube.etcd.server.page_call import HttpPageRequestHandler
 from kube.etcd.server.page_router import PageRouter
 from kube.etcd.server.status import DEADLINE_EXCEEDED, RpcError, percent_encode, to_grpc_status
 from kube.store.errors import Code, StoreError
@@ -39,7 +39,7 @@ _OK: Final = encode([(b"grpc-status", b"0"), (b"grpc-message", b"")])
 _UNITS: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 
 
-class Endpoint(Struct, frozen=True):
+class GrpcMethod(Struct, frozen=True):
     """A method of a service. ``function`` is ``Unary`` or ``Streaming``."""
 
     path: str
@@ -58,7 +58,7 @@ OK. Raises StoreError or RpcError.
 """
 
 
-class RequestHead(Struct, frozen=True):
+class GrpcRequestHeaders(Struct, frozen=True):
     """The parsed headers of a request. ``timeout`` is in seconds. If the request is invalid, ``refusal`` is
     the encoded header block to send as the entire response.
     """
@@ -69,13 +69,13 @@ class RequestHead(Struct, frozen=True):
     refusal: bytes | None = None
 
 
-class CallAdmission:
+class RpcAdmissionHook:
     """A hook that checks calls before they are served. This base class admits all calls."""
 
-    async def check(self, head: RequestHead, endpoint: Endpoint, request: Message | None) -> None:
+    async def check(self, head: GrpcRequestHeaders, endpoint: GrpcMethod, request: Message | None) -> None:
         """Raises StoreError or RpcError for a call that must not be served now."""
 
-    def needs_check(self, head: RequestHead) -> bool:  # noqa: ARG002  # calls need no check by default
+    def needs_leadership_check(self, head: GrpcRequestHeaders) -> bool:  # noqa: ARG002  # calls need no check by default
         return False
 
     def on_stream_started(self, call: "StreamingCall") -> None:
@@ -90,9 +90,9 @@ class Dispatcher:
 
     def __init__(
         self,
-        endpoints: Mapping[str, Endpoint],
+        endpoints: Mapping[str, GrpcMethod],
         tasks: TaskOwner,
-        admission: CallAdmission,
+        admission: RpcAdmissionHook,
         max_message: int,
         *,
         pages: PageRouter | None = None,
@@ -110,22 +110,22 @@ class Dispatcher:
 
     def make_stream_handler(self, connection: Connection) -> Callable[[Stream, Headers], None]:
         """Returns a connection's callback that creates a call for each new stream."""
-        memo: list[tuple[Headers, RequestHead]] = []
+        memo: list[tuple[Headers, GrpcRequestHeaders]] = []
 
         def on_new_stream(stream: Stream, headers: Headers) -> None:
             if memo and memo[0][0] is headers:  # the HPACK decoder caches repeated header blocks
                 head = memo[0][1]
             else:
-                head = parse_head(headers)
+                head = parse_grpc_request_headers(headers)
                 memo[:] = [(headers, head)]
             self._start_call(connection, stream, head)
 
         return on_new_stream
 
-    def _start_call(self, connection: Connection, stream: Stream, head: RequestHead) -> None:
+    def _start_call(self, connection: Connection, stream: Stream, head: GrpcRequestHeaders) -> None:
         if head.refusal is not None:
             if head.metadata.get(":method") == "GET" and self.pages.has_page(head.path):
-                PageCall(self.pages, connection, stream, head.path)
+                HttpPageRequestHandler(self.pages, connection, stream, head.path)
             else:
                 connection.send_trailers(stream, head.refusal)
             return
@@ -165,7 +165,7 @@ def _non_grpc_response(status: bytes, text: str) -> bytes:
     return encode([(b":status", status), (b"content-type", b"application/grpc"), *status_headers(code, text)])
 
 
-def parse_head(headers: Headers) -> RequestHead:
+def parse_grpc_request_headers(headers: Headers) -> GrpcRequestHeaders:
     """Parses request headers. Malformed headers set ``refusal`` instead of raising."""
     fields: dict[str, str] = {}
     for name, value in headers:
@@ -175,7 +175,7 @@ def parse_head(headers: Headers) -> RequestHead:
     try:
         timeout = parse_timeout(fields["grpc-timeout"]) if "grpc-timeout" in fields else None
     except ValueError as error:
-        return RequestHead(path, None, fields, trailers_only(Code.INTERNAL, str(error)))
+        return GrpcRequestHeaders(path, None, fields, trailers_only(Code.INTERNAL, str(error)))
     refusal = None
     if fields.get(":method") != "POST":
         refusal = _non_grpc_response(
@@ -186,7 +186,7 @@ def parse_head(headers: Headers) -> RequestHead:
         ("application/grpc+", "application/grpc;")
     ):
         refusal = _non_grpc_response(b"415", f'invalid gRPC request content-type "{content_type}"')
-    return RequestHead(path, timeout, fields, refusal)
+    return GrpcRequestHeaders(path, timeout, fields, refusal)
 
 
 def parse_timeout(text: str) -> float:
@@ -201,7 +201,7 @@ def parse_timeout(text: str) -> float:
     return int(digits) * _UNITS[unit]
 
 
-class _Call:
+class _BaseGrpcCall:
     """The base class of unary and streaming calls, which manages the deadline, the task and the final status."""
 
     __slots__ = ("connection", "dispatcher", "endpoint", "head", "stream", "task", "timer")
@@ -211,8 +211,8 @@ class _Call:
         dispatcher: Dispatcher,
         connection: Connection,
         stream: Stream,
-        endpoint: Endpoint,
-        head: RequestHead,
+        endpoint: GrpcMethod,
+        head: GrpcRequestHeaders,
     ) -> None:
         self.dispatcher = dispatcher
         self.connection = connection
@@ -248,7 +248,7 @@ class _Call:
         self.connection.send_trailers(self.stream, trailers_only(code, message))
 
 
-class UnaryCall(_Call):
+class UnaryCall(_BaseGrpcCall):
     """A call with one request and one response."""
 
     __slots__ = ("_body",)
@@ -258,8 +258,8 @@ class UnaryCall(_Call):
         dispatcher: Dispatcher,
         connection: Connection,
         stream: Stream,
-        endpoint: Endpoint,
-        head: RequestHead,
+        endpoint: GrpcMethod,
+        head: GrpcRequestHeaders,
     ) -> None:
         self._body = bytearray()
         super().__init__(dispatcher, connection, stream, endpoint, head)
@@ -289,7 +289,7 @@ class UnaryCall(_Call):
         try:
             while self.connection.is_congested():
                 turn = self.dispatcher.loop.create_future()
-                self.connection.wait_for_capacity(partial(_wake_waiter, turn))
+                self.connection.enqueue_capacity_waiter(partial(_wake_waiter, turn))
                 await turn
             await self._invoke_handler(body)
         finally:
@@ -302,7 +302,7 @@ class UnaryCall(_Call):
                 request = endpoint.request.FromString(body[PREFIX:])
             except DecodeError as error:
                 raise RpcError(Code.INTERNAL, f"grpc: error unmarshalling request: {error}") from None
-            if dispatcher.admission.needs_check(self.head):
+            if dispatcher.admission.needs_leadership_check(self.head):
                 await dispatcher.admission.check(self.head, endpoint, request)
             answer = await endpoint.function(request)
             response = answer if type(answer) is bytes else answer.SerializeToString()
@@ -336,7 +336,7 @@ def _compression_error(flag: int) -> tuple[Code, str]:
     return Code.INTERNAL, f"grpc: received unexpected payload format {flag}"
 
 
-class StreamingCall(_Call):
+class StreamingCall(_BaseGrpcCall):
     """A bidirectional streaming call. It supports one reading task and one writing task at a time."""
 
     __slots__ = (
@@ -356,8 +356,8 @@ class StreamingCall(_Call):
         dispatcher: Dispatcher,
         connection: Connection,
         stream: Stream,
-        endpoint: Endpoint,
-        head: RequestHead,
+        endpoint: GrpcMethod,
+        head: GrpcRequestHeaders,
     ) -> None:
         self._buffer = bytearray()
         self._requests: deque[bytes] = deque()
@@ -372,7 +372,7 @@ class StreamingCall(_Call):
         super().__init__(dispatcher, connection, stream, endpoint, head)
         stream.receiver = self
         dispatcher.streaming[self] = None
-        self.start_handler(self._serve())
+        self.start_handler(self._run_stream_handler())
 
     # ---- callbacks from the connection
 
@@ -453,10 +453,10 @@ class StreamingCall(_Call):
 
     # ---- lifecycle
 
-    async def _serve(self) -> None:
+    async def _run_stream_handler(self) -> None:
         dispatcher = self.dispatcher
         try:
-            if dispatcher.admission.needs_check(self.head):
+            if dispatcher.admission.needs_leadership_check(self.head):
                 await dispatcher.admission.check(self.head, self.endpoint, None)
             dispatcher.admission.on_stream_started(self)
             await self.endpoint.function(self)
@@ -466,9 +466,9 @@ class StreamingCall(_Call):
         finally:
             dispatcher.admission.on_stream_ended(self)
             dispatcher.streaming.pop(self, None)
-        self._finish(_OK)
+        self._finish_with_trailers(_OK)
 
-    def _finish(self, trailers: bytes) -> None:
+    def _finish_with_trailers(self, trailers: bytes) -> None:
         if self.timer is not None:
             self.timer.cancel()
         if not self._headers_sent:
@@ -477,7 +477,7 @@ class StreamingCall(_Call):
 
     def fail(self, code: Code, message: str) -> None:
         if self._headers_sent:
-            self._finish(encode(status_headers(code, message)))
+            self._finish_with_trailers(encode(status_headers(code, message)))
         else:
             super().fail(code, message)
 

@@ -3,7 +3,7 @@
 from typing import Any
 
 from kube.etcd.protobuf import messages
-from kube.etcd.server.service import Service
+from kube.etcd.server.service import GrpcService
 from kube.store.administration import MemberInfo
 
 
@@ -17,7 +17,7 @@ def to_member_message(info: MemberInfo) -> messages.Member:
     )
 
 
-class ClusterService(Service):
+class ClusterService(GrpcService):
     name = "etcdserverpb.Cluster"
 
     async def _member_response_fields(self) -> dict[str, Any]:

@@ -10,7 +10,7 @@ from typing import Final
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
 from kube.etcd.server.convert import to_key_value_message
-from kube.etcd.server.service import Service
+from kube.etcd.server.service import GrpcService
 from kube.etcd.server.status import RpcError
 from kube.store.errors import Code
 from kube.store.kv import (
@@ -41,7 +41,7 @@ _NOT_LEADER: Final = (Code.UNKNOWN, "election: not leader")
 _NO_LEADER: Final = (Code.UNKNOWN, "election: no leader")
 
 
-class WaiterQueue:
+class LockWaiterQueue:
     """The waiters for one name. ``prefix`` ends with a slash."""
 
     def __init__(self, store: LocalStore, name: bytes) -> None:
@@ -59,7 +59,7 @@ class WaiterQueue:
         assert isinstance(answer, RangeResult)
         return answer.kvs[0]
 
-    async def first_key(
+    async def get_first_waiter_key(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0
     ) -> tuple[KeyValue | None, int]:
         """Returns the first waiter key in creation order, and the revision of the read. With the default
@@ -79,7 +79,7 @@ class WaiterQueue:
     async def wait_for_predecessors(self, create_revision: int) -> None:
         """Waits until all keys created before ``create_revision`` are deleted."""
         while True:
-            previous, revision = await self.first_key(SortOrder.DESCEND, create_revision - 1)
+            previous, revision = await self.get_first_waiter_key(SortOrder.DESCEND, create_revision - 1)
             if previous is None:
                 return
             await _wait_for_event(self._store, previous.key, b"", revision + 1, WatchFilter.NOPUT)
@@ -102,13 +102,13 @@ async def ensure_lease(store: LocalStore, lease: int) -> int:
     return lease or (await store.grant(SESSION_TTL)).id
 
 
-class LockService(Service):
+class LockService(GrpcService):
     name = "v3lockpb.Lock"
 
     async def lock(self, request: messages.LockRequest) -> messages.LockResponse:
         """Waits for the lock. A cancelled caller is removed from the queue."""
         lease = await ensure_lease(self.store, request.lease)
-        queue = WaiterQueue(self.store, request.name)
+        queue = LockWaiterQueue(self.store, request.name)
         mine = await queue.enqueue(lease)
         try:
             await queue.wait_for_predecessors(mine.create_revision)
@@ -124,13 +124,13 @@ class LockService(Service):
         return messages.UnlockResponse(header=self.header(result.revision))
 
 
-class ElectionService(Service):
+class ElectionService(GrpcService):
     name = "v3electionpb.Election"
 
     async def campaign(self, request: messages.CampaignRequest) -> messages.CampaignResponse:
         """Waits until the caller is elected. A cancelled caller is removed from the queue."""
         lease = await ensure_lease(self.store, request.lease)
-        queue = WaiterQueue(self.store, request.name)
+        queue = LockWaiterQueue(self.store, request.name)
         mine = await queue.enqueue(lease, request.value)
         leader = messages.LeaderKey(name=request.name, key=mine.key, rev=mine.create_revision, lease=lease)
         try:
@@ -154,7 +154,7 @@ class ElectionService(Service):
         return result.revision
 
     async def leader(self, request: messages.LeaderRequest) -> messages.LeaderResponse:
-        found, revision = await WaiterQueue(self.store, request.name).first_key()
+        found, revision = await LockWaiterQueue(self.store, request.name).get_first_waiter_key()
         if found is None:
             raise RpcError(*_NO_LEADER)
         return messages.LeaderResponse(header=self.header(revision), kv=to_key_value_message(found))
@@ -166,9 +166,9 @@ class ElectionService(Service):
     async def observe(self, call: StreamingCall) -> None:
         """Streams each leader and each value that it proclaims."""
         async for request in call:
-            queue = WaiterQueue(self.store, request.name)
+            queue = LockWaiterQueue(self.store, request.name)
             while True:
-                found, revision = await queue.first_key()
+                found, revision = await queue.get_first_waiter_key()
                 if found is None:
                     keys = queue.prefix, prefix_end(queue.prefix)
                     found = (await _wait_for_event(self.store, *keys, revision + 1, WatchFilter.NODELETE)).kv

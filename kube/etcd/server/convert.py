@@ -127,13 +127,13 @@ def _parse_request_op(request: messages.RequestOp, max_ops: int) -> Op:
 Header = messages.ResponseHeader | None
 
 
-def range_response(result: RangeResult, header: Header) -> messages.RangeResponse:
+def build_range_response(result: RangeResult, header: Header) -> messages.RangeResponse:
     return messages.RangeResponse(
         header=header, kvs=to_key_value_messages(result.kvs), more=result.more, count=result.count
     )
 
 
-def put_response(result: PutResult, header: Header) -> messages.PutResponse:
+def build_put_response(result: PutResult, header: Header) -> messages.PutResponse:
     prev = result.prev_kv
     return messages.PutResponse(header=header, prev_kv=None if prev is None else to_key_value_message(prev))
 
@@ -156,9 +156,9 @@ def _op_response(result: OpResult) -> messages.ResponseOp:
     header = messages.ResponseHeader(revision=result.revision)
     match result:
         case RangeResult():
-            return messages.ResponseOp(response_range=range_response(result, header))
+            return messages.ResponseOp(response_range=build_range_response(result, header))
         case PutResult():
-            return messages.ResponseOp(response_put=put_response(result, header))
+            return messages.ResponseOp(response_put=build_put_response(result, header))
         case DeleteRangeResult():
             return messages.ResponseOp(response_delete_range=delete_response(result, header))
         case TxnResult():

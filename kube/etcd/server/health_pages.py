@@ -13,7 +13,7 @@ from functools import partial
 from http import HTTPStatus
 from typing import Final
 
-from kube.base.wire.pages import JSON, TEXT, Page
+from kube.base.wire.pages import JSON, TEXT, HttpPageResponse
 from kube.etcd.server.page_router import MakePage, Query
 from kube.store.administration import AlarmType
 from kube.store.errors import StoreError
@@ -40,7 +40,7 @@ async def _check_data_corruption(store: LocalStore) -> str:
     return "alarm activated: CORRUPT" if corrupt else ""
 
 
-async def _check_non_learner(store: LocalStore) -> str:
+async def _health_error_if_learner(store: LocalStore) -> str:
     return "not supported for learner" if (await store.status()).is_learner else ""
 
 
@@ -50,21 +50,23 @@ _CHECKS: Final[Mapping[str, Mapping[str, Check]]] = {
         "data_corruption": _check_data_corruption,
         "serializable_read": _check_serializable_read,
         "linearizable_read": _check_linearizable_read,
-        "non_learner": _check_non_learner,
+        "non_learner": _health_error_if_learner,
     },
 }
 
 
-def health_pages(store: LocalStore) -> dict[str, MakePage]:
+def build_health_pages(store: LocalStore) -> dict[str, MakePage]:
     found: dict[str, MakePage] = {"/health": partial(_serve_health, store)}
     for path, checks in _CHECKS.items():
-        found[path] = partial(_run_checks, store, checks)
+        found[path] = partial(_run_health_checks, store, checks)
         for name, check in checks.items():
-            found[f"{path}/{name}"] = partial(_run_checks, store, {name: check})
+            found[f"{path}/{name}"] = partial(_run_health_checks, store, {name: check})
     return found
 
 
-async def _run_checks(store: LocalStore, checks: Mapping[str, Check], query: Query) -> Page:
+async def _run_health_checks(
+    store: LocalStore, checks: Mapping[str, Check], query: Query
+) -> HttpPageResponse:
     lines, healthy = [], True
     for name, check in checks.items():
         if name in query.get("exclude", ()):
@@ -76,12 +78,12 @@ async def _run_checks(store: LocalStore, checks: Mapping[str, Check], query: Que
         healthy = healthy and not problem
         lines.append(f"[-]{name} failed: {problem}\n" if problem else f"[+]{name} ok\n")
     if not healthy:
-        return Page(HTTPStatus.SERVICE_UNAVAILABLE, TEXT, "".join([*lines, "\n"]).encode())
+        return HttpPageResponse(HTTPStatus.SERVICE_UNAVAILABLE, TEXT, "".join([*lines, "\n"]).encode())
     shown = lines if "verbose" in query else []
-    return Page(HTTPStatus.OK, TEXT, "".join([*shown, "ok\n"]).encode())
+    return HttpPageResponse(HTTPStatus.OK, TEXT, "".join([*shown, "ok\n"]).encode())
 
 
-async def _serve_health(store: LocalStore, query: Query) -> Page:
+async def _serve_health(store: LocalStore, query: Query) -> HttpPageResponse:
     """Serves ``/health``, which requires a leader and no alarms except excluded ones. With
     ``?serializable=true``, no leader is required.
     """
@@ -90,12 +92,12 @@ async def _serve_health(store: LocalStore, query: Query) -> Page:
         alarms = [alarm.type.name for alarm in await store.alarms()]
         await (_check_serializable_read if alone else _check_linearizable_read)(store)
     except StoreError as error:
-        return _health_response(error.message)
+        return _build_health_response(error.message)
     raised = [name for name in alarms if name not in query.get("exclude", ())]
-    return _health_response(f"ALARM {raised[0]}" if raised else "")
+    return _build_health_response(f"ALARM {raised[0]}" if raised else "")
 
 
-def _health_response(reason: str) -> Page:
+def _build_health_response(reason: str) -> HttpPageResponse:
     status = HTTPStatus.SERVICE_UNAVAILABLE if reason else HTTPStatus.OK
     body = {"health": "false" if reason else "true", "reason": reason}
-    return Page(status, JSON, json.dumps(body, separators=(",", ":")).encode())
+    return HttpPageResponse(status, JSON, json.dumps(body, separators=(",", ":")).encode())

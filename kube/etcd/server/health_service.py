@@ -5,13 +5,13 @@ from collections.abc import Callable
 
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
-from kube.etcd.server.service import Service
+from kube.etcd.server.service import GrpcService
 from kube.etcd.server.status import RpcError
 from kube.store.errors import Code
 from kube.store.local import LocalStore
 
 
-class HealthService(Service):
+class HealthService(GrpcService):
     """The gRPC health service. ``healthy`` returns the current state, and ``changed`` returns a future that
     resolves when the state may have changed.
     """

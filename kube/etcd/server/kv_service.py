@@ -2,18 +2,18 @@
 
 from typing import Final
 
-from kube.base.checkpoints import batches
+from kube.base.checkpoints import iter_batches_with_checkpoints
 from kube.etcd.protobuf import messages
 from kube.etcd.server.convert import (
+    build_put_response,
+    build_range_response,
     delete_response,
     parse_range_request,
     parse_txn_request,
-    put_response,
-    range_response,
     to_key_value_messages,
     txn_response,
 )
-from kube.etcd.server.service import Service
+from kube.etcd.server.service import GrpcService
 from kube.store.kv import MAX_TXN_OPS, RangeResult
 from kube.store.local import LocalStore
 
@@ -21,7 +21,7 @@ LARGE_RANGE: Final = 1_000
 """A range with more keys than this is encoded in batches."""
 
 
-class KVService(Service):
+class KVService(GrpcService):
     name = "etcdserverpb.KV"
 
     def __init__(self, store: LocalStore, max_txn_ops: int = MAX_TXN_OPS) -> None:
@@ -33,8 +33,8 @@ class KVService(Service):
         result = await self.store.read(parse_range_request(request), serializable=request.serializable)
         header = self.header(result.revision)
         if len(result.kvs) > LARGE_RANGE:
-            return await encode_range(result, header)
-        return range_response(result, header)
+            return await encode_range_response(result, header)
+        return build_range_response(result, header)
 
     async def put(self, request: messages.PutRequest) -> messages.PutResponse:
         result = await self.store.put(
@@ -45,7 +45,7 @@ class KVService(Service):
             ignore_value=request.ignore_value,
             ignore_lease=request.ignore_lease,
         )
-        return put_response(result, self.header(result.revision))
+        return build_put_response(result, self.header(result.revision))
 
     async def delete_range(self, request: messages.DeleteRangeRequest) -> messages.DeleteRangeResponse:
         result = await self.store.delete_range(request.key, request.range_end, prev_kv=request.prev_kv)
@@ -63,7 +63,7 @@ class KVService(Service):
         return messages.CompactionResponse(header=await self.current_header())
 
 
-async def encode_range(result: RangeResult, header: messages.ResponseHeader) -> bytes:
+async def encode_range_response(result: RangeResult, header: messages.ResponseHeader) -> bytes:
     """Encodes a large range response in batches, so that other tasks can run in between.
 
     This works because concatenating protobuf messages appends their repeated fields.
@@ -71,6 +71,6 @@ async def encode_range(result: RangeResult, header: messages.ResponseHeader) -> 
     pieces = [messages.RangeResponse(header=header, more=result.more, count=result.count).SerializeToString()]
     pieces += [
         messages.RangeResponse(kvs=to_key_value_messages(batch)).SerializeToString()
-        async for batch in batches(result.kvs, cost=2)
+        async for batch in iter_batches_with_checkpoints(result.kvs, cost=2)
     ]
     return b"".join(pieces)

@@ -7,7 +7,7 @@ from google.protobuf.message import Message
 
 from kube.base.clock import Clock
 from kube.etcd.protobuf import messages
-from kube.etcd.server.calls import CallAdmission, Endpoint, RequestHead, StreamingCall
+from kube.etcd.server.calls import GrpcMethod, GrpcRequestHeaders, RpcAdmissionHook, StreamingCall
 from kube.store.errors import LearnerError, NoLeaderError, StoreError
 from kube.store.kv import StoreStatus
 from kube.store.local import LocalStore
@@ -22,7 +22,7 @@ MISSES: Final = 3
 _REQUIRE_LEADER: Final = "hasleader"
 
 
-class LeadershipMonitor(CallAdmission):
+class LeadershipMonitor(RpcAdmissionHook):
     """Rejects calls that have ``hasleader: true`` metadata while there is no leader, and cancels such streams
     when the leader is lost, like etcd's interceptors.
 
@@ -45,10 +45,10 @@ class LeadershipMonitor(CallAdmission):
     async def poll_forever(self) -> None:
         """Polls the store's leader status forever."""
         while True:
-            await self._poll_status()
+            await self._update_leader_health()
             await self._clock.sleep(PERIOD)
 
-    async def _poll_status(self) -> None:
+    async def _update_leader_health(self) -> None:
         status = await self._get_status()
         healthy = status is not None and status.leader != 0
         self._learner = status is not None and status.is_learner
@@ -71,10 +71,10 @@ class LeadershipMonitor(CallAdmission):
 
     # ---- CallAdmission
 
-    def needs_check(self, head: RequestHead) -> bool:
+    def needs_leadership_check(self, head: GrpcRequestHeaders) -> bool:
         return self._learner or _REQUIRE_LEADER in head.metadata
 
-    async def check(self, head: RequestHead, endpoint: Endpoint, request: Message | None) -> None:
+    async def check(self, head: GrpcRequestHeaders, endpoint: GrpcMethod, request: Message | None) -> None:
         if self._learner and not _is_allowed_on_learner(endpoint, request):
             status = await self._get_status()
             self._learner = status is None or status.is_learner  # the learner may have been promoted
@@ -93,7 +93,7 @@ class LeadershipMonitor(CallAdmission):
         self._streams.pop(call, None)
 
 
-def _is_allowed_on_learner(endpoint: Endpoint, request: Message | None) -> bool:
+def _is_allowed_on_learner(endpoint: GrpcMethod, request: Message | None) -> bool:
     if isinstance(request, messages.RangeRequest):
         return request.serializable
     return endpoint.path in {"/etcdserverpb.Maintenance/Status", "/etcdserverpb.Maintenance/Snapshot"}

@@ -2,11 +2,11 @@
 
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
-from kube.etcd.server.service import Service
+from kube.etcd.server.service import GrpcService
 from kube.store.errors import LeaseNotFoundError
 
 
-class LeaseService(Service):
+class LeaseService(GrpcService):
     name = "etcdserverpb.Lease"
 
     async def lease_grant(self, request: messages.LeaseGrantRequest) -> messages.LeaseGrantResponse:

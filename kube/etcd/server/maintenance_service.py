@@ -7,7 +7,7 @@ from typing import Final
 from kube.etcd.backup.file import encode_backup, read_backup_size
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
-from kube.etcd.server.service import Service
+from kube.etcd.server.service import GrpcService
 from kube.etcd.server.status import RpcError
 from kube.store.administration import Alarm, AlarmType
 from kube.store.errors import Code, NoLeaderError
@@ -18,7 +18,7 @@ SERVER_VERSION: Final = "3.5.21"
 _VERSION: Final = re.compile(r"v?\d+\.\d+(\.\d+)?([-+].*)?")
 
 
-class MaintenanceService(Service):
+class MaintenanceService(GrpcService):
     name = "etcdserverpb.Maintenance"
 
     async def alarm(self, request: messages.AlarmRequest) -> messages.AlarmResponse:

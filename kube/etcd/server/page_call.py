@@ -9,7 +9,7 @@ from kube.etcd.server.http2.stream import Stream
 from kube.etcd.server.page_router import PageRouter
 
 
-class PageCall:
+class HttpPageRequestHandler:
     """Responds to an HTTP/2 GET request for a health, version or metrics page. Implements StreamReceiver."""
 
     def __init__(self, pages: PageRouter, connection: Connection, stream: Stream, target: str) -> None:
@@ -17,9 +17,11 @@ class PageCall:
         self._connection = connection
         self._stream = stream
         stream.receiver = self
-        self._task: asyncio.Task[None] = pages.tasks.start(self._send_page(pages, target), name=target)
+        self._task: asyncio.Task[None] = pages.tasks.start(
+            self._send_http_page_response(pages, target), name=target
+        )
 
-    async def _send_page(self, pages: PageRouter, target: str) -> None:
+    async def _send_http_page_response(self, pages: PageRouter, target: str) -> None:
         page = await pages.render_page(target)
         head = (
             (b":status", b"%d" % page.status.value),

@@ -6,10 +6,10 @@ from typing import NamedTuple
 from urllib.parse import parse_qs
 
 from kube.base.tasks import TaskOwner
-from kube.base.wire.pages import Page, Reply, error_page
+from kube.base.wire.pages import HttpPageResponse, Reply, error_page
 
 Query = Mapping[str, list[str]]
-MakePage = Callable[[Query], Awaitable[Page]]
+MakePage = Callable[[Query], Awaitable[HttpPageResponse]]
 
 
 class PageRouter(NamedTuple):
@@ -20,14 +20,14 @@ class PageRouter(NamedTuple):
         """Returns whether a page exists for ``target``, a path with an optional query string."""
         return target.partition("?")[0] in self.by_path
 
-    async def render_page(self, target: str) -> Page:
+    async def render_page(self, target: str) -> HttpPageResponse:
         path, _, query = target.partition("?")
         return await self.by_path[path](parse_qs(query, keep_blank_values=True))
 
     def handle_request(self, method: str, target: str, reply: Reply) -> None:
-        """Handles an HTTP/1 request from a ``PageProtocol``."""
+        """Handles an HTTP/1 request from a ``SingleRequestHTTPProtocol``."""
 
-        async def send() -> None:
+        async def render_and_reply() -> None:
             reply(await self.render_page(target))
 
         if not self.has_page(target):
@@ -35,4 +35,4 @@ class PageRouter(NamedTuple):
         elif method not in {"GET", "HEAD"}:
             reply(error_page(HTTPStatus.METHOD_NOT_ALLOWED))
         else:
-            self.tasks.start(send(), name=target)
+            self.tasks.start(render_and_reply(), name=target)

@@ -8,8 +8,8 @@ from http import HTTPStatus
 from pathlib import Path
 from typing import Final
 
-from kube.base.wire.pages import JSON, TEXT, Page
-from kube.etcd.server.health_pages import health_pages
+from kube.base.wire.pages import JSON, TEXT, HttpPageResponse
+from kube.etcd.server.health_pages import build_health_pages
 from kube.etcd.server.maintenance_service import SERVER_VERSION
 from kube.etcd.server.page_router import MakePage, Query
 from kube.store.errors import StoreError
@@ -61,26 +61,30 @@ _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] 
 """The exported metrics as (etcd's name, type, help text, getter)."""
 
 
-def build_page_handlers(store: LocalStore) -> dict[str, MakePage]:
-    return {**health_pages(store), "/version": _serve_version, "/metrics": partial(_serve_metrics, store)}
+def build_http_endpoint_handlers(store: LocalStore) -> dict[str, MakePage]:
+    return {
+        **build_health_pages(store),
+        "/version": _serve_version,
+        "/metrics": partial(_serve_metrics, store),
+    }
 
 
-async def _serve_version(_: Query) -> Page:
+async def _serve_version(_: Query) -> HttpPageResponse:
     cluster = ".".join([*SERVER_VERSION.split(".")[:2], "0"])
     versions = {"etcdserver": SERVER_VERSION, "etcdcluster": cluster}
-    return Page(HTTPStatus.OK, JSON, json.dumps(versions, separators=(",", ":")).encode())
+    return HttpPageResponse(HTTPStatus.OK, JSON, json.dumps(versions, separators=(",", ":")).encode())
 
 
-async def _serve_metrics(store: LocalStore, _: Query) -> Page:
+async def _serve_metrics(store: LocalStore, _: Query) -> HttpPageResponse:
     try:
         status = await store.status()
     except StoreError as error:
-        return Page(HTTPStatus.SERVICE_UNAVAILABLE, TEXT, error.message.encode())
+        return HttpPageResponse(HTTPStatus.SERVICE_UNAVAILABLE, TEXT, error.message.encode())
     lines = [
         f"# HELP {name} {text}\n# TYPE {name} {kind}\n{name} {read(status)}\n"
         for name, kind, text, read in _METRICS
     ]
-    return Page(
+    return HttpPageResponse(
         HTTPStatus.OK,
         "text/plain; version=0.0.4; charset=utf-8",
         "".join([*lines, *_resident_memory_metric_lines()]).encode(),

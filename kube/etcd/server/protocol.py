@@ -1,5 +1,5 @@
 """The asyncio protocol for a client connection, which passes bytes to ``http2.Connection`` or a
-``PageProtocol``.
+``SingleRequestHTTPProtocol``.
 
 Like etcd, the client port serves both gRPC and plain HTTP requests for health, version and metrics.
 """
@@ -9,9 +9,9 @@ import ssl
 from collections.abc import Callable
 from typing import Final, cast
 
-from kube.base.wire.pages import PageProtocol
+from kube.base.wire.pages import SingleRequestHTTPProtocol
 from kube.etcd.server.calls import Dispatcher
-from kube.etcd.server.http2.connection import Connection, Limits
+from kube.etcd.server.http2.connection import Connection, Http2Limits
 from kube.etcd.server.http2.frames import PREFACE
 from kube.etcd.server.page_router import PageRouter
 
@@ -27,7 +27,7 @@ class ServerProtocol(asyncio.Protocol):
         self,
         dispatcher: Dispatcher | None,
         pages: PageRouter,
-        limits: Limits,
+        limits: Http2Limits,
         came: Callable[["ServerProtocol"], None],
         gone: Callable[["ServerProtocol"], None],
     ) -> None:
@@ -40,7 +40,7 @@ class ServerProtocol(asyncio.Protocol):
         self._on_disconnect = gone
         self._transport: asyncio.Transport | None = None
         self._http2: Connection | None = None
-        self._http1: PageProtocol | None = None
+        self._http1: SingleRequestHTTPProtocol | None = None
         self._first = b""
         self._flushing: asyncio.Handle | None = None
         self.since = self.last_received = self._loop.time()
@@ -134,7 +134,7 @@ class ServerProtocol(asyncio.Protocol):
             return
         self._first = b""
         if data[:4] in _HTTP1_METHODS or self._dispatcher is None:
-            self._http1 = PageProtocol(self._pages.handle_request)
+            self._http1 = SingleRequestHTTPProtocol(self._pages.handle_request)
             self._http1.connection_made(self._transport)
             self._http1.data_received(data)
         elif data[:4] == PREFACE[:4]:

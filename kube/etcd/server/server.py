@@ -12,7 +12,7 @@ from typing import Final, Self
 
 from msgspec import Struct
 
-from kube.base.acceptor import Acceptor
+from kube.base.acceptor import ConnectionAcceptor
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.etcd.server.auth_service import AuthService
@@ -20,13 +20,13 @@ from kube.etcd.server.calls import Dispatcher
 from kube.etcd.server.cluster_service import ClusterService
 from kube.etcd.server.concurrency_service import ElectionService, LockService
 from kube.etcd.server.health_service import HealthService
-from kube.etcd.server.http2.connection import Limits
+from kube.etcd.server.http2.connection import Http2Limits
 from kube.etcd.server.kv_service import KVService
 from kube.etcd.server.leadership import LeadershipMonitor
 from kube.etcd.server.lease_service import LeaseService
 from kube.etcd.server.maintenance_service import MaintenanceService
 from kube.etcd.server.page_router import PageRouter
-from kube.etcd.server.pages import build_page_handlers
+from kube.etcd.server.pages import build_http_endpoint_handlers
 from kube.etcd.server.protocol import ServerProtocol
 from kube.etcd.server.service import collect_endpoints
 from kube.etcd.server.unix_socket import UnixAcceptor
@@ -51,7 +51,7 @@ class EtcdServerConfig(Struct, frozen=True, kw_only=True):
     (etcd's --grpc-keepalive-interval and --grpc-keepalive-timeout).
     """
 
-    limits: Limits = Limits()
+    limits: Http2Limits = Http2Limits()
     max_request_bytes: int = MAX_REQUEST_BYTES
     max_txn_ops: int = MAX_TXN_OPS
     keepalive_interval: float = 7_200.0
@@ -81,7 +81,7 @@ class EtcdServer:
             ElectionService(store),
             HealthService(store, lambda: leadership.healthy, leadership.health_changed_future),
         ]
-        self._pages = PageRouter(build_page_handlers(store), self._tasks)
+        self._pages = PageRouter(build_http_endpoint_handlers(store), self._tasks)
         self._dispatcher = Dispatcher(
             collect_endpoints(services),
             self._tasks,
@@ -89,12 +89,12 @@ class EtcdServer:
             config.max_request_bytes + GRPC_OVERHEAD,
             pages=self._pages,
         )
-        self._acceptors: list[Acceptor] = []
+        self._acceptors: list[ConnectionAcceptor] = []
         self._connections: dict[ServerProtocol, None] = {}
         self._empty = asyncio.Event()
         self._empty.set()
         self._tasks.start(leadership.poll_forever(), name="leadership")
-        self._tasks.start(self._keep_alive(), name="keepalive")
+        self._tasks.start(self._run_keepalive_loop(), name="keepalive")
 
     async def listen(
         self, host: str, port: int, tls: ssl.SSLContext | None = None, *, pages_alone: bool = False
@@ -102,7 +102,7 @@ class EtcdServer:
         """Serves gRPC and the HTTP pages, or with ``pages_alone`` only the pages (etcd's
         --listen-metrics-urls). Port 0 picks a free port. Returns the bound host and port. Raises OSError.
         """
-        acceptor = Acceptor(self._protocol_factory(tls, pages_alone=pages_alone), tls)
+        acceptor = ConnectionAcceptor(self._make_protocol_factory(tls, pages_alone=pages_alone), tls)
         await acceptor.listen(host, port)
         self._acceptors.append(acceptor)
         return acceptor.address
@@ -111,16 +111,16 @@ class EtcdServer:
         self, path: Path, tls: ssl.SSLContext | None = None, *, pages_alone: bool = False
     ) -> None:
         """Creates a Unix socket at ``path`` and serves on it. Raises OSError."""
-        acceptor = UnixAcceptor(self._protocol_factory(tls, pages_alone=pages_alone), tls)
+        acceptor = UnixAcceptor(self._make_protocol_factory(tls, pages_alone=pages_alone), tls)
         await acceptor.listen_at(path)
         self._acceptors.append(acceptor)
 
     def serve(self, listening: socket.socket) -> None:
         """Serves without TLS on a socket that is already listening. The server takes ownership of the socket."""
-        self._acceptors.append(Acceptor(self._protocol_factory(None, pages_alone=False)))
+        self._acceptors.append(ConnectionAcceptor(self._make_protocol_factory(None, pages_alone=False)))
         self._acceptors[-1].serve(listening)
 
-    def _protocol_factory(
+    def _make_protocol_factory(
         self, tls: ssl.SSLContext | None, *, pages_alone: bool
     ) -> Callable[[], ServerProtocol]:
         """Returns the protocol factory for a listener."""
@@ -140,7 +140,7 @@ class EtcdServer:
         if not self._connections:
             self._empty.set()
 
-    async def _keep_alive(self) -> None:
+    async def _run_keepalive_loop(self) -> None:
         config = self._config
         loop = asyncio.get_running_loop()
         while True:

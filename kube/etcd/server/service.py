@@ -6,14 +6,14 @@ from typing import Any, ClassVar, Final
 
 from kube.etcd.protobuf import messages
 from kube.etcd.protobuf.descriptors import methods_by_path
-from kube.etcd.server.calls import Endpoint
+from kube.etcd.server.calls import GrpcMethod
 from kube.store.local import LocalStore
 
 _WORD: Final = re.compile("(?<=[a-z])(?=[A-Z])")
 """Matches word boundaries in a CamelCase name such as HashKV."""
 
 
-class Service:
+class GrpcService:
     """A gRPC service. ``name`` is its fully qualified protobuf name."""
 
     name: ClassVar[str]
@@ -21,17 +21,17 @@ class Service:
     def __init__(self, store: LocalStore) -> None:
         self.store = store
 
-    def handler(self, method: str) -> Callable[[Any], Awaitable[Any]]:
+    def get_rpc_handler(self, method: str) -> Callable[[Any], Awaitable[Any]]:
         """Returns the handler for an RPC, which is the method with the RPC's name in snake case."""
         handler: Callable[[Any], Awaitable[Any]] = getattr(self, _WORD.sub("_", method).lower())
         return handler
 
-    def endpoints(self) -> dict[str, Endpoint]:
+    def endpoints(self) -> dict[str, GrpcMethod]:
         return {
-            row.path: Endpoint(
+            row.path: GrpcMethod(
                 row.path,
                 row.request,
-                self.handler(row.name),
+                self.get_rpc_handler(row.name),
                 is_streaming=row.streams_requests or row.streams_responses,
             )
             for row in methods_by_path().values()
@@ -52,5 +52,5 @@ class Service:
         return self.header((await self.store.status()).revision)
 
 
-def collect_endpoints(services: Iterable[Service]) -> dict[str, Endpoint]:
+def collect_endpoints(services: Iterable[GrpcService]) -> dict[str, GrpcMethod]:
     return {path: each for service in services for path, each in service.endpoints().items()}

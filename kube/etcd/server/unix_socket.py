@@ -8,10 +8,10 @@ import stat
 import sys
 from pathlib import Path
 
-from kube.base.acceptor import Acceptor
+from kube.base.acceptor import ConnectionAcceptor
 
 
-class UnixAcceptor(Acceptor):
+class UnixAcceptor(ConnectionAcceptor):
     _path: Path | None = None
 
     async def listen_at(self, path: Path) -> None:

@@ -17,7 +17,7 @@ from kube.base.tasks import TaskOwner
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import StreamingCall
 from kube.etcd.server.convert import to_key_value_message
-from kube.etcd.server.service import Service
+from kube.etcd.server.service import GrpcService
 from kube.store.errors import CompactedError, SlowWatcherError, StoppedError, StoreError
 from kube.store.kv import ALL_KEYS_END, Event, EventType, WatchBatch, WatchFilter, WatchStream
 from kube.store.local import LocalStore
@@ -48,7 +48,7 @@ DUPLICATE_ID: Final = "mvcc: duplicate watch ID provided on the WatchStream"
 EMPTY_RANGE: Final = "mvcc: watcher range is empty"
 
 
-def event_message(event: Event, *, prev_kv: bool) -> messages.Event:
+def build_event_message(event: Event, *, prev_kv: bool) -> messages.Event:
     """Converts an event to its protobuf message. For a deletion, ``kv`` has only the key and the revision."""
     prev = event.prev_kv if prev_kv else None
     return messages.Event(
@@ -84,7 +84,7 @@ class EventEncoder:
 
 def encode_events(events: Sequence[Event], *, prev_kv: bool) -> bytes:
     return messages.WatchResponse(
-        events=[event_message(event, prev_kv=prev_kv) for event in events]
+        events=[build_event_message(event, prev_kv=prev_kv) for event in events]
     ).SerializeToString()
 
 
@@ -118,7 +118,7 @@ def split_into_batches(
     return [*found, events[start:] if start else events]
 
 
-def encode_fragments(events: tuple[Event, ...], most: int, *, prev_kv: bool) -> list[bytes]:
+def encode_event_fragments(events: tuple[Event, ...], most: int, *, prev_kv: bool) -> list[bytes]:
     """Encodes events into fragments of at most ``most`` bytes. A single event may be larger."""
     pieces: list[bytes] = []
     piece = b""
@@ -183,7 +183,7 @@ class WatchSession:
     """The watches of one stream."""
 
     def __init__(
-        self, store: LocalStore, service: Service, call: StreamingCall, encoder: EventEncoder
+        self, store: LocalStore, service: GrpcService, call: StreamingCall, encoder: EventEncoder
     ) -> None:
         self._store = store
         self._service = service
@@ -262,7 +262,7 @@ class WatchSession:
         await watch.registered
         watch.announced = True
         self._queue_control_response(await self._build_control_response(watch.id, created=True))
-        self._mark_ready(watch)
+        self._mark_watch_ready_to_send(watch)
 
     def _allocate_watch_id(self) -> int:
         while self._next_id in self._watches:
@@ -278,7 +278,7 @@ class WatchSession:
             self._subtract_from_queue_totals(batch, size)
         watch.pending.clear()
         if self._progress_of.pop(watch, self) is None:
-            self._on_progress_reported()
+            self._on_store_progress_reported()
 
     # ---- store subscriptions
 
@@ -290,7 +290,7 @@ class WatchSession:
 
     async def _open_store_watch(self, watch: StreamedWatch, start_revision: int) -> None:
         """Subscribes a watch to the store. If the watch's queue fills up just as the history replay ends,
-        ``_receive_batch`` can no longer cancel this task, so the subscription is cancelled here instead.
+        ``_queue_watch_batch`` can no longer cancel this task, so the subscription is cancelled here instead.
         """
         handle = await self._store.watch(
             watch.key,
@@ -299,7 +299,7 @@ class WatchSession:
             prev_kv=watch.prev_kv,
             progress_notify=watch.progress_notify,
             filters=watch.filters,
-            sink=lambda batch: self._receive_batch(watch, batch),
+            sink=lambda batch: self._queue_watch_batch(watch, batch),
             patient=True,
         )
         if watch.resume_revision:
@@ -311,7 +311,7 @@ class WatchSession:
         if watch in self._progress_of:
             watch.handle.request_progress()
 
-    def _receive_batch(self, watch: StreamedWatch, batch: WatchBatch) -> None:
+    def _queue_watch_batch(self, watch: StreamedWatch, batch: WatchBatch) -> None:
         """Queues a batch from the store. This is the watch's sink and must not block."""
         if watch.resume_revision or self._watches.get(watch.id) is not watch:
             return  # the watch will get this batch again when it resubscribes
@@ -319,24 +319,24 @@ class WatchSession:
         if isinstance(error, SlowWatcherError):
             watch.resume_revision = error.resume_revision
         size = self._batch_size(watch, batch)
-        if batch.events and self._pending and self._is_full(batch, size):
+        if batch.events and self._pending and self._would_exceed_pending_limit(batch, size):
             watch.resume_revision = batch.events[0].kv.mod_revision
         if watch.resume_revision:
             watch.unsubscribe()
             watch.mark_registered()
-            self._mark_ready(watch)
+            self._mark_watch_ready_to_send(watch)
             return
         watch.revision = batch.revision
         if not batch.events and error is None and self._progress_of.pop(watch, self) is None:
-            self._on_progress_reported()
+            self._on_store_progress_reported()
             return
         watch.pending.append((batch, size))
         self._pending += len(batch.events)
         self._pending_bytes += size
         watch.mark_registered()
-        self._mark_ready(watch)
+        self._mark_watch_ready_to_send(watch)
 
-    def _is_full(self, batch: WatchBatch, size: int) -> bool:
+    def _would_exceed_pending_limit(self, batch: WatchBatch, size: int) -> bool:
         return (
             self._pending + len(batch.events) > MAX_PENDING or self._pending_bytes + size > MAX_PENDING_BYTES
         )
@@ -365,12 +365,12 @@ class WatchSession:
             if watch.handle is not None:
                 watch.handle.request_progress()
 
-    def _on_progress_reported(self) -> None:
+    def _on_store_progress_reported(self) -> None:
         if not self._progress_of and self._watches:
             self._progress_wanted = True
             self._wake_writer()
 
-    def _take_progress_revision(self) -> int:
+    def _consume_progress_notify_revision(self) -> int:
         """Returns the revision for a progress notification: the one that every watch will have reached once
         its queued events are sent. Returns 0 if no notification was requested or the revision is not known
         yet.
@@ -389,7 +389,7 @@ class WatchSession:
         self._control.append(response)
         self._wake_writer()
 
-    def _mark_ready(self, watch: StreamedWatch) -> None:
+    def _mark_watch_ready_to_send(self, watch: StreamedWatch) -> None:
         if watch.announced:
             self._ready[watch] = None
             self._wake_writer()
@@ -403,7 +403,7 @@ class WatchSession:
             # Take a snapshot of the ready watches. Batches that arrive while these are being written wait for
             # the next iteration, and this iteration's progress notification does not cover them.
             round_, self._ready = self._ready, {}
-            progress = self._take_progress_revision()
+            progress = self._consume_progress_notify_revision()
             while self._control:
                 await self._call.send(self._control.popleft())
             if self._control_room is not None and not self._control_room.done():
@@ -441,7 +441,7 @@ class WatchSession:
             revision = batch.revision if events[-1] is batch.events[-1] else events[-1].kv.mod_revision
             encoded = self._encoder.encode(events, prev_kv=watch.prev_kv)
             if watch.fragment and len(encoded) > FRAGMENT_BYTES:
-                pieces = encode_fragments(events, FRAGMENT_BYTES, prev_kv=watch.prev_kv)
+                pieces = encode_event_fragments(events, FRAGMENT_BYTES, prev_kv=watch.prev_kv)
                 for piece in pieces[:-1]:
                     self._call.write(self._encode_response(watch, revision, piece, fragment=True))
                     await self._call.drain()
@@ -473,7 +473,7 @@ class WatchSession:
         await self._call.send(response)
 
 
-class WatchService(Service):
+class WatchService(GrpcService):
     name = "etcdserverpb.Watch"
 
     def __init__(self, store: LocalStore) -> None:

@@ -17,7 +17,7 @@ CGROUPS: Final = Path("/sys/fs/cgroup")
 _CONTROLLERS: Final = ("cpu", "memory", "pids")
 
 
-class Cgroups:
+class CgroupManager:
     def __init__(self, mount: Path = CGROUPS) -> None:
         self._mount = mount
         self.is_unified = (mount / "cgroup.controllers").exists()

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from kube.cri.interface import ExecTimeoutError, RuntimeService
-from kube.cri.probes import probe_port
+from kube.cri.probes import run_network_probe
 from kube.cri.streaming import StreamingService
 
 
@@ -15,12 +15,12 @@ class ContainerProber:
         self._runtime = runtime
         self._streams = streams
 
-    def implies_readiness(self, annotations: Mapping[str, str], container: str) -> bool:  # noqa: ARG002  # used only for simulated pods
+    def is_ready_without_probing(self, annotations: Mapping[str, str], container: str) -> bool:  # noqa: ARG002  # used only for simulated pods
         return False
 
     async def probe(self, kind: str, container_id: str, pod_ip: str, probe: Any) -> tuple[bool, str]:  # noqa: ARG002  # used only for simulated pods
         if probe.exec is None:
-            return await probe_port(probe, pod_ip, self._streams.dial)
+            return await run_network_probe(probe, pod_ip, self._streams.dial)
         seconds = probe.timeout_seconds or 1
         try:
             answer = await self._runtime.exec_sync(container_id, probe.exec.command, seconds)

@@ -66,10 +66,10 @@ def resolve_resource_field_ref(facts: PodRuntimeInfo, selector: ResourceFieldSel
     if found is None:
         raise ValueError(f"container {name} not found")
     divisor = parse_quantity(selector.divisor) or parse_quantity(Quantity("1"))
-    return str(-(-_resource_amount(facts, found, selector.resource) // divisor))
+    return str(-(-_get_container_resource_amount(facts, found, selector.resource) // divisor))
 
 
-def _resource_amount(facts: PodRuntimeInfo, container: Container, resource: str) -> int:
+def _get_container_resource_amount(facts: PodRuntimeInfo, container: Container, resource: str) -> int:
     kind, _, name = resource.partition(".")
     resources = container.resources
     given = (resources.requests if kind == "requests" else resources.limits).get(name)

@@ -16,7 +16,7 @@ from kube.kubelet.containers.downward import (
     resolve_resource_field_ref,
 )
 from kube.kubelet.objects.data import read_string_data
-from kube.kubelet.objects.manager import ObjectReader
+from kube.kubelet.objects.manager import ReferencedObjectReader
 
 _REFERENCE: Final = re.compile(r"\$(?:\$|\(([^)]*)\))")
 
@@ -34,14 +34,14 @@ def referenced_variables(text: str) -> list[str]:
     return [found[1] for found in _REFERENCE.finditer(text) if found[1] is not None]
 
 
-def expand_all(texts: Iterable[str], variables: Mapping[str, str]) -> tuple[str, ...]:
+def expand_variables_in_all(texts: Iterable[str], variables: Mapping[str, str]) -> tuple[str, ...]:
     return tuple(expand_variables(text, variables) for text in texts)
 
 
 async def make_environment_variables(
     container: Container,
     facts: PodRuntimeInfo,
-    reader: ObjectReader,
+    reader: ReferencedObjectReader,
     from_file: FromFile,
     services: Mapping[str, str],
 ) -> dict[str, str]:
@@ -70,7 +70,7 @@ async def _resolve_value_from(
     source: EnvVarSource,
     container: Container,
     facts: PodRuntimeInfo,
-    reader: ObjectReader,
+    reader: ReferencedObjectReader,
     from_file: FromFile,
 ) -> str | None:
     """Returns None if the source is an optional key that does not exist."""

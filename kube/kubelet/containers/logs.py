@@ -24,7 +24,7 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
         is_new_line = True
         piece = bytearray()
         while True:
-            end = log.line_numbers().stop
+            end = log.available_line_range().stop
             while number < end and len(piece) < CHUNK_SIZE:
                 line = log.read_line(number)
                 if options.timestamps and is_new_line:
@@ -39,7 +39,7 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
                 piece.clear()
             elif not options.follow or not await log.wait_for_line(number):
                 return
-            number = max(number, log.line_numbers().start)  # the oldest lines may have been dropped
+            number = max(number, log.available_line_range().start)  # the oldest lines may have been dropped
     finally:
         if isinstance(log, ClosableLog):
             log.close()
@@ -47,7 +47,7 @@ async def read_log(log: ContainerLog, options: PodLogOptions, now: float) -> Asy
 
 def _first_line_number(log: ContainerLog, options: PodLogOptions, now: float) -> int:
     """Returns the number of the first line to read."""
-    lines = log.line_numbers()
+    lines = log.available_line_range()
     if options.tail_lines is not None:
         lines = lines[max(0, len(lines) - options.tail_lines) :]
     since = 0.0

@@ -56,7 +56,7 @@ def _truncate_hostname(name: str) -> str:
     return name if len(name) <= MAX_HOSTNAME else name[:MAX_HOSTNAME].rstrip("-.")
 
 
-def hosts_file(pod: Pod, ips: Iterable[str], cluster_domain: str, of_node: str) -> str:
+def build_hosts_file(pod: Pod, ips: Iterable[str], cluster_domain: str, of_node: str) -> str:
     """Returns the pod's /etc/hosts. ``of_node`` is the node's hosts file, which host-network pods use."""
     if pod.spec.host_network:
         return f"{_HOSTS_OF_NODE}{of_node}{_format_host_aliases(pod.spec.host_aliases)}"
@@ -73,7 +73,7 @@ def _format_host_aliases(aliases: Sequence[HostAlias]) -> str:
     return f"\n# Entries added by HostAliases.\n{lines}"
 
 
-def dns_config(
+def build_pod_dns_config(
     pod: Pod, servers: Sequence[str], cluster_domain: str, of_node: DNSConfig
 ) -> tuple[DNSConfig, str]:
     """Returns the resolver configuration for the pod's ``dnsPolicy``, and a warning that may be empty.
@@ -138,7 +138,7 @@ def parse_resolv_conf(text: str) -> DNSConfig:
     return DNSConfig(_deduplicate(servers), searches, tuple(options.values()))
 
 
-def port_mappings(pod: Pod) -> tuple[PortMapping, ...]:
+def build_port_mappings(pod: Pod) -> tuple[PortMapping, ...]:
     if pod.spec.host_network:
         return ()
     return tuple(

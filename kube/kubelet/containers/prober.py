@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, HTTPGetAction, Probe, TCPSocketAction
 from kube.base.metrics import DEFAULT_BUCKETS, Histogram
-from kube.kubelet.containers.environment import expand_all
+from kube.kubelet.containers.environment import expand_variables_in_all
 
 A = TypeVar("A", HTTPGetAction, TCPSocketAction)
 Kind = Literal["Liveness", "Readiness", "Startup"]
@@ -24,7 +24,7 @@ FAILURE_MESSAGES: Final[dict[Kind, str]] = {
 }
 
 
-class Health(Struct, frozen=True):
+class ContainerProbeStatus(Struct, frozen=True):
     """The combined result of a running container's probes.
 
     ``failed`` is the message of a failed liveness or startup probe, and ``grace`` is that probe's
@@ -39,7 +39,7 @@ class Health(Struct, frozen=True):
 class ProbeRunner(Protocol):
     """Runs exec, HTTP, TCP and gRPC probes. Calls may use the network and raise RuntimeServiceError."""
 
-    def implies_readiness(self, annotations: Mapping[str, str], container: str) -> bool:
+    def is_ready_without_probing(self, annotations: Mapping[str, str], container: str) -> bool:
         """Returns whether the pod's annotations control the container's readiness, so that it must be probed
         even without a readiness probe.
         """
@@ -48,7 +48,7 @@ class ProbeRunner(Protocol):
         """Runs the probe and returns whether it succeeded, and its output."""
 
 
-class Prober(Struct):
+class ProbeState(Struct):
     """The state of one probe for one container instance. ``due`` is the wall time of the next attempt."""
 
     kind: Kind
@@ -65,7 +65,7 @@ class Prober(Struct):
     seconds: Histogram | None = None
     """The durations of the successful probes, if they are measured."""
 
-    def schedule_next(self, now: float) -> None:
+    def schedule_next_probe(self, now: float) -> None:
         """Schedules the next attempt."""
         period = self.probe.period_seconds if self.probe.period_seconds > 0 else DEFAULT_PERIOD
         self.due += period
@@ -88,7 +88,7 @@ class Prober(Struct):
         else:
             self.last = success
             self.in_a_row = 1
-        self.schedule_next(now)
+        self.schedule_next_probe(now)
         threshold = (self.probe.success_threshold if success else self.probe.failure_threshold) or 1
         if self.in_a_row < threshold:
             return False
@@ -130,38 +130,42 @@ class ContainerProbes:
             ("Readiness", readiness, ready),
         )
         self.probers = tuple(
-            Prober(kind, resolve_probe(probe, container), started_at + probe.initial_delay_seconds, good)
+            ProbeState(kind, resolve_probe(probe, container), started_at + probe.initial_delay_seconds, good)
             for kind, probe, good in kinds
             if probe is not None
         )
 
     @property
-    def started(self) -> bool:
+    def has_passed_startup_probe(self) -> bool:
         return all(prober.good for prober in self.probers if prober.kind == "Startup")
 
     @property
     def ready(self) -> bool:
-        return self.started and all(prober.good for prober in self.probers if prober.kind == "Readiness")
+        return self.has_passed_startup_probe and all(
+            prober.good for prober in self.probers if prober.kind == "Readiness"
+        )
 
     @property
-    def health(self) -> Health:
+    def probe_health(self) -> ContainerProbeStatus:
         for prober in self.probers:
             if prober.on_hold:
-                return Health(
-                    self.started, FAILURE_MESSAGES[prober.kind], prober.probe.termination_grace_period_seconds
+                return ContainerProbeStatus(
+                    self.has_passed_startup_probe,
+                    FAILURE_MESSAGES[prober.kind],
+                    prober.probe.termination_grace_period_seconds,
                 )
-        return Health(self.started)
+        return ContainerProbeStatus(self.has_passed_startup_probe)
 
-    def active_probers(self) -> tuple[Prober, ...]:
+    def active_probers(self) -> tuple[ProbeState, ...]:
         """Returns the probers to run: the startup probe until it succeeds, then liveness and readiness.
         Returns no probers after a liveness or startup failure.
         """
         if any(prober.on_hold for prober in self.probers):
             return ()
-        started = self.started
+        started = self.has_passed_startup_probe
         return tuple(prober for prober in self.probers if (prober.kind == "Startup") is not started)
 
-    def keep_only_readiness(self) -> None:
+    def drop_all_but_readiness_probes(self) -> None:
         """Keeps only the readiness probe, because the container is being stopped."""
         self.probers = tuple(prober for prober in self.probers if prober.kind == "Readiness")
 
@@ -181,7 +185,9 @@ def resolve_probe(probe: Probe, container: Container) -> Probe:
         return replace(probe, tcp_socket=resolve_named_port(probe.tcp_socket, container))
     if probe.exec is not None and any("$" in word for word in probe.exec.command):
         variables = {each.name: each.value for each in container.env}
-        return replace(probe, exec=replace(probe.exec, command=expand_all(probe.exec.command, variables)))
+        return replace(
+            probe, exec=replace(probe.exec, command=expand_variables_in_all(probe.exec.command, variables))
+        )
     return probe
 
 

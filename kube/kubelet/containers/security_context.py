@@ -87,7 +87,7 @@ def verify_run_as_non_root(pod: Pod, container: Container, uid: int | None = Non
     return f"container has runAsNonRoot and image will run as root {who}" if uid == 0 else ""
 
 
-def namespace_options(pod: Pod, target_id: str = "") -> NamespaceOption:
+def build_namespace_options(pod: Pod, target_id: str = "") -> NamespaceOption:
     """Returns the pod's Linux namespace options. ``target_id`` is the container whose PID namespace an
     ephemeral container joins.
     """
@@ -104,11 +104,11 @@ def namespace_options(pod: Pod, target_id: str = "") -> NamespaceOption:
         pid=pid,
         ipc=NamespaceMode.NODE if spec.host_ipc else NamespaceMode.POD,
         target_id=target_id if pid is NamespaceMode.TARGET else "",
-        userns_options=user_namespace(pod),
+        userns_options=build_user_namespace_options(pod),
     )
 
 
-def user_namespace(pod: Pod) -> UserNamespace:
+def build_user_namespace_options(pod: Pod) -> UserNamespace:
     """Returns the user namespace mapping for a pod with ``hostUsers: false``.
 
     A hash of the pod's UID selects one of 65,533 ID ranges, so nodes that share a host need no coordination
@@ -124,7 +124,7 @@ def user_namespace(pod: Pod) -> UserNamespace:
 def sandbox_security_context(pod: Pod) -> LinuxSandboxSecurityContext:
     of_pod = pod.spec.security_context or _NO_POD_CONTEXT
     return LinuxSandboxSecurityContext(
-        namespace_options=namespace_options(pod),
+        namespace_options=build_namespace_options(pod),
         privileged=any(
             each.security_context is not None and each.security_context.privileged
             for each in all_containers(pod.spec)
@@ -137,7 +137,7 @@ def sandbox_security_context(pod: Pod) -> LinuxSandboxSecurityContext:
     )
 
 
-def container_security_context(
+def build_container_security_context(
     pod: Pod,
     container: Container,
     *,
@@ -159,7 +159,7 @@ def container_security_context(
         if capabilities is None
         else Capability(capabilities.add, capabilities.drop),
         privileged=bool(context.privileged),
-        namespace_options=namespace_options(pod, target_id),
+        namespace_options=build_namespace_options(pod, target_id),
         selinux_options=_convert_selinux_options(context.se_linux_options),
         run_as_user=context.run_as_user if context.run_as_user is not None else uid,
         run_as_username=username if context.run_as_user is None else "",
@@ -176,7 +176,7 @@ def container_security_context(
     )
 
 
-def volume_owner(pod: Pod) -> int | None:
+def common_run_as_user(pod: Pod) -> int | None:
     """Returns the UID that all containers run as, or None if they run as different users. This UID owns the
     pod's service account token files.
     """

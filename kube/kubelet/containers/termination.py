@@ -14,7 +14,7 @@ MAX_LOG: Final = 2048
 MAX_LOG_LINES: Final = 80
 
 
-def termination_message(path: Path, policy: str, status: ContainerStatus) -> str:
+def read_termination_message(path: Path, policy: str, status: ContainerStatus) -> str:
     """Returns the contents of the file at terminationMessagePath or, under the FallbackToLogsOnError policy,
     the tail of the log.
     """

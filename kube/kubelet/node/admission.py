@@ -10,9 +10,9 @@ from typing import Final
 
 import msgspec
 
-from kube.api.helpers.node_affinity import matches_node
+from kube.api.helpers.node_affinity import matches_node_selector_and_affinity
 from kube.api.helpers.pods import host_ports, is_phase_terminal
-from kube.api.helpers.resource_names import is_device
+from kube.api.helpers.resource_names import may_be_dra_resource
 from kube.api.helpers.resources import Amounts, add_amounts, pod_requests, to_amounts
 from kube.api.helpers.taints import find_untolerated_taint
 from kube.api.types.core_v1 import Node, Pod, PodSpec
@@ -23,7 +23,7 @@ PodPort = tuple[str, str, int]
 ANY_ADDRESS: Final = "0.0.0.0"
 
 
-class Rejection(msgspec.Struct, frozen=True):
+class PodAdmissionRejection(msgspec.Struct, frozen=True):
     reason: str
     message: str
 
@@ -55,7 +55,7 @@ class NodeResourceUsage:
     def add(self, pod: Pod) -> None:
         if pod.metadata.uid in self.pods:
             self.remove(pod.metadata.uid)
-        requests, ports = self.get_pod_requests(pod), pod_ports(pod.spec)
+        requests, ports = self.get_pod_requests(pod), list_pod_host_ports(pod.spec)
         self._cached_requests = None
         self.pods[pod.metadata.uid] = requests, ports
         for name, amount in requests.items():
@@ -63,7 +63,9 @@ class NodeResourceUsage:
         for port in ports:
             self.ports[port] = pod.metadata.uid
 
-    def find_differences(self, wanted: "NodeResourceUsage", passed_over: Container[str]) -> Iterator[str]:
+    def describe_usage_mismatches(
+        self, wanted: "NodeResourceUsage", passed_over: Container[str]
+    ) -> Iterator[str]:
         """Describes each difference between the recorded usage and ``wanted``, ignoring the pods whose UIDs
         are in ``passed_over``.
         """
@@ -100,19 +102,21 @@ def uses_node_resources(pod: Pod) -> bool:
     return pod.status.start_time is not None and not is_phase_terminal(pod.status.phase)
 
 
-def pod_ports(spec: PodSpec) -> tuple[PodPort, ...]:
+def list_pod_host_ports(spec: PodSpec) -> tuple[PodPort, ...]:
     return tuple((port.protocol, port.host_ip or ANY_ADDRESS, port.host_port) for port in host_ports(spec))
 
 
 def check_admission(
     pod: Pod, node: Node, usage: NodeResourceUsage, *, is_room_made: bool = False
-) -> Rejection | None:
+) -> PodAdmissionRejection | None:
     """Returns a rejection, or None if the pod may run. The caller must add an admitted pod to ``usage``. If
     ``is_room_made`` is true, the check for free resources is skipped.
     """
     os = pod.spec.os
     if os is not None and os.name != node.status.node_info.operating_system:
-        return Rejection("PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS")
+        return PodAdmissionRejection(
+            "PodOSNotSupported", "Failed to admit pod as the OS field doesn't match node OS"
+        )
     refusal = None if is_room_made else _check_free_resources(pod, node, usage)
     return (
         refusal
@@ -122,8 +126,8 @@ def check_admission(
     )
 
 
-def _out_of_resource_rejection(name: str, requested: int, used: int, capacity: int) -> Rejection:
-    return Rejection(
+def _out_of_resource_rejection(name: str, requested: int, used: int, capacity: int) -> PodAdmissionRejection:
+    return PodAdmissionRejection(
         f"OutOf{name}",
         f"Node didn't have enough resource: {name}, requested: {requested}, used: {used}, capacity: {capacity}",
     )
@@ -137,13 +141,13 @@ def resource_shortfall(pod: Pod, node: Node, usage: NodeResourceUsage) -> Amount
         for name, requested in usage.get_pod_requests(pod).items()
         if requested > allocatable.get(name, 0) - usage.amounts.get(name, 0)
         and requested
-        and (name in allocatable or not is_device(name))
+        and (name in allocatable or not may_be_dra_resource(name))
     }
     count = (len(usage.pods) + 1) * 10**9 - allocatable.get("pods", 0)
     return {"pods": count, **lacking} if count > 0 else lacking
 
 
-def _check_free_resources(pod: Pod, node: Node, usage: NodeResourceUsage) -> Rejection | None:
+def _check_free_resources(pod: Pod, node: Node, usage: NodeResourceUsage) -> PodAdmissionRejection | None:
     lacking = resource_shortfall(pod, node, usage)
     if not lacking:
         return None
@@ -152,13 +156,13 @@ def _check_free_resources(pod: Pod, node: Node, usage: NodeResourceUsage) -> Rej
         return _out_of_resource_rejection("pods", 1, len(usage.pods), allocatable.get("pods", 0) // 10**9)
     name = min(lacking, key=lambda each: _ORDER.get(each, len(_ORDER)))
     requested, used = usage.get_pod_requests(pod)[name], usage.amounts.get(name, 0)
-    unit = resource_unit(name)
+    unit = display_unit_in_nanos(name)
     return _out_of_resource_rejection(
         name, -(-requested // unit), -(-used // unit), allocatable.get(name, 0) // unit
     )
 
 
-def resource_unit(name: str) -> int:
+def display_unit_in_nanos(name: str) -> int:
     """Returns the unit in which messages report a resource: millicores for CPU, and whole units otherwise."""
     return 10**6 if name == "cpu" else 10**9
 
@@ -166,19 +170,19 @@ def resource_unit(name: str) -> int:
 _ORDER: Final = {"cpu": 0, "memory": 1, "ephemeral-storage": 2}
 
 
-def _predicate_rejection(name: str, why: str) -> Rejection:
-    return Rejection(name, f"Predicate {name} failed: {why}")
+def _predicate_rejection(name: str, why: str) -> PodAdmissionRejection:
+    return PodAdmissionRejection(name, f"Predicate {name} failed: {why}")
 
 
-def _check_node_affinity(pod: Pod, node: Node) -> Rejection | None:
-    if matches_node(pod.spec, node):
+def _check_node_affinity(pod: Pod, node: Node) -> PodAdmissionRejection | None:
+    if matches_node_selector_and_affinity(pod.spec, node):
         return None
     return _predicate_rejection("NodeAffinity", "node(s) didn't match Pod's node affinity/selector")
 
 
-def _check_host_ports(pod: Pod, usage: NodeResourceUsage) -> Rejection | None:
+def _check_host_ports(pod: Pod, usage: NodeResourceUsage) -> PodAdmissionRejection | None:
     if usage.ports:
-        for protocol, address, number in pod_ports(pod.spec):
+        for protocol, address, number in list_pod_host_ports(pod.spec):
             for other_protocol, other_address, other_number in usage.ports:
                 overlap = address == other_address or ANY_ADDRESS in (address, other_address)
                 if number == other_number and protocol == other_protocol and overlap:
@@ -188,7 +192,7 @@ def _check_host_ports(pod: Pod, usage: NodeResourceUsage) -> Rejection | None:
     return None
 
 
-def _check_taints(pod: Pod, node: Node) -> Rejection | None:
+def _check_taints(pod: Pod, node: Node) -> PodAdmissionRejection | None:
     taints = node.spec.taints
     if taints and find_untolerated_taint(taints, pod.spec.tolerations, ("NoExecute",)) is not None:
         return _predicate_rejection("TaintToleration", "node(s) had taints that the pod didn't tolerate")

@@ -26,22 +26,26 @@ from kube.cri.linux import LinuxContainerConfig, LinuxContainerResources, LinuxP
 from kube.cri.node_runtime import NodeRuntime
 from kube.kubelet.config import DEFAULT_CAPACITY, KubeletConfig
 from kube.kubelet.container import all_containers
-from kube.kubelet.containers.cgroups import Cgroups
-from kube.kubelet.containers.linux_resources import cgroup_parent, container_resources, pod_resources
+from kube.kubelet.containers.cgroups import CgroupManager
+from kube.kubelet.containers.linux_resources import (
+    build_linux_container_resources,
+    build_pod_cgroup_resources,
+    cgroup_parent,
+)
 from kube.kubelet.containers.network import (
-    dns_config,
-    hosts_file,
+    build_hosts_file,
+    build_pod_dns_config,
+    build_port_mappings,
     kernel_hostname,
     parse_resolv_conf,
-    port_mappings,
 )
 from kube.kubelet.containers.security_context import (
-    container_security_context,
+    build_container_security_context,
     sandbox_security_context,
     verify_run_as_non_root,
 )
 from kube.kubelet.containers.service_environment import MASTER, build_service_env_vars
-from kube.kubelet.containers.termination import termination_message
+from kube.kubelet.containers.termination import read_termination_message
 from kube.kubelet.node.devices import reject_if_devices_needed
 
 HOSTS: Final = "/etc/hosts"
@@ -78,12 +82,12 @@ class ContainerManager:
         self._run = machine.machine.run
         self._runtime = machine.runtime
         self._streams = machine.streams
-        self._resolv_conf = machine.resolv_conf
+        self._resolv_conf = machine.build_resolv_conf
         self.isolate = isolate
         """A callback that enforces NetworkPolicies for the IP addresses of a new sandbox. It raises
         RuntimeServiceError on failure.
         """
-        self._cgroups = Cgroups()
+        self._cgroups = CgroupManager()
         self._limits: dict[tuple[str, str], LinuxContainerResources] = {}
         """The limits that the runtime enforces, keyed by pod UID and container name."""
         self._pod_cgroup_limits: dict[str, LinuxContainerResources | None] = {}
@@ -96,7 +100,7 @@ class ContainerManager:
     def pod_directory(self, uid: str) -> Path:
         return self.root / "pods" / uid
 
-    def memory_directory(self, uid: str) -> Path:
+    def pod_tmpfs_directory(self, uid: str) -> Path:
         """Returns the pod's in-memory directory, as a path inside the node."""
         return _IN_MEMORY / uid
 
@@ -110,7 +114,7 @@ class ContainerManager:
         """
         domain, metadata, context = self._config.cluster_domain, pod.metadata, pod.spec.security_context
         of_node = parse_resolv_conf(self._resolv_conf())
-        dns, warning = dns_config(pod, self._config.cluster_dns, domain, of_node)
+        dns, warning = build_pod_dns_config(pod, self._config.cluster_dns, domain, of_node)
         sysctls = () if context is None else context.sysctls
         complete = replace(
             config,
@@ -123,12 +127,12 @@ class ContainerManager:
             },
             log_directory=str(self.log_directory(pod)),
             dns_config=dns,
-            port_mappings=port_mappings(pod),
+            port_mappings=build_port_mappings(pod),
             linux=LinuxPodSandboxConfig(
                 cgroup_parent=cgroup_parent(self._cgroup_root, pod),
                 security_context=sandbox_security_context(pod),
                 sysctls={each.name: each.value for each in sysctls},
-                resources=pod_resources(pod),
+                resources=build_pod_cgroup_resources(pod),
             ),
         )
         return complete, warning
@@ -145,7 +149,7 @@ class ContainerManager:
             self._cgroups.create(config.linux.cgroup_parent, config.linux.resources)
             self._pod_cgroup_limits[pod.metadata.uid] = config.linux.resources
 
-    async def runtime_handler(self, pod: Pod) -> str:
+    async def get_runtime_handler(self, pod: Pod) -> str:
         """Returns the handler of the pod's RuntimeClass, or an empty string. Raises ApiError."""
         name = pod.spec.runtime_class_name
         return (await self._client.get(RuntimeClass, name)).handler if name else ""
@@ -178,7 +182,7 @@ class ContainerManager:
             uid = image.uid
         if fault := verify_run_as_non_root(pod, container, uid, username):
             raise ValueError(fault)
-        security = container_security_context(
+        security = build_container_security_context(
             pod,
             container,
             uid=uid,
@@ -188,7 +192,7 @@ class ContainerManager:
         )
         (self.log_directory(pod) / container.name).mkdir(parents=True, exist_ok=True)
         lifecycle = container.lifecycle
-        limits = container_resources(pod, container, self._memory)
+        limits = build_linux_container_resources(pod, container, self._memory)
         self._limits[pod.metadata.uid, container.name] = limits
         return replace(
             config,
@@ -214,7 +218,9 @@ class ContainerManager:
         mounts = []
         if all(mount.container_path != HOSTS for mount in config.mounts):
             path = self.pod_directory(pod.metadata.uid) / "etc-hosts"
-            path.write_text(hosts_file(pod, ips, self._config.cluster_domain, _read_text_or_empty(HOSTS)))
+            path.write_text(
+                build_hosts_file(pod, ips, self._config.cluster_domain, _read_text_or_empty(HOSTS))
+            )
             path.chmod(0o644)
             mounts.append(Mount(HOSTS, str(path)))
         if container.termination_message_path:
@@ -239,7 +245,7 @@ class ContainerManager:
             found = each
             if each.state is ContainerState.EXITED:
                 path = self._termination_message_path(pod, each.name, each.attempt)
-                message = termination_message(path, policies.get(each.name, ""), each)
+                message = read_termination_message(path, policies.get(each.name, ""), each)
                 if message:
                     text = f"{each.message}: {message}" if each.message else message
                     found = replace(each, message=text)
@@ -248,18 +254,23 @@ class ContainerManager:
             containers.append(found)
         return replace(status, containers=tuple(containers))
 
-    async def resize(self, pod: Pod, status: PodStatus, waiting: Collection[str]) -> None:
+    async def apply_resized_container_limits(
+        self, pod: Pod, status: PodStatus, waiting: Collection[str]
+    ) -> None:
         """Applies the pod's current limits to its running containers, except the IDs in ``waiting``, which
         will restart. Raises RuntimeServiceError or OSError.
         """
         uid, changed = pod.metadata.uid, []
         for container in all_containers(pod.spec):
-            known = status.find(container.name)
+            known = status.find_container_status(container.name)
             if known is not None and known.state is ContainerState.RUNNING and known.id not in waiting:
-                key, limits = (uid, container.name), container_resources(pod, container, self._memory)
+                key, limits = (
+                    (uid, container.name),
+                    build_linux_container_resources(pod, container, self._memory),
+                )
                 if self._limits.setdefault(key, known.resources or limits) != limits:
                     changed.append((known.id, key, limits))
-        parent, whole = cgroup_parent(self._cgroup_root, pod), pod_resources(pod)
+        parent, whole = cgroup_parent(self._cgroup_root, pod), build_pod_cgroup_resources(pod)
         if not changed and not waiting and (not parent or self._pod_cgroup_limits.get(uid) == whole):
             return
         await self._check_usage_below_memory_limit(
@@ -299,7 +310,7 @@ class ContainerManager:
         self._pod_cgroup_limits.pop(uid, None)
         for container in all_containers(pod.spec):
             self._limits.pop((uid, container.name), None)
-        folders = self.pod_directory(uid), self.memory_directory(uid), self.log_directory(pod)
+        folders = self.pod_directory(uid), self.pod_tmpfs_directory(uid), self.log_directory(pod)
         await self._run("sh", "-c", _REMOVE_SCRIPT, "sh", *[str(each.absolute()) for each in folders])
         if parent := cgroup_parent(self._cgroup_root, pod):
             self._cgroups.remove(parent)

@@ -3,8 +3,8 @@
 Semantics: ``PrepareResources`` of pkg/kubelet/cm/dra, and ``Allocate`` of pkg/kubelet/cm/devicemanager.
 """
 
-from kube.api.helpers.device_claims import NoClaimError, claim_name
-from kube.api.helpers.resource_names import is_device
+from kube.api.helpers.device_claims import NoClaimError, resolve_resource_claim_name
+from kube.api.helpers.resource_names import may_be_dra_resource
 from kube.api.helpers.resources import pod_requests
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.resource_v1 import ResourceClaim
@@ -21,14 +21,14 @@ async def reject_if_devices_needed(client: TypedClient, pod: Pod) -> None:
     plugin.
     """
     try:
-        names = [claim_name(pod, each) for each in pod.spec.resource_claims]
+        names = [resolve_resource_claim_name(pod, each) for each in pod.spec.resource_claims]
     except NoClaimError as error:
         raise ResourceClaimError(str(error)) from None
     if pod.status.extended_resource_claim_status is not None:
         names.append(pod.status.extended_resource_claim_status.resource_claim_name)
     for name in filter(None, names):
         await _reject_if_claim_needs_driver(client, name, pod.metadata.namespace)
-    wanted = {name for name, amount in pod_requests(pod).items() if amount and is_device(name)}
+    wanted = {name for name, amount in pod_requests(pod).items() if amount and may_be_dra_resource(name)}
     if wanted:
         node = await client.get(Node, pod.spec.node_name)
         if missing := sorted(wanted - node.status.allocatable.keys()):

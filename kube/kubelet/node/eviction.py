@@ -10,15 +10,15 @@ import msgspec
 
 from kube.api.helpers.nodes import DISK_PRESSURE, MEMORY_PRESSURE, PID_PRESSURE
 from kube.api.helpers.pods import DISRUPTION_TARGET, with_condition
-from kube.api.helpers.qos import pod_qos
+from kube.api.helpers.qos import get_pod_qos_class
 from kube.api.helpers.resources import pod_requests
 from kube.api.helpers.taints import MEMORY_PRESSURE as MEMORY_PRESSURE_TAINT
 from kube.api.helpers.taints import NO_SCHEDULE, tolerates_taint
 from kube.api.types.core_v1 import Pod, PodCondition, PodStatus, Taint
-from kube.apimachinery.quantity import Format, Quantity, format_quantity, parse_quantity
-from kube.apimachinery.time import from_seconds
-from kube.kubelet.containers.linux_resources import is_critical
-from kube.kubelet.node.admission import Rejection
+from kube.apimachinery.quantity import Quantity, QuantityFormat, format_quantity, parse_quantity
+from kube.apimachinery.time import time_from_unix_seconds
+from kube.kubelet.containers.linux_resources import is_critical_pod
+from kube.kubelet.node.admission import PodAdmissionRejection
 
 MEMORY: Final = "memory"
 STORAGE: Final = "ephemeral-storage"
@@ -51,17 +51,17 @@ class StarvedResource(msgspec.Struct, frozen=True):
     available: int
 
 
-def check_node_pressure(pod: Pod, pressures: Collection[str]) -> Rejection | None:
+def check_node_pressure(pod: Pod, pressures: Collection[str]) -> PodAdmissionRejection | None:
     """Returns a rejection if the pod may not start under the node conditions in ``pressures``. Memory
     pressure alone rejects only BestEffort pods.
     """
-    if is_critical(pod):
+    if is_critical_pod(pod):
         return None
     if set(pressures) == {MEMORY_PRESSURE}:
         taint = Taint(key=MEMORY_PRESSURE_TAINT, effect=NO_SCHEDULE)
-        if pod_qos(pod) != "BestEffort" or tolerates_taint(pod.spec.tolerations, taint):
+        if get_pod_qos_class(pod) != "BestEffort" or tolerates_taint(pod.spec.tolerations, taint):
             return None
-    return Rejection("Evicted", f"The node had condition: [{' '.join(sorted(pressures))}]. ")
+    return PodAdmissionRejection("Evicted", f"The node had condition: [{' '.join(sorted(pressures))}]. ")
 
 
 def find_starved_resources(
@@ -96,7 +96,7 @@ def rank_for_eviction(pods: Iterable[Pod], usage: Mapping[str, int], resource: s
 
 def eviction_message(found: StarvedResource, pod: Pod, usage: Mapping[str, int]) -> str:
     """Builds the eviction message. ``usage`` maps each container name to the bytes that it uses."""
-    style = Format.BINARY_SI if found.resource in (MEMORY, STORAGE) else Format.DECIMAL_SI
+    style = QuantityFormat.BINARY_SI if found.resource in (MEMORY, STORAGE) else QuantityFormat.DECIMAL_SI
     text = (
         f"The node was low on resource: {found.resource}. Threshold quantity: {_format_amount(found.threshold, style)}, "
         f"available: {_format_amount(found.available, style)}. "
@@ -123,11 +123,11 @@ def add_disruption_condition(status: PodStatus, message: str, generation: int, n
         reason="TerminationByKubelet",
         message=message,
     )
-    return with_condition(status, condition, from_seconds(now))
+    return with_condition(status, condition, time_from_unix_seconds(now))
 
 
-def _format_amount(amount: int, style: Format) -> str:
+def _format_amount(amount: int, style: QuantityFormat) -> str:
     """Formats an amount as ``1234Ki`` for bytes, or as ``1234`` for counts."""
-    if style is Format.BINARY_SI:
+    if style is QuantityFormat.BINARY_SI:
         amount = amount // 1024 * 1024
     return format_quantity(amount * 10**9, style)

@@ -12,13 +12,13 @@ from typing import Final
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod
-from kube.cri.disk_usage import disk_usage
+from kube.cri.disk_usage import measure_disk_usage
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.stats import PodSandboxStats
 from kube.kubelet import events
 from kube.kubelet.config import DEFAULT_EVICTION_HARD
-from kube.kubelet.containers.linux_resources import is_critical
-from kube.kubelet.host import WorkerHost
+from kube.kubelet.containers.linux_resources import is_critical_pod
+from kube.kubelet.host import PodWorkerHost
 from kube.kubelet.node.container_manager import ContainerManager
 from kube.kubelet.node.eviction import (
     INODES,
@@ -32,7 +32,7 @@ from kube.kubelet.node.eviction import (
 )
 from kube.kubelet.node.machine_info import read_meminfo, read_pid_usage
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.node.storage_limits import PodStorage, check_storage_limits, has_storage_limits
+from kube.kubelet.node.storage_limits import PodDiskUsage, describe_exceeded_storage_limit, has_storage_limits
 
 PERIOD: Final = 10.0
 PRESSURE_TRANSITION_PERIOD: Final = 300.0
@@ -45,7 +45,7 @@ class EvictionManager:
     def __init__(
         self,
         state: NodeState,
-        host: WorkerHost,
+        host: PodWorkerHost,
         manager: ContainerManager,
         free_images: Callable[[], Awaitable[object]],
     ) -> None:
@@ -57,9 +57,9 @@ class EvictionManager:
         """When each condition was last observed."""
 
     def start(self) -> None:
-        self._host.start(self._run(), "watch pressure")
+        self._host.start(self._run_eviction_loop(), "watch pressure")
 
-    async def _run(self) -> None:
+    async def _run_eviction_loop(self) -> None:
         try:
             await self.synchronize()
         except (RuntimeServiceError, OSError) as error:
@@ -76,14 +76,14 @@ class EvictionManager:
         )
         if await self._enforce_storage_limits() or not found:
             return
-        about, worst = events.node_reference(state.node), found[0]
+        about, worst = events.build_node_reference(state.node), found[0]
         state.record_warning(about, events.EVICTION_THRESHOLD_MET, f"Attempting to reclaim {worst.resource}")
         if worst.resource in (STORAGE, INODES):
             await self._reclaim_disk_space()
             if not await self._find_starved_resources():
                 return
         stats = await self._get_pod_stats()
-        pods = [pod for pod in self._host.pods() if pod.metadata.uid in stats and not is_critical(pod)]
+        pods = [pod for pod in self._host.pods() if pod.metadata.uid in stats and not is_critical_pod(pod)]
         usage = {pod.metadata.uid: await self._measure_pod_usage(pod, stats, worst.resource) for pod in pods}
         totals = {uid: sum(each.values()) for uid, each in usage.items()}
         for pod in rank_for_eviction(pods, totals, worst.resource)[:1]:
@@ -119,11 +119,11 @@ class EvictionManager:
 
     async def _enforce_storage_limits(self) -> bool:
         """Evicts pods that exceed their ephemeral storage limits, and returns whether it evicted any."""
-        limited = [pod for pod in self._host.pods() if has_storage_limits(pod) and not is_critical(pod)]
+        limited = [pod for pod in self._host.pods() if has_storage_limits(pod) and not is_critical_pod(pod)]
         stats, ended = await self._get_pod_stats() if limited else {}, False
         for pod in limited:
             if pod.metadata.uid in stats and (
-                fault := check_storage_limits(
+                fault := describe_exceeded_storage_limit(
                     pod, await self._measure_pod_storage(pod, stats[pod.metadata.uid])
                 )
             ):
@@ -149,7 +149,7 @@ class EvictionManager:
         storage = await self._measure_pod_storage(pod, own)
         return {**{f"volume {name}": size for name, size in storage.volumes.items()}, **storage.containers}
 
-    async def _measure_pod_storage(self, pod: Pod, stats: PodSandboxStats) -> PodStorage:
+    async def _measure_pod_storage(self, pod: Pod, stats: PodSandboxStats) -> PodDiskUsage:
         manager = self._manager
         volumes = {
             each.name: manager.pod_directory(pod.metadata.uid) / "volumes" / each.name
@@ -158,12 +158,12 @@ class EvictionManager:
         }
         logs = {each.name: manager.log_directory(pod) / each.name for each in stats.containers}
         used = await asyncio.to_thread(
-            lambda: {path: disk_usage(path)[0] for path in (*volumes.values(), *logs.values())}
+            lambda: {path: measure_disk_usage(path)[0] for path in (*volumes.values(), *logs.values())}
         )
         written = {
             each.name: each.writable_layer.used_bytes or 0 for each in stats.containers if each.writable_layer
         }
-        return PodStorage(
+        return PodDiskUsage(
             {name: used[path] for name, path in volumes.items()},
             {name: used[path] + written.get(name, 0) for name, path in logs.items()},
         )

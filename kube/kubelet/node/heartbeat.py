@@ -14,21 +14,21 @@ from msgspec.structs import replace
 from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import Node
 from kube.apimachinery import errors
-from kube.apimachinery.errors import ApiError, ignoring
+from kube.apimachinery.errors import ApiError, ignoring_errors
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
 from kube.client.typed import TypedClient
 from kube.cri.interface import Image, RuntimeServiceError
 from kube.kubelet import events
-from kube.kubelet.config import SteadyNodeConfig
+from kube.kubelet.config import NeverFailingNodeConfig
 from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.node.status import (
     LEASE_NAMESPACE,
+    build_initial_node,
+    build_node_status,
     has_status_changed,
-    initial_node,
     new_lease,
-    node_status,
     reconcile_node,
     renew_lease,
 )
@@ -44,7 +44,7 @@ would coincide with other timers and change the order in which those run.
 STATUS_TRIES: Final = 5
 
 
-class Heartbeat:
+class NodeHeartbeat:
     """Registers the Node and renews its Lease and status. Calls ``changed`` when the Node changes."""
 
     def __init__(
@@ -87,7 +87,7 @@ class Heartbeat:
         """Registers the Node, retrying until it exists in the API server and its latest version is cached."""
         for attempts in count():
             try:
-                self._state.observe_node(await self._try_register())
+                self._state.cache_node_if_newer(await self._try_register())
             except ApiError as error:
                 self._log_error_once("node not registered", error)
             else:
@@ -102,12 +102,12 @@ class Heartbeat:
         first, state.first_range = state.first_range, ""
         if not first:
             state.set_pod_cidr(config.pod_cidr)
-        new = initial_node(
+        new = build_initial_node(
             config, state.runtime_version, now, "" if first else state.network_error, first or config.pod_cidr
         )
         node = None
         if config.register_node:
-            with ignoring(errors.is_already_exists):
+            with ignoring_errors(errors.is_already_exists):
                 # Tells KwokController that a kubelet registered this Node.
                 node = await client.create(new, field_manager="kubelet")
         if node is not None:
@@ -118,11 +118,11 @@ class Heartbeat:
             if wanted is not node:
                 node = await client.update(wanted)
             state.set_pod_cidr(",".join(node.spec.pod_cidrs))
-            status = node_status(
+            status = build_node_status(
                 node, config, state.runtime_version, (), now, network_error=state.network_error
             )
             node = await client.update_status(replace(node, status=status))
-        state.record_event(events.node_reference(node), events.STARTING_KUBELET, "Starting kubelet.")
+        state.record_event(events.build_node_reference(node), events.STARTING_KUBELET, "Starting kubelet.")
         return node
 
     # Watching the Node
@@ -130,21 +130,21 @@ class Heartbeat:
     def start(self) -> None:
         self._watch.start()
         self._first_heartbeat_time = self._state.clock.monotonic() + self._interval * self._rng.random()
-        self._pause = self._timers.wait_coalesced(self._first_heartbeat_time, self._period)
-        self._host.start(self._run(self._pause), name="heartbeat")
+        self._pause = self._timers.wait_on_shared_timer(self._first_heartbeat_time, self._period)
+        self._host.start(self._run_heartbeat_loop(self._pause), name="heartbeat")
 
     def stop(self) -> None:
         self._watch.stop()
 
     def _on_node_event(self, node: Node | None) -> None:
-        if self._host.stopping:
+        if self._host.is_stopping:
             return
         if node is None:
             self._deleted = True
             self._host.log.warning("node deleted", node=self._state.config.node_name)
             return
         self._deleted = False
-        if self._state.observe_node(node):
+        if self._state.cache_node_if_newer(node):
             self._outdated = True
             self._changed()
 
@@ -156,7 +156,7 @@ class Heartbeat:
         if self._pause is not None and not self._pause.done():
             self._pause.set_result(self._state.clock.monotonic())
 
-    async def _run(self, pause: "asyncio.Future[float]") -> None:
+    async def _run_heartbeat_loop(self, pause: "asyncio.Future[float]") -> None:
         """Sends heartbeats until the kubelet stops. A failed heartbeat is retried before the full interval
         has passed.
         """
@@ -173,10 +173,10 @@ class Heartbeat:
             else:
                 self._last_error = ""
                 self._failures = 0
-                if isinstance(self._state.config, SteadyNodeConfig):
+                if isinstance(self._state.config, NeverFailingNodeConfig):
                     now = max(now, await self._wait_for_status_change())
                 next_ = now + self._interval - (now - self._first_heartbeat_time) % self._interval
-            self._pause = pause = self._timers.wait_coalesced(next_, self._period)
+            self._pause = pause = self._timers.wait_on_shared_timer(next_, self._period)
 
     async def _wait_for_status_change(self) -> float:
         """Skips heartbeats until the status may have changed. Returns the current time, rounded down to the
@@ -225,14 +225,14 @@ class Heartbeat:
         reconnect. Raises ApiError.
         """
         node: Node | None = None
-        with ignoring(errors.is_not_found):
+        with ignoring_errors(errors.is_not_found):
             node = await self._client.get(Node, self._state.config.node_name)
         self._on_node_event(node)
 
     async def _ensure_lease(self, now: float) -> Lease:
         """Create the lease, or renew one that exists. Raises ApiError."""
         config = self._state.config
-        with ignoring(errors.is_already_exists):
+        with ignoring_errors(errors.is_already_exists):
             return await self._client.create(new_lease(config, self._state.node, now))
         lease = await self._client.get(Lease, config.node_name, namespace=LEASE_NAMESPACE)
         return await self._client.update(renew_lease(lease, config, now))
@@ -253,7 +253,7 @@ class Heartbeat:
         state = self._state
         for tries in range(1, STATUS_TRIES + 1):
             node = state.node
-            status = node_status(
+            status = build_node_status(
                 node,
                 state.config,
                 state.runtime_version,
@@ -270,10 +270,10 @@ class Heartbeat:
             except ApiError as error:
                 if not errors.is_conflict(error) or tries == STATUS_TRIES:
                     raise
-                state.observe_node(await self._client.get(Node, state.config.node_name))
+                state.cache_node_if_newer(await self._client.get(Node, state.config.node_name))
             else:
                 self._reported = now
-                state.observe_node(written)
+                state.cache_node_if_newer(written)
                 return
 
     def _log_error_once(self, what: str, error: Exception) -> None:

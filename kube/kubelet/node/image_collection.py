@@ -25,9 +25,9 @@ class ImageGCManager:
         """Runs image garbage collection. The first failure may just mean that the runtime is starting, so
         only repeated failures emit ImageGCFailed.
         """
-        about = events.node_reference(self._state.node)
+        about = events.build_node_reference(self._state.node)
         try:
-            await self._gc.collect(await self._list_images_in_use())
+            await self._gc.collect_unused_images(await self._list_images_in_use())
         except (ImageGCError, RuntimeServiceError, OSError) as error:
             self._host.log.warning("image garbage collection failed", error=str(error))
             if isinstance(error, ImageGCError):

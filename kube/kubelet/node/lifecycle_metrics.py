@@ -28,10 +28,12 @@ _TYPES: Final = {
 class LifecycleMetrics:
     def __init__(self, metrics: Metrics) -> None:
         of = "container_type"
-        self.started_pods = metrics.counter("kubelet_started_pods_total", "Pods that were started.").child()
+        self.started_pods = metrics.counter(
+            "kubelet_started_pods_total", "Pods that were started."
+        ).get_or_create_series()
         self.failed_pods = metrics.counter(
             "kubelet_started_pods_errors_total", "Failures to start a pod."
-        ).child()
+        ).get_or_create_series()
         self._started = metrics.counter(
             "kubelet_started_containers_total", "Containers that were started.", [of]
         )
@@ -48,23 +50,23 @@ class LifecycleMetrics:
             "kubelet_pod_start_duration_seconds",
             "The time from the first sync of a pod until it runs.",
             buckets=_START_BUCKETS,
-        ).child()
+        ).get_or_create_series()
         self._total_seconds = metrics.histogram(
             "kubelet_pod_start_total_duration_seconds",
             "The time from a pod's creation until it runs.",
             buckets=_START_BUCKETS,
-        ).child()
+        ).get_or_create_series()
 
     def record_container_start(self, type_: str) -> None:
         """Counts a container start. ``type_`` is a kubelet ``ContainerType``."""
-        self._started.child(_TYPES[type_]).inc()
+        self._started.get_or_create_series(_TYPES[type_]).inc()
 
     @contextmanager
     def count_start_failures(self, type_: str, code: str) -> Iterator[None]:
         try:
             yield
         except RuntimeServiceError:
-            self._failed.child(_TYPES[type_], code).inc()
+            self._failed.get_or_create_series(_TYPES[type_], code).inc()
             raise
 
     def record_status_change(self, pod: Pod, old: PodStatus, new: PodStatus, now: float) -> None:
@@ -77,4 +79,4 @@ class LifecycleMetrics:
             for each in getattr(new, f"{type_}_statuses"):
                 ended, known = each.state.terminated, find_container_status(before, each.name)
                 if ended is not None and (known is None or known.state.terminated is None):
-                    self._terminated.child(type_, str(ended.exit_code), ended.reason).inc()
+                    self._terminated.get_or_create_series(type_, str(ended.exit_code), ended.reason).inc()

@@ -27,9 +27,9 @@ class LogRotator:
         self._max_size = max_size
 
     def start(self) -> None:
-        self._host.start(self._run(), "rotate logs")
+        self._host.start(self._run_rotation_loop(), "rotate logs")
 
-    async def _run(self) -> None:
+    async def _run_rotation_loop(self) -> None:
         try:
             await self.rotate()
         except (RuntimeServiceError, OSError) as error:

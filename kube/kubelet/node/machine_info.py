@@ -24,7 +24,7 @@ def add_machine_info(config: KubeletConfig, root: Path, node_ip: str = "") -> Ku
         capacity={**_detect_capacity(root), **config.capacity},
         architecture=_ARCHITECTURES.get(platform.machine(), platform.machine()),
         kernel_version=config.kernel_version or platform.release(),
-        os_image=config.os_image or _os_name(),
+        os_image=config.os_image or _read_os_name(),
         node_ip=node_ip or config.node_ip,
     )
 
@@ -50,7 +50,7 @@ def read_pid_usage() -> tuple[int, int]:
     return int(running), min(limits)
 
 
-def _os_name() -> str:
+def _read_os_name() -> str:
     try:
         return platform.freedesktop_os_release().get("PRETTY_NAME", "Linux")
     except OSError:

@@ -7,11 +7,11 @@ class, the smallest set that frees enough resources is chosen.
 from collections.abc import Iterable
 from typing import Final
 
-from kube.api.helpers.qos import pod_qos
+from kube.api.helpers.qos import get_pod_qos_class
 from kube.api.helpers.resources import Amounts, pod_requests
 from kube.api.types.core_v1 import Pod
-from kube.kubelet.containers.linux_resources import is_critical
-from kube.kubelet.node.admission import resource_unit
+from kube.kubelet.containers.linux_resources import is_critical_pod
+from kube.kubelet.node.admission import display_unit_in_nanos
 
 MESSAGE: Final = "Preempted in order to admit critical pod"
 DISRUPTION: Final = "Pod was preempted by Kubelet to accommodate a critical pod."
@@ -32,11 +32,12 @@ def select_victims(pod: Pod, others: Iterable[Pod], lacking: Amounts) -> list[Po
     classes: dict[str, list[Pod]] = {name: [] for name in _CLASSES}
     for other in others:
         if _is_preemptable(pod, other):
-            classes[pod_qos(other)].append(other)
+            classes[get_pod_qos_class(other)].append(other)
     best_effort, burstable, guaranteed = classes.values()
     if missing := _remaining_shortfall(lacking, (*best_effort, *burstable, *guaranteed)):
         shown = "".join(
-            f"(res: {name}, q: {-(-amount // resource_unit(name))}), " for name, amount in missing.items()
+            f"(res: {name}, q: {-(-amount // display_unit_in_nanos(name))}), "
+            for name, amount in missing.items()
         )
         raise NoVictimsError(f"no set of running pods found to reclaim resources: [{shown}]")
     of_guaranteed = _select_victims_greedily(
@@ -55,11 +56,11 @@ def select_victims(pod: Pod, others: Iterable[Pod], lacking: Amounts) -> list[Po
 
 
 def _is_preemptable(pod: Pod, other: Pod) -> bool:
-    return not is_critical(other) or (pod.spec.priority or 0) > (other.spec.priority or 0)
+    return not is_critical_pod(other) or (pod.spec.priority or 0) > (other.spec.priority or 0)
 
 
 def _requested_amount(pod: Pod, name: str) -> int:
-    return resource_unit(name) if name == "pods" else pod_requests(pod).get(name, 0)
+    return display_unit_in_nanos(name) if name == "pods" else pod_requests(pod).get(name, 0)
 
 
 def _remaining_shortfall(lacking: Amounts, pods: Iterable[Pod]) -> Amounts:

@@ -26,9 +26,9 @@ from kube.cri.linux import DEFAULT_POD, HOST_NETWORK, LinuxContainerConfig
 from kube.cri.simulated.images import SimulatedImages
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo, resolve_field_ref
-from kube.kubelet.containers.linux_resources import container_resources
-from kube.kubelet.containers.prober import Prober
-from kube.kubelet.host import BackgroundRunner, WorkerHost
+from kube.kubelet.containers.linux_resources import build_linux_container_resources
+from kube.kubelet.containers.prober import ProbeState
+from kube.kubelet.host import BackgroundRunner, PodWorkerHost
 
 _UNMEASURED: Final = nullcontext()
 
@@ -48,7 +48,7 @@ class RuntimeHelper:
         self._images = images
         self._script = script
 
-    def start(self, host: WorkerHost) -> None:
+    def start(self, host: PodWorkerHost) -> None:
         """Starts the node's periodic tasks."""
 
     # Pods
@@ -57,9 +57,9 @@ class RuntimeHelper:
         """Creates the pod's sandbox and returns its ID. Returns None if the containers can't start until the
         sandbox's IP addresses have been read from the runtime.
         """
-        return await self._runtime.run_pod_sandbox(self._sandbox_config(pod, attempt))
+        return await self._runtime.run_pod_sandbox(self._build_sandbox_config(pod, attempt))
 
-    def _sandbox_config(self, pod: Pod, attempt: int) -> PodSandboxConfig:
+    def _build_sandbox_config(self, pod: Pod, attempt: int) -> PodSandboxConfig:
         metadata, script = pod.metadata, self._script(pod)
         return PodSandboxConfig(
             name=metadata.name,
@@ -73,7 +73,7 @@ class RuntimeHelper:
             linux=HOST_NETWORK if pod.spec.host_network else DEFAULT_POD,
         )
 
-    def complete_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
+    def complete_pod_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
         """Returns the runtime's pod status with the information added that only the kubelet has. ``hooked``
         holds the IDs of containers whose postStart hook is running.
         """
@@ -83,16 +83,16 @@ class RuntimeHelper:
         """Passes the pod's updated annotations to a simulated runtime. Returns whether the update affects the
         pod's containers. Raises ValueError.
         """
-        apply = getattr(self._runtime, "apply_annotations", None)  # CRI has no such call
+        apply = getattr(self._runtime, "apply_simulation_annotations", None)  # CRI has no such call
         return apply is not None and apply(pod.metadata.uid, self._script(pod), _container_names(pod))
 
-    async def resize(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
+    async def resize_pod_containers(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
         """Applies the pod's current limits to its running containers, except the IDs in ``restarting``."""
         for container in all_containers(pod.spec):
-            known = status.find(container.name)
+            known = status.find_container_status(container.name)
             if known is not None and known.state is ContainerState.RUNNING and known.id not in restarting:
                 await self._runtime.update_container_resources(
-                    known.id, container_resources(pod, container, 0)
+                    known.id, build_linux_container_resources(pod, container, 0)
                 )
 
     async def finish_interrupted_resize(self, pod: Pod, status: PodStatus) -> None:
@@ -112,7 +112,7 @@ class RuntimeHelper:
     async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
         return await self._images.pull_image(spec)
 
-    async def complete_config(
+    async def complete_container_config(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
         """Adds environment variables, mounts and limits to a config that has only the image and command.
@@ -122,9 +122,9 @@ class RuntimeHelper:
             return config
         return replace(
             config,
-            linux=LinuxContainerConfig(container_resources(pod, container, 0)),
-            envs=tuple(simulated_env_vars(pod, container)),
-            mounts=tuple(simulated_mounts(pod, container)),
+            linux=LinuxContainerConfig(build_linux_container_resources(pod, container, 0)),
+            envs=tuple(iter_statically_known_env_vars(pod, container)),
+            mounts=tuple(iter_simulated_mounts(pod, container)),
         )
 
     async def create_container(
@@ -148,7 +148,7 @@ class RuntimeHelper:
         return 0.0
 
     async def probe(
-        self, prober: Prober, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
+        self, prober: ProbeState, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
     ) -> None:
         """Runs a probe, either inline or in the background. ``run`` records the result and returns whether
         the probe succeeded.
@@ -157,7 +157,7 @@ class RuntimeHelper:
 
     # Files
 
-    def supports_volume_files(self) -> bool:
+    def supports_downward_api_volumes(self) -> bool:
         """Returns whether containers can have volumes that expose their pod's labels and annotations as files."""
         return False
 
@@ -173,7 +173,7 @@ class RuntimeHelper:
 
     # Metrics
 
-    def measure_sync(self, pod: Pod) -> AbstractContextManager[None]:
+    def measure_pod_sync_duration(self, pod: Pod) -> AbstractContextManager[None]:
         return _UNMEASURED
 
     def record_status_change(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:
@@ -193,7 +193,7 @@ def _needs_full_container_config(container: Container, script: Mapping[str, str]
     )
 
 
-def simulated_env_vars(pod: Pod, container: Container) -> Iterator[tuple[str, str]]:
+def iter_statically_known_env_vars(pod: Pod, container: Container) -> Iterator[tuple[str, str]]:
     """Yields the environment variables that have a literal value or refer to a known pod field."""
     facts = PodRuntimeInfo(pod, (), "", {})
     for each in container.env:
@@ -204,7 +204,7 @@ def simulated_env_vars(pod: Pod, container: Container) -> Iterator[tuple[str, st
                 yield each.name, resolve_field_ref(facts, each.value_from.field_ref)
 
 
-def simulated_mounts(pod: Pod, container: Container) -> Iterator[Mount]:
+def iter_simulated_mounts(pod: Pod, container: Container) -> Iterator[Mount]:
     """Yields the container's mounts. A hostPath volume is shared by all pods on the node; any other volume is
     private to the pod.
     """

@@ -31,7 +31,7 @@ class RuntimeMetrics:
         """Times the enclosed block as one pod worker sync."""
         began = self._stopwatch()
         yield
-        self.lifecycle.passes.child(kind).observe(self._stopwatch() - began)
+        self.lifecycle.passes.get_or_create_series(kind).observe(self._stopwatch() - began)
 
     @contextmanager
     def measure_call(self, method: str) -> Iterator[None]:
@@ -39,16 +39,16 @@ class RuntimeMetrics:
         name = method.replace("pod_sandboxes", "podsandbox").replace("pod_sandbox", "podsandbox")
         name = _NAMES.get(method, name)
         began = self._stopwatch()
-        self._calls.child(name).inc()
+        self._calls.get_or_create_series(name).inc()
         starts_pod = name == "run_podsandbox"
         if starts_pod:
             self.lifecycle.started_pods.inc()
         try:
             yield
         except Exception:
-            self._errors.child(name).inc()
+            self._errors.get_or_create_series(name).inc()
             if starts_pod:
                 self.lifecycle.failed_pods.inc()
             raise
         finally:
-            self._seconds.child(name).observe(self._stopwatch() - began)
+            self._seconds.get_or_create_series(name).observe(self._stopwatch() - began)

@@ -6,20 +6,20 @@ from typing import Final, Protocol
 
 from msgspec import Struct
 
-from kube.api.helpers.qos import GUARANTEED, pod_qos
+from kube.api.helpers.qos import GUARANTEED, get_pod_qos_class
 from kube.api.types.core_v1 import Node, ObjectReference, Pod
 from kube.base.clock import Clock
 from kube.client.events import NORMAL, WARNING, EventRecorder
 from kube.client.typed import TypedClient
 from kube.cri.interface import ImageService, PodStatus, RuntimeService, RuntimeServiceError
-from kube.kubelet.backoff import RESTART_BACKOFF_RESET, Backoff
+from kube.kubelet.backoff import RESTART_BACKOFF_RESET, PerKeyBackoff
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.containers.prober import ProbeRunner
-from kube.kubelet.node.admission import NodeResourceUsage, Rejection, check_admission
+from kube.kubelet.node.admission import NodeResourceUsage, PodAdmissionRejection, check_admission
 from kube.kubelet.node.eviction import check_node_pressure
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.sysctls import check_sysctls
-from kube.kubelet.objects.manager import ObjectManager
+from kube.kubelet.objects.manager import PodDependencyWatcher
 
 NO_NODE: Final = Node()
 NO_POD_CIDR: Final = "the node has no pod CIDR"
@@ -27,13 +27,13 @@ UsageProvider = Callable[[Pod, Node, str], Mapping[str, float]]
 """Returns a container's usage of each resource, in cores or bytes."""
 
 
-class DeclaredUsage(Struct):
+class SimulatedUsageSource(Struct):
     """The resource usage that API objects declare for simulated containers. All simulated nodes share one instance."""
 
     of: UsageProvider | None = None
 
 
-class ScriptProvider(Protocol):
+class PodScriptProvider(Protocol):
     def script(self, pod: Pod) -> Mapping[str, str]:
         """The annotations that control the pod's simulated containers."""
 
@@ -41,7 +41,7 @@ class ScriptProvider(Protocol):
 class NodeState:
     """The node's state, which survives a kubelet restart."""
 
-    objects: ObjectManager
+    objects: PodDependencyWatcher
     """Watches the objects that pods are waiting for. It owns tasks, so it is recreated each time the kubelet starts."""
 
     def __init__(
@@ -55,8 +55,8 @@ class NodeState:
         clock: Clock,
         helper: "Callable[[NodeState], RuntimeHelper] | None" = None,
         registrar: TypedClient | None = None,
-        simulation: ScriptProvider | None = None,
-        declared: DeclaredUsage | None = None,
+        simulation: PodScriptProvider | None = None,
+        declared: SimulatedUsageSource | None = None,
         first_range: str = "",
     ) -> None:
         """``helper`` is required if containers have real files. ``registrar`` is the client that registers
@@ -96,11 +96,11 @@ class NodeState:
         self.network_error = NO_POD_CIDR
         """The reason that pods can't get an IP address yet, or an empty string."""
         self._change: asyncio.Event | None = None
-        self._container_backoffs: dict[str, Backoff] = {}
-        self._image_backoffs: dict[str, Backoff] = {}
+        self._container_backoffs: dict[str, PerKeyBackoff] = {}
+        self._image_backoffs: dict[str, PerKeyBackoff] = {}
         self.helper = RuntimeHelper(runtime, images, self.script) if helper is None else helper(self)
 
-    def on_kubelet_start(self, objects: ObjectManager) -> None:
+    def on_kubelet_start(self, objects: PodDependencyWatcher) -> None:
         """Resets the resource accounting when a kubelet starts."""
         self.objects = objects
         self.usage = NodeResourceUsage()
@@ -111,7 +111,7 @@ class NodeState:
     def record_warning(self, about: ObjectReference, reason: str, message: str) -> None:
         self.recorder.event(about, WARNING, reason, message)
 
-    def observe_node(self, node: Node) -> bool:
+    def cache_node_if_newer(self, node: Node) -> bool:
         """Caches the Node if it is newer than the cached version, and returns whether it was newer.
 
         Versions can arrive out of order, because they come both from write responses and from the watch.
@@ -134,7 +134,7 @@ class NodeState:
         self._change = asyncio.Event()
         await self._change.wait()
 
-    def admit(self, pod: Pod, *, is_room_made: bool = False) -> Rejection | None:
+    def admit(self, pod: Pod, *, is_room_made: bool = False) -> PodAdmissionRejection | None:
         """Returns a rejection, or None if the pod may run on this node. The caller must add an admitted pod
         to ``usage``.
         """
@@ -170,28 +170,28 @@ class NodeState:
         self.network_error = ""
         return True
 
-    def container_backoff(self, uid: str) -> Backoff:
+    def container_backoff(self, uid: str) -> PerKeyBackoff:
         """Returns the restart back-off for a pod's containers, keyed by container name and image."""
         backoff = self._container_backoffs.get(uid)
         if backoff is None:
-            backoff = self._container_backoffs[uid] = Backoff(
+            backoff = self._container_backoffs[uid] = PerKeyBackoff(
                 self.config.container_backoff_initial,
                 self.config.container_backoff_max,
                 forgotten=RESTART_BACKOFF_RESET,
             )
         return backoff
 
-    def image_backoff(self, uid: str) -> Backoff:
+    def image_backoff(self, uid: str) -> PerKeyBackoff:
         """Returns the back-off for a pod's image pulls, keyed by image."""
-        return self._image_backoffs.setdefault(uid, Backoff())
+        return self._image_backoffs.setdefault(uid, PerKeyBackoff())
 
     def pods_with_backoff(self) -> set[str]:
         """Returns the UIDs of the pods that have back-off state."""
         return {*self._container_backoffs, *self._image_backoffs}
 
-    def defer_pod(self, pod: Pod) -> None:
+    def defer_pod_until_resources_free(self, pod: Pod) -> None:
         """Queues the pod until the node has enough free resources. A pod that is already queued keeps its position."""
-        rank = -(pod.spec.priority or 0), pod_qos(pod) != GUARANTEED
+        rank = -(pod.spec.priority or 0), get_pod_qos_class(pod) != GUARANTEED
         self.deferred[pod.metadata.uid] = rank
 
     def deferred_pod_uids(self) -> list[str]:

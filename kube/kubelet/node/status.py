@@ -40,7 +40,7 @@ from kube.apimachinery import quantity
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.quantity import Quantity
-from kube.apimachinery.time import from_seconds, micro_from_seconds
+from kube.apimachinery.time import micro_from_seconds, time_from_unix_seconds
 from kube.base.cache import memoize
 from kube.cri.interface import Image
 from kube.kubelet.config import DEFAULT_CAPACITY, KubeletConfig
@@ -87,7 +87,7 @@ _DECLARED_FEATURES: Final = (
 _READY: Final[ConditionState] = ("True", "KubeletReady", "kubelet is posting ready status")
 
 
-def default_labels(config: KubeletConfig) -> dict[str, str]:
+def default_node_labels(config: KubeletConfig) -> dict[str, str]:
     """The labels that every kubelet sets, and the configured ones."""
     return {
         "beta.kubernetes.io/arch": config.architecture,
@@ -99,7 +99,7 @@ def default_labels(config: KubeletConfig) -> dict[str, str]:
     }
 
 
-def initial_node(
+def build_initial_node(
     config: KubeletConfig, runtime_version: str, now: float, network_error: str = "", pod_cidr: str = ""
 ) -> Node:
     """The Node to register, with its first status."""
@@ -109,7 +109,7 @@ def initial_node(
     node = Node(
         metadata=ObjectMeta(
             name=config.node_name,
-            labels=default_labels(config),
+            labels=default_node_labels(config),
             annotations=_node_annotations(config, _NEW_NODE_ANNOTATIONS),
         ),
         spec=NodeSpec(
@@ -120,7 +120,7 @@ def initial_node(
         ),
     )
     return replace(
-        node, status=node_status(node, config, runtime_version, (), now, network_error=network_error)
+        node, status=build_node_status(node, config, runtime_version, (), now, network_error=network_error)
     )
 
 
@@ -128,7 +128,7 @@ def reconcile_node(node: Node, config: KubeletConfig) -> Node:
     """Returns the existing Node with the required labels, annotations and pod CIDR. Returns ``node`` itself
     if nothing changes.
     """
-    labels = {**node.metadata.labels, **default_labels(config)}
+    labels = {**node.metadata.labels, **default_node_labels(config)}
     annotations = {**node.metadata.annotations, **_node_annotations(config)}
     spec = node.spec
     if config.pod_cidr and not spec.pod_cidr:
@@ -139,7 +139,7 @@ def reconcile_node(node: Node, config: KubeletConfig) -> Node:
     return replace(node, metadata=replace(metadata, labels=labels, annotations=annotations), spec=spec)
 
 
-def node_status(
+def build_node_status(
     node: Node,
     config: KubeletConfig,
     runtime_version: str,
@@ -162,8 +162,8 @@ def node_status(
         allocatable=allocatable,
         conditions=_build_conditions(node, now, (runtime_error, network_error), pressures),
         addresses=_node_addresses(config),
-        daemon_endpoints=_daemon_endpoints(config.port),
-        node_info=_node_info(config, runtime_version),
+        daemon_endpoints=_build_daemon_endpoints(config.port),
+        node_info=_build_node_system_info(config, runtime_version),
         images=_largest_images(images, config.node_status_max_images),
         runtime_handlers=tuple(
             NodeRuntimeHandler(
@@ -220,7 +220,7 @@ def _build_conditions(
 
 
 def _build_condition(node: Node, type_: str, verdict: ConditionState, now: float) -> NodeCondition:
-    moment = from_seconds(now)
+    moment = time_from_unix_seconds(now)
     status, reason, message = verdict
     old = find_condition(node.status.conditions, type_)
     since = old.last_transition_time if old is not None and old.status == status else None
@@ -280,11 +280,11 @@ def _node_addresses(config: KubeletConfig) -> tuple[NodeAddress, ...]:
 
 
 @memoize(64)
-def _daemon_endpoints(port: int) -> NodeDaemonEndpoints:
+def _build_daemon_endpoints(port: int) -> NodeDaemonEndpoints:
     return NodeDaemonEndpoints(kubelet_endpoint=DaemonEndpoint(port=port))
 
 
-def _node_info(config: KubeletConfig, runtime_version: str) -> NodeSystemInfo:
+def _build_node_system_info(config: KubeletConfig, runtime_version: str) -> NodeSystemInfo:
     """Builds the system info. The IDs are derived from the node name, so they are stable across kubelet restarts."""
     digest = sha256(config.node_name.encode()).hexdigest()
     return NodeSystemInfo(

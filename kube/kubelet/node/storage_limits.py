@@ -11,12 +11,12 @@ import msgspec
 from kube.api.helpers.resources import container_limits, is_restartable_init_container
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.quantity import Format, format_quantity, value
+from kube.apimachinery.quantity import QuantityFormat, format_quantity, value
 
 _STORAGE: Final = "ephemeral-storage"
 
 
-class PodStorage(msgspec.Struct, frozen=True):
+class PodDiskUsage(msgspec.Struct, frozen=True):
     """A pod's disk usage in bytes, by volume and container name. A container's usage is its logs plus its
     writable layer.
     """
@@ -31,7 +31,7 @@ def has_storage_limits(pod: Pod) -> bool:
     return sized or _STORAGE in container_limits(pod.spec)
 
 
-def check_storage_limits(pod: Pod, used: PodStorage) -> str:
+def describe_exceeded_storage_limit(pod: Pod, used: PodDiskUsage) -> str:
     """Returns an eviction message if the pod exceeds a storage limit, or an empty string."""
     for volume in pod.spec.volumes:
         limit = None if volume.empty_dir is None else volume.empty_dir.size_limit
@@ -39,7 +39,7 @@ def check_storage_limits(pod: Pod, used: PodStorage) -> str:
             return f"Usage of EmptyDir volume {quote(volume.name)} exceeds the limit {quote(limit)}. "
     whole = container_limits(pod.spec).get(_STORAGE)
     if whole is not None and sum([*used.volumes.values(), *used.containers.values()]) * 10**9 > whole:
-        total = format_quantity(whole, Format.BINARY_SI)
+        total = format_quantity(whole, QuantityFormat.BINARY_SI)
         return f"Pod ephemeral local storage usage exceeds the total limit of containers {total}. "
     for container in (*pod.spec.containers, *filter(is_restartable_init_container, pod.spec.init_containers)):
         own = container.resources.limits.get(_STORAGE)

@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from kube.api.types.core_v1 import Pod, PodSpec
-from kube.kubelet.node.admission import Rejection
+from kube.kubelet.node.admission import PodAdmissionRejection
 
 _SAFE: Final = (
     "kernel.shm_rmid_forced",
@@ -27,14 +27,14 @@ _SAFE: Final = (
 )
 
 
-def check_sysctls(pod: Pod, unsafe: Iterable[str]) -> Rejection | None:
+def check_sysctls(pod: Pod, unsafe: Iterable[str]) -> PodAdmissionRejection | None:
     """Returns a rejection if the pod sets a forbidden sysctl. ``unsafe`` lists the node's allowed unsafe
     sysctls, which may end with ``*``.
     """
     context = pod.spec.security_context
     for sysctl in () if context is None else context.sysctls:
         if fault := _validate_sysctl(normalize_sysctl_name(sysctl.name), pod.spec, (*_SAFE, *unsafe)):
-            return Rejection("SysctlForbidden", f"forbidden sysctl: {fault}")
+            return PodAdmissionRejection("SysctlForbidden", f"forbidden sysctl: {fault}")
     return None
 
 

@@ -10,13 +10,13 @@ from typing import Any, Final, NamedTuple
 
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery import errors
-from kube.apimachinery.errors import ignoring
+from kube.apimachinery.errors import ignoring_errors
 from kube.base.cache import LruCache
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.client.typed import TypedClient
 from kube.kubelet.host import Host
-from kube.kubelet.objects.references import ROOT_CA, Referable, Reference
+from kube.kubelet.objects.references import ROOT_CA, Referable, RequiredObjectReference
 from kube.kubelet.objects.watch import ObjectWatch
 
 ROOT_CA_SECONDS: Final = 60.0
@@ -27,7 +27,7 @@ Key = tuple[type, str, str]
 """An object's (kind, namespace, name)."""
 
 
-class ObjectReader:
+class ReferencedObjectReader:
     """Reads the objects that pods refer to. ``root_cas`` maps each namespace to the time until which its
     ``kube-root-ca.crt`` ConfigMap is assumed to exist. Several kubelets may share that mapping.
     """
@@ -44,11 +44,11 @@ class ObjectReader:
         until = self._root_cas.get(namespace)
         return until is not None and self.clock.monotonic() < until
 
-    async def get(self, reference: Reference, namespace: str) -> Referable | None:
+    async def get(self, reference: RequiredObjectReference, namespace: str) -> Referable | None:
         """The current object, or None if it does not exist. Raises ApiError."""
         if not reference.name:
             return None
-        with ignoring(errors.is_not_found):
+        with ignoring_errors(errors.is_not_found):
             found: Referable = await self._client.get(reference.kind, reference.name, namespace=namespace)
             if reference.name == ROOT_CA and reference.kind is ConfigMap:
                 self._root_cas[namespace] = self.clock.monotonic() + ROOT_CA_SECONDS
@@ -56,7 +56,7 @@ class ObjectReader:
         return None
 
 
-class _ObjectWaiters(NamedTuple):
+class _PodsWaitingForObject(NamedTuple):
     """The pods that are waiting for one object to change. ``seen`` is the resource version they saw, or empty
     if the object was missing. ``pods`` maps each pod UID to whether a deletion counts as a change.
     """
@@ -66,7 +66,7 @@ class _ObjectWaiters(NamedTuple):
     pods: dict[str, bool]
 
 
-class ObjectManager:
+class PodDependencyWatcher:
     """Watches the objects that a kubelet's pods are waiting for. Calls ``changed`` with a pod's UID when such
     an object changes.
     """
@@ -74,7 +74,7 @@ class ObjectManager:
     def __init__(
         self,
         client: TypedClient,
-        reader: ObjectReader,
+        reader: ReferencedObjectReader,
         host: Host,
         chance: SeededRandom,
         changed: Callable[[str], None],
@@ -84,11 +84,11 @@ class ObjectManager:
         self._host = host
         self._rng = chance
         self._on_change = changed
-        self._waits: dict[Key, _ObjectWaiters] = {}
+        self._waits: dict[Key, _PodsWaitingForObject] = {}
 
-    def notify_on_change(
+    def notify_pod_on_object_change(
         self,
-        reference: Reference,
+        reference: RequiredObjectReference,
         namespace: str,
         seen: Referable | None,
         uid: str,
@@ -112,7 +112,7 @@ class ObjectManager:
                 chance=self._rng,
                 namespace=namespace,
             )
-            wait = self._waits[key] = _ObjectWaiters(
+            wait = self._waits[key] = _PodsWaitingForObject(
                 "" if seen is None else seen.metadata.resource_version, watch, {}
             )
             watch.start()

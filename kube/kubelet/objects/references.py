@@ -20,7 +20,7 @@ ROOT_CA: Final = "kube-root-ca.crt"
 Referable = ConfigMap | Secret | PersistentVolumeClaim
 
 
-class Reference(msgspec.Struct, frozen=True):
+class RequiredObjectReference(msgspec.Struct, frozen=True):
     """A reference to an object in the pod's namespace and its required keys. If ``optional`` is true, the
     object and the keys may be missing.
 
@@ -33,47 +33,55 @@ class Reference(msgspec.Struct, frozen=True):
     optional: bool = False
 
 
-def env_references(container: Container) -> Iterator[Reference]:
+def env_references(container: Container) -> Iterator[RequiredObjectReference]:
     """Yields the objects that a container's environment refers to, in resolution order. The caller reports
     the first that is missing.
     """
     for source in container.env_from:
         if source.config_map_ref is not None:
-            yield Reference(ConfigMap, source.config_map_ref.name, (), bool(source.config_map_ref.optional))
+            yield RequiredObjectReference(
+                ConfigMap, source.config_map_ref.name, (), bool(source.config_map_ref.optional)
+            )
         elif source.secret_ref is not None:
-            yield Reference(Secret, source.secret_ref.name, (), bool(source.secret_ref.optional))
+            yield RequiredObjectReference(
+                Secret, source.secret_ref.name, (), bool(source.secret_ref.optional)
+            )
     for variable in container.env:
         value = variable.value_from
         if value is None or variable.value:
             continue
         if (entry := value.config_map_key_ref) is not None:
-            yield Reference(ConfigMap, entry.name, (entry.key,), bool(entry.optional))
+            yield RequiredObjectReference(ConfigMap, entry.name, (entry.key,), bool(entry.optional))
         elif (secret := value.secret_key_ref) is not None:
-            yield Reference(Secret, secret.name, (secret.key,), bool(secret.optional))
+            yield RequiredObjectReference(Secret, secret.name, (secret.key,), bool(secret.optional))
 
 
-def volume_references(volume: Volume) -> Iterator[Reference]:
+def volume_references(volume: Volume) -> Iterator[RequiredObjectReference]:
     if volume.projected is not None:
         for source in volume.projected.sources:
             if (projected := source.config_map) is not None:
-                yield Reference(
+                yield RequiredObjectReference(
                     ConfigMap, projected.name, _item_keys(projected.items), bool(projected.optional)
                 )
             elif (secret := source.secret) is not None:
-                yield Reference(Secret, secret.name, _item_keys(secret.items), bool(secret.optional))
+                yield RequiredObjectReference(
+                    Secret, secret.name, _item_keys(secret.items), bool(secret.optional)
+                )
     elif (config := volume.config_map) is not None:
-        yield Reference(ConfigMap, config.name, _item_keys(config.items), bool(config.optional))
+        yield RequiredObjectReference(ConfigMap, config.name, _item_keys(config.items), bool(config.optional))
     elif (mounted := volume.secret) is not None:
-        yield Reference(Secret, mounted.secret_name, _item_keys(mounted.items), bool(mounted.optional))
+        yield RequiredObjectReference(
+            Secret, mounted.secret_name, _item_keys(mounted.items), bool(mounted.optional)
+        )
     elif volume.persistent_volume_claim is not None:
-        yield Reference(PersistentVolumeClaim, volume.persistent_volume_claim.claim_name)
+        yield RequiredObjectReference(PersistentVolumeClaim, volume.persistent_volume_claim.claim_name)
 
 
 def _item_keys(items: Sequence[KeyToPath]) -> tuple[str, ...]:
     return tuple(item.key for item in items) if items else ()
 
 
-def is_mounted(pod: Pod, volume: str) -> bool:
+def is_volume_mounted(pod: Pod, volume: str) -> bool:
     """Returns whether any container mounts the volume. Unmounted volumes are not set up."""
     for container in all_containers(pod.spec):
         if any(mount.name == volume for mount in container.volume_mounts):
@@ -83,7 +91,7 @@ def is_mounted(pod: Pod, volume: str) -> bool:
     return False
 
 
-def find_missing_key(reference: Reference, found: Referable, *, binary: bool) -> str:
+def find_missing_required_key(reference: RequiredObjectReference, found: Referable, *, binary: bool) -> str:
     """Returns the first required key that the object lacks, or an empty string. If ``binary`` is true, keys
     in binaryData count too.
     """
@@ -97,15 +105,15 @@ def find_missing_key(reference: Reference, found: Referable, *, binary: bool) ->
     return ""
 
 
-def not_found_message(reference: Reference) -> str:
+def not_found_message(reference: RequiredObjectReference) -> str:
     return f'{reference.kind.__name__.lower()} "{reference.name}" not found'
 
 
-def missing_env_key_message(reference: Reference, namespace: str, key: str) -> str:
+def missing_env_key_message(reference: RequiredObjectReference, namespace: str, key: str) -> str:
     return f"couldn't find key {key} in {reference.kind.__name__} {namespace}/{reference.name}"
 
 
-def missing_volume_key_message(reference: Reference, key: str) -> str:
+def missing_volume_key_message(reference: RequiredObjectReference, key: str) -> str:
     if reference.kind is ConfigMap:
         return f"configmap references non-existent config key: {key}"
     return f"references non-existent secret key: {key}"

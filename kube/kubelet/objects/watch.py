@@ -11,7 +11,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.watch import DELETED, AnyWatchEvent
 from kube.base.backoff import Backoff
 from kube.base.chance import SeededRandom
-from kube.client.interface import Options, Request, WatchHandle
+from kube.client.interface import Request, RequestOptions, WatchHandle
 from kube.client.keys import HasMetadata
 from kube.client.typed import TypedClient
 from kube.kubelet.host import Host
@@ -52,7 +52,7 @@ class ObjectWatch(Generic[T]):
 
     def start(self) -> None:
         if not self._stopped:
-            self._host.start(self._open(), "watch object")
+            self._host.start(self._open_watch(), "watch object")
 
     def stop(self) -> None:
         """Stops the watch, after which ``seen`` is never called. Idempotent."""
@@ -60,9 +60,9 @@ class ObjectWatch(Generic[T]):
         if self._handle is not None:
             self._handle.cancel()
 
-    async def _open(self) -> None:
+    async def _open_watch(self) -> None:
         resource, namespace, selector = self._request
-        options = Options(field_selector=selector)
+        options = RequestOptions(field_selector=selector)
         request = Request(verb="watch", resource=resource, namespace=namespace, options=options)
         try:
             handle = self._handle = await self._client.transport.watch(request, self)
@@ -83,7 +83,7 @@ class ObjectWatch(Generic[T]):
         return not self._stopped
 
     def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the watch restarts after any error
-        if self._stopped or self._host.stopping:
+        if self._stopped or self._host.is_stopping:
             return
         delay = RETRY.delay(self._attempts, self._rng)
         self._attempts += 1

@@ -15,15 +15,15 @@ from kube.api.types.core_v1 import Container, PodSpec
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.interface import ContainerState, ContainerStatus, PodStatus, SandboxState
 from kube.kubelet.container import all_containers, ephemeral_containers, is_sidecar
-from kube.kubelet.containers.prober import Health
+from kube.kubelet.containers.prober import ContainerProbeStatus
 
 ContainerType = Literal["init", "sidecar", "regular", "ephemeral"]
 
 
-HEALTHY: Final = Health()
+HEALTHY: Final = ContainerProbeStatus()
 
 
-class StartAction(Struct, frozen=True):
+class StartContainerAction(Struct, frozen=True):
     """An action that starts a container. ``after`` is the status of its previous, exited instance."""
 
     container: Container
@@ -55,7 +55,7 @@ class PodActions(Struct, frozen=True):
 
     create_sandbox: bool = False
     attempt: int = 0
-    start: tuple[StartAction, ...] = ()
+    start: tuple[StartContainerAction, ...] = ()
     kill: tuple[KillAction, ...] = ()
     finished: bool = False
     reset: bool = False
@@ -72,7 +72,7 @@ RESET: Final = PodActions(reset=True)
 def compute_pod_actions(
     spec: PodSpec,
     status: PodStatus,
-    health: Mapping[str, Health],
+    health: Mapping[str, ContainerProbeStatus],
     under_way: Mapping[str, object],
     *,
     replaced: Mapping[str, str] = EMPTY_MAP,
@@ -90,15 +90,19 @@ def compute_pod_actions(
         attempt = 0 if sandbox is None else sandbox.attempt + 1
         if attempt and not _has_containers_to_run(spec, status):
             return FINISHED
-        first = _initial_start_actions(spec, status)
+        first = _start_actions_for_new_sandbox(spec, status)
         return PodActions(create_sandbox=True, attempt=attempt, start=first)
     for container in all_containers(spec):
-        if container.restart_policy_rules and _triggers_restart_all(container, status.find(container.name)):
+        if container.restart_policy_rules and _triggers_restart_all(
+            container, status.find_container_status(container.name)
+        ):
             return RESET
     steps = _ActionPlanner(spec, status, health, under_way, replaced, resized)
     if spec.ephemeral_containers:
         steps.plan_ephemeral_containers()
-    initialized = any(status.find(container.name) is not None for container in spec.containers)
+    initialized = any(
+        status.find_container_status(container.name) is not None for container in spec.containers
+    )
     if not spec.init_containers or steps.plan_init_containers(initialized=initialized):
         steps.plan_regular_containers()
     return steps.to_pod_actions()
@@ -126,22 +130,22 @@ def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerS
     return others + causes
 
 
-def _initial_start_actions(spec: PodSpec, status: PodStatus) -> tuple[StartAction, ...]:
+def _start_actions_for_new_sandbox(spec: PodSpec, status: PodStatus) -> tuple[StartContainerAction, ...]:
     """Returns the containers to start along with a new sandbox. Returns nothing if the pod has had containers
     before; the next sync step then decides which of them to restart.
     """
     if status.containers:
         return ()
     if not spec.init_containers:
-        return tuple(StartAction(container, "regular") for container in spec.containers)
+        return tuple(StartContainerAction(container, "regular") for container in spec.containers)
     first = spec.init_containers[0]
-    return (StartAction(first, "sidecar" if is_sidecar(first) else "init"),)
+    return (StartContainerAction(first, "sidecar" if is_sidecar(first) else "init"),)
 
 
 def _has_containers_to_run(spec: PodSpec, status: PodStatus) -> bool:
     """Returns whether any container still needs to run in a new sandbox."""
     for container in spec.containers:
-        known = status.find(container.name)
+        known = status.find_container_status(container.name)
         if known is None or known.state is not ContainerState.EXITED:
             return True
         if should_restart(container, spec, known.exit_code):
@@ -152,11 +156,11 @@ def _has_containers_to_run(spec: PodSpec, status: PodStatus) -> bool:
 class _ActionPlanner(Struct):
     spec: PodSpec
     status: PodStatus
-    health: Mapping[str, Health]
+    health: Mapping[str, ContainerProbeStatus]
     under_way: Mapping[str, object]
     replaced: Mapping[str, str]
     resized: Collection[str]
-    start: list[StartAction] = []
+    start: list[StartContainerAction] = []
     kill: list[KillAction] = []
     finished: bool = False
 
@@ -169,8 +173,8 @@ class _ActionPlanner(Struct):
 
     def plan_ephemeral_containers(self) -> None:
         for container in ephemeral_containers(self.spec):
-            if self.status.find(container.name) is None:
-                self.start.append(StartAction(container, "ephemeral"))
+            if self.status.find_container_status(container.name) is None:
+                self.start.append(StartContainerAction(container, "ephemeral"))
 
     def plan_init_containers(self, *, initialized: bool) -> bool:
         """Plans the init containers in order, and returns whether the regular containers may run."""
@@ -178,7 +182,7 @@ class _ActionPlanner(Struct):
             sidecar = is_sidecar(container)
             if initialized and not sidecar:
                 continue
-            known = self.status.find(container.name)
+            known = self.status.find_container_status(container.name)
             if sidecar:
                 if not self._plan_sidecar(container, known) and not initialized:
                     return False
@@ -189,9 +193,9 @@ class _ActionPlanner(Struct):
     def _plan_sidecar(self, container: Container, known: ContainerStatus | None) -> bool:
         """Plans a sidecar, and returns whether the containers after it may start."""
         if known is not None and known.state is ContainerState.RUNNING:
-            return self._check_running_container(container, known).started
+            return self._plan_kill_if_changed_or_failed(container, known).started
         if known is None or known.id not in self.under_way:
-            self.start.append(StartAction(container, "sidecar", _status_if_exited(known)))
+            self.start.append(StartContainerAction(container, "sidecar", _status_if_exited(known)))
         return False
 
     def _plan_init_container(self, container: Container, known: ContainerStatus | None) -> bool:
@@ -204,28 +208,30 @@ class _ActionPlanner(Struct):
                 return False
         elif known is not None and (known.state is ContainerState.RUNNING or known.id in self.under_way):
             return False
-        self.start.append(StartAction(container, "init", _status_if_exited(known)))
+        self.start.append(StartContainerAction(container, "init", _status_if_exited(known)))
         return False
 
     def plan_regular_containers(self) -> None:
         lives = False
         for container in self.spec.containers:
-            known = self.status.find(container.name)
+            known = self.status.find_container_status(container.name)
             if known is None:
-                self.start.append(StartAction(container, "regular"))
+                self.start.append(StartContainerAction(container, "regular"))
             elif known.state is ContainerState.RUNNING:
-                self._check_running_container(container, known)
+                self._plan_kill_if_changed_or_failed(container, known)
             elif known.state is ContainerState.EXITED:
                 again = self.replaced.get(known.name) == known.id
                 if not again and not should_restart(container, self.spec, known.exit_code):
                     continue
-                self.start.append(StartAction(container, "regular", known))
+                self.start.append(StartContainerAction(container, "regular", known))
             elif known.id not in self.under_way:
-                self.start.append(StartAction(container, "regular"))
+                self.start.append(StartContainerAction(container, "regular"))
             lives = True
         self.finished = not lives
 
-    def _check_running_container(self, container: Container, known: ContainerStatus) -> Health:
+    def _plan_kill_if_changed_or_failed(
+        self, container: Container, known: ContainerStatus
+    ) -> ContainerProbeStatus:
         health = self.health.get(known.id, HEALTHY)
         if has_image_changed(container, known):
             message = f"Container {container.name} definition changed, will be restarted"

@@ -12,9 +12,9 @@ from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.container_start import RETRY_SECONDS
 from kube.kubelet.pods.resize import (
     DEFERRED,
-    PodResize,
-    replace_resources,
-    resize_event_message,
+    PendingPodResize,
+    format_resize_event_message,
+    replace_container_resources,
     resources_by_container,
     restore_allocated_resources,
 )
@@ -25,7 +25,7 @@ terminates.
 """
 
 
-class PodAllocation:
+class PodResourceAllocation:
     """The resources allocated to one pod. ``resize`` is the unfinished resize, if any. Each method's
     ``status`` argument is the pod's status in the runtime.
     """
@@ -34,19 +34,19 @@ class PodAllocation:
 
     def __init__(self, pod: Pod, node: NodeState) -> None:
         granted = restore_allocated_resources(pod)
-        self.resize: PodResize | None = None if granted is None else PodResize(granted)
+        self.resize: PendingPodResize | None = None if granted is None else PendingPodResize(granted)
         self._node = node
 
     def with_allocated_resources(self, pod: Pod) -> Pod:
         """Returns the pod with its resources replaced by the allocated resources."""
-        return pod if self.resize is None else replace_resources(pod, self.resize.granted)
+        return pod if self.resize is None else replace_container_resources(pod, self.resize.granted)
 
     def detect_resize(self, old: Pod, new: Pod) -> None:
         """Starts a resize if the resources in a running pod's spec changed."""
         if self.resize is None and new.metadata.generation != old.metadata.generation:
             granted = resources_by_container(old)
             if granted != resources_by_container(new):
-                self.resize = PodResize(granted)
+                self.resize = PendingPodResize(granted)
 
     def admit_resize(self, pod: Pod, status: PodStatus) -> Pod:
         """Tries to admit a pending resize, and returns the pod with the resources that are now allocated."""
@@ -56,7 +56,7 @@ class PodAllocation:
         uid, generation, now = pod.metadata.uid, pod.metadata.generation, node.clock.now()
         if resize.granted == resources_by_container(pod):
             node.deferred.pop(uid, None)
-            resize.clear_pending()
+            resize.clear_pending_condition()
             return pod
         about = events.pod_reference(pod)
         node.usage.remove(uid)
@@ -65,14 +65,18 @@ class PodAllocation:
             node.deferred.pop(uid, None)
             resize.mark_in_progress(pod, status, now)
             node.record_event(
-                about, events.RESIZE_STARTED, resize_event_message("Pod resize started", pod, generation)
+                about,
+                events.RESIZE_STARTED,
+                format_resize_event_message("Pod resize started", pod, generation),
             )
         else:
-            node.defer_pod(pod)
+            node.defer_pod_until_resources_free(pod)
             if resize.mark_deferred(pod, refusal.message, now):
-                message = resize_event_message(f"Pod resize {DEFERRED}", pod, generation, refusal.message)
+                message = format_resize_event_message(
+                    f"Pod resize {DEFERRED}", pod, generation, refusal.message
+                )
                 node.record_warning(about, events.RESIZE_DEFERRED, message)
-        granted = replace_resources(pod, resize.granted)
+        granted = replace_container_resources(pod, resize.granted)
         node.usage.add(granted)
         return granted
 
@@ -90,14 +94,16 @@ class PodAllocation:
                 await node.helper.finish_interrupted_resize(pod, status)
                 return None
             waiting = resize.containers_to_restart(pod, status)
-            await node.helper.resize(pod, status, waiting)
+            await node.helper.resize_pod_containers(pod, status, waiting)
         except (RuntimeServiceError, OSError) as error:
             if resize is None or resize.mark_failed(str(error), node.clock.now()):
-                message = resize_event_message("Pod resize error", pod, pod.metadata.generation, str(error))
+                message = format_resize_event_message(
+                    "Pod resize error", pod, pod.metadata.generation, str(error)
+                )
                 node.record_warning(events.pod_reference(pod), events.RESIZE_ERROR, message)
             return node.clock.now() + RETRY_SECONDS
-        if (generation := resize.mark_actuated(waiting)) is not None:
-            message = resize_event_message("Pod resize completed", pod, generation)
+        if (generation := resize.mark_containers_resized(waiting)) is not None:
+            message = format_resize_event_message("Pod resize completed", pod, generation)
             node.record_event(events.pod_reference(pod), events.RESIZE_COMPLETED, message)
         if not resize.conditions:
             self.resize = None

@@ -9,7 +9,7 @@ from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.worker import PodWorker
 
 
-def find_differences(
+def describe_pod_state_mismatches(
     state: NodeState,
     workers: Mapping[str, PodWorker],
     sandboxes: Collection[str],
@@ -20,7 +20,7 @@ def find_differences(
 
     ``workers``, ``sandboxes`` and ``static`` identify pods by UID.
     """
-    busy = {uid for uid, worker in workers.items() if worker.busy}
+    busy = {uid for uid, worker in workers.items() if worker.is_busy}
     usage, wanted = NodeResourceUsage(), set(busy)
     for pod in (
         *[each for each in pods if not is_mirror_pod(each)],
@@ -40,4 +40,4 @@ def find_differences(
     for what, uids in (("worker", workers), ("back-off", state.pods_with_backoff()), ("sandbox", sandboxes)):
         for uid in sorted(set(uids) - wanted):
             yield f"pod {uid} is gone and has a {what}"
-    yield from state.usage.find_differences(usage, busy)
+    yield from state.usage.describe_usage_mismatches(usage, busy)

@@ -55,7 +55,7 @@ NO_SANDBOX: Final[ConditionState] = (False, "PodSandboxNotReady", "no pod sandbo
 STOPPED_SANDBOX: Final[ConditionState] = (False, "PodSandboxNotReady", "pod sandbox is not ready")
 
 
-def pod_conditions(
+def build_pod_conditions(
     pod: Pod,
     statuses: Mapping[str, ContainerStatus],
     phase: str,
@@ -132,7 +132,7 @@ def _containers_ready_condition(
     if phase == SUCCEEDED and not unknown:
         return False, POD_COMPLETED, ""
     unready = [name for name in wanted if name in statuses and not statuses[name].ready]
-    message = _format_container_message(("unknown", unknown), ("unready", unready))
+    message = _format_containers_by_status(("unknown", unknown), ("unready", unready))
     return (False, CONTAINERS_NOT_READY, message) if message else TRUE
 
 
@@ -169,9 +169,9 @@ def _initialized_condition(
         status = statuses.get(container.name)
         if status is not None and not (status.started if is_sidecar(container) else status.ready):
             incomplete.append(container.name)
-    message = _format_container_message(("unknown", unknown), ("incomplete", incomplete))
+    message = _format_containers_by_status(("unknown", unknown), ("incomplete", incomplete))
     return (False, CONTAINERS_NOT_INITIALIZED, message) if message else TRUE
 
 
-def _format_container_message(*kinds: tuple[str, Sequence[str]]) -> str:
+def _format_containers_by_status(*kinds: tuple[str, Sequence[str]]) -> str:
     return ", ".join(f"containers with {kind} status: [{' '.join(names)}]" for kind, names in kinds if names)

@@ -19,12 +19,12 @@ from kube.cri.interface import (
     RuntimeServiceError,
 )
 from kube.kubelet import events
-from kube.kubelet.backoff import Backoff
+from kube.kubelet.backoff import PerKeyBackoff
 from kube.kubelet.container import VolumeError, find_container_status
 from kube.kubelet.containers.security_context import verify_run_as_non_root
 from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.pods.actions import StartAction
+from kube.kubelet.pods.actions import StartContainerAction
 from kube.kubelet.pods.images import ImagePuller
 from kube.kubelet.pods.prerequisites import check_env_references
 
@@ -76,7 +76,12 @@ class ContainerStarter:
             self.under_way.clear()  # unlike pop(), clear() frees the dict's memory
 
     async def start(
-        self, pod: Pod, start: StartAction, status: PodStatus, sandbox_id: str, background: BackgroundRunner
+        self,
+        pod: Pod,
+        start: StartContainerAction,
+        status: PodStatus,
+        sandbox_id: str,
+        background: BackgroundRunner,
     ) -> bool:
         """Starts a container, or returns False if it has to wait. Raises ApiError or RuntimeServiceError."""
         container = start.container
@@ -87,7 +92,7 @@ class ContainerStarter:
         if image is None:
             return False
         if start.after is not None:
-            self._restart_backoff(pod).next(
+            self._get_restart_backoff(pod).next(
                 _backoff_key(container), start.after.finished_at, self._node.clock.now()
             )
         fault = verify_run_as_non_root(pod, container)
@@ -96,11 +101,11 @@ class ContainerStarter:
         if fault:
             self._report_start_failure(container, reference, CREATE_CONTAINER_CONFIG_ERROR, fault)
             return False
-        await self._remove_old_instances(start, status)
-        config = self._build_config(pod, start, status, image)
+        await self._remove_old_container_instances(start, status)
+        config = self._build_container_config(pod, start, status, image)
         helper = self._node.helper
         try:
-            config = await helper.complete_config(config, container, pod, status)
+            config = await helper.complete_container_config(config, container, pod, status)
         except VolumeError as error:
             self._node.record_warning(events.pod_reference(pod), events.FAILED_MOUNT_VOLUME, str(error))
             self._delay_container_retry(container)
@@ -129,7 +134,9 @@ class ContainerStarter:
             )
         return True
 
-    def _build_config(self, pod: Pod, start: StartAction, status: PodStatus, image: str) -> ContainerConfig:
+    def _build_container_config(
+        self, pod: Pod, start: StartContainerAction, status: PodStatus, image: str
+    ) -> ContainerConfig:
         container = start.container
         return ContainerConfig(
             name=container.name,
@@ -143,7 +150,7 @@ class ContainerStarter:
             annotations=_container_annotations(start.type, pod.spec.restart_policy),
         )
 
-    def _is_backing_off(self, pod: Pod, start: StartAction, reference: ObjectReference) -> bool:
+    def _is_backing_off(self, pod: Pod, start: StartContainerAction, reference: ObjectReference) -> bool:
         name, now = start.container.name, self._node.clock.now()
         held = self._retry_times.get(name, 0.0)
         if held > now:
@@ -152,12 +159,12 @@ class ContainerStarter:
         if start.after is None:
             return False
         key = _backoff_key(start.container)
-        due = self._restart_backoff(pod).next_attempt_time(key, start.after.finished_at)
+        due = self._get_restart_backoff(pod).next_attempt_time(key, start.after.finished_at)
         if due <= now:
             return False
         if self.waiting.get(name, ("", ""))[0] != "CrashLoopBackOff":
             who = events.format_pod(pod)
-            delay = duration_from_seconds(self._restart_backoff(pod).get(key))
+            delay = duration_from_seconds(self._get_restart_backoff(pod).get(key))
             self.waiting[name] = (
                 "CrashLoopBackOff",
                 f"back-off {delay} restarting failed container={name} pod={who}",
@@ -229,7 +236,7 @@ class ContainerStarter:
         """Returns the container's next attempt number, counting from 0. If the runtime has lost the
         container, as after a power failure, the previous number is taken from the pod's API status.
         """
-        known = status.find(container.name)
+        known = status.find_container_status(container.name)
         if known is not None:
             return known.attempt + 1
         if container.name in self.removed:
@@ -240,7 +247,7 @@ class ContainerStarter:
         before = find_container_status((*pod.status.init_container_statuses, *statuses), container.name)
         return 0 if before is None else before.restart_count + bool(before.container_id)
 
-    async def _remove_old_instances(self, start: StartAction, status: PodStatus) -> None:
+    async def _remove_old_container_instances(self, start: StartContainerAction, status: PodStatus) -> None:
         """Removes a container's earlier instances, except the most recent, whose log may still be read."""
         for known in status.containers:
             if known.name == start.container.name and known is not start.after:
@@ -264,7 +271,7 @@ class ContainerStarter:
         if self._next_retry_time is None or at < self._next_retry_time:
             self._next_retry_time = at
 
-    def _restart_backoff(self, pod: Pod) -> Backoff:
+    def _get_restart_backoff(self, pod: Pod) -> PerKeyBackoff:
         return self._node.container_backoff(pod.metadata.uid)
 
 

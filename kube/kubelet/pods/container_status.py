@@ -22,14 +22,14 @@ from kube.api.types.core_v1 import (
 from kube.api.types.core_v1 import ContainerState as ApiState
 from kube.api.types.core_v1 import ContainerStatus as ApiStatus
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.apimachinery.time import Time, from_seconds
+from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.base.cache import memoize, memoize_recent_calls
 from kube.cri.interface import ContainerState, ContainerStatus
 from kube.cri.interface import PodStatus as RuntimeStatus
 from kube.cri.linux import LinuxContainerUser as RuntimeUser
 from kube.kubelet.container import RECURSIVE, RESTARTING_ALL_CONTAINERS
 from kube.kubelet.containers.prober import ContainerProbes
-from kube.kubelet.pods.resize import PodResize
+from kube.kubelet.pods.resize import PendingPodResize
 
 CONTAINER_STATUS_UNKNOWN: Final = "ContainerStatusUnknown"
 CREATING: Final = ApiState(waiting=ContainerStateWaiting(reason="ContainerCreating"))
@@ -84,11 +84,11 @@ class PodStatusInputs(Struct, frozen=True):
     """Maps the name of each container that RestartAllContainers removed to its last attempt number."""
     replaced: Mapping[str, str] = EMPTY_MAP
     """Maps container names to the IDs of instances that were killed because their image changed."""
-    resize: PodResize | None = None
+    resize: PendingPodResize | None = None
     """The pod's unfinished resize, if any."""
 
 
-def container_status(
+def build_api_container_status(
     pod: Pod,
     container: Container,
     old: Sequence[ApiStatus],
@@ -100,18 +100,18 @@ def container_status(
     """Builds a container's API status. ``ends`` is true for an ordinary init container, which is ready once
     it exits with code 0.
     """
-    known = facts.runtime.find(container.name)
+    known = facts.runtime.find_container_status(container.name)
     before = next((status for status in old if status.name == container.name), None)
     waiting = facts.waiting.get(container.name)
     if known is None:
-        return _missing_container_status(pod, container, before, waiting, facts, initial=initial)
+        return _status_for_unknown_container(pod, container, before, waiting, facts, initial=initial)
     replaced = facts.replaced and facts.replaced.get(known.name) == known.id
     if replaced and waiting is None and before is not None and not facts.terminal:
         return before  # keep the old status until the new container starts or fails
     return _convert_runtime_status(container, known, before, waiting, facts, initial=initial, ends=ends)
 
 
-def _missing_container_status(
+def _status_for_unknown_container(
     pod: Pod,
     container: Container,
     before: ApiStatus | None,
@@ -157,8 +157,8 @@ def _convert_runtime_status(
     ends: bool,
 ) -> ApiStatus:
     container_id = f"{facts.runtime_name}://{known.id}"
-    state = _convert_state(known, container_id, initial)
-    last = _last_state(known, before, facts)
+    state = _to_api_container_state(known, container_id, initial)
+    last = _last_termination_state(known, before, facts)
     if waiting is not None and state.terminated is not None and not facts.terminal:
         last, state = state, _waiting_state(waiting)
     elif waiting is not None and state.waiting is not None:  # it was created, but could not be started
@@ -179,7 +179,7 @@ def _convert_runtime_status(
         image=known.image,
         image_id=known.image_ref,
         container_id=container_id,
-        started=running and (probes is None or probes.started),
+        started=running and (probes is None or probes.has_passed_startup_probe),
         allocated_resources=resources.requests,
         resources=resources if facts.resize is None else facts.resize.former.get(known.id, resources),
         volume_mounts=_volume_mount_statuses(container.volume_mounts, facts.recursive_read_only),
@@ -195,9 +195,9 @@ def _convert_user(user: RuntimeUser) -> ContainerUser:
     )
 
 
-def _convert_state(known: ContainerStatus, container_id: str, initial: ApiState) -> ApiState:
+def _to_api_container_state(known: ContainerStatus, container_id: str, initial: ApiState) -> ApiState:
     if known.state is ContainerState.RUNNING:
-        return _running_state(from_seconds(known.started_at))
+        return _running_state(time_from_unix_seconds(known.started_at))
     if known.state is ContainerState.EXITED:
         return ApiState(terminated=_terminated_state(known, container_id))
     return initial
@@ -214,13 +214,17 @@ def _terminated_state(known: ContainerStatus, container_id: str) -> ContainerSta
         exit_code=known.exit_code,
         reason=known.reason,
         message=known.message,
-        started_at=from_seconds(known.started_at),  # 1970 if the container has never run, as upstream
-        finished_at=from_seconds(known.finished_at),
+        started_at=time_from_unix_seconds(
+            known.started_at
+        ),  # 1970 if the container has never run, as upstream
+        finished_at=time_from_unix_seconds(known.finished_at),
         container_id=container_id,
     )
 
 
-def _last_state(known: ContainerStatus, before: ApiStatus | None, facts: PodStatusInputs) -> ApiState:
+def _last_termination_state(
+    known: ContainerStatus, before: ApiStatus | None, facts: PodStatusInputs
+) -> ApiState:
     """Returns the container's last termination state. If the runtime has removed the previous instance, the
     state comes from the old API status.
     """

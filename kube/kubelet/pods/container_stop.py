@@ -32,7 +32,9 @@ class ContainerStopper:
         """Whether the stopper has no state left and can be discarded."""
         return not self._killing
 
-    def kill(self, pod: Pod, status: PodStatus, kill: KillAction, background: BackgroundRunner) -> bool:
+    def kill_container(
+        self, pod: Pod, status: PodStatus, kill: KillAction, background: BackgroundRunner
+    ) -> bool:
         """Stops a container after a failed probe or an image change. Returns False if it is already being stopped."""
         container = kill.status
         if not self._record_killing_event_once(pod, container, kill.message):
@@ -65,7 +67,7 @@ class ContainerStopper:
         clock = self._node.clock
         grace = max(grace, MIN_GRACE)
         end = clock.monotonic() + grace
-        running, sidecars = _containers_to_stop(pod, status)
+        running, sidecars = _split_containers_to_stop(pod, status)
         for each in (*running, *sidecars):
             self._record_killing_event_once(pod, each, f"Stopping container {each.name}")
         if len(running) == 1:
@@ -97,7 +99,9 @@ class ContainerStopper:
         self._node.record_event(reference, events.KILLING_CONTAINER, message)
 
 
-def _containers_to_stop(pod: Pod, status: PodStatus) -> tuple[list[ContainerStatus], list[ContainerStatus]]:
+def _split_containers_to_stop(
+    pod: Pod, status: PodStatus
+) -> tuple[list[ContainerStatus], list[ContainerStatus]]:
     """Returns the containers to stop concurrently, and the sidecars to stop one by one afterwards."""
     order = {each.name: i for i, each in enumerate(pod.spec.init_containers) if is_sidecar(each)}
     live = [each for each in status.containers if each.state is not ContainerState.EXITED]

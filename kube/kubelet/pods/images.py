@@ -13,7 +13,7 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.time import duration_from_seconds
 from kube.cri.interface import ImageSpec, RuntimeServiceError
 from kube.cri.programs.references import RUNTIME as PROCESS
-from kube.cri.programs.references import is_program_reference
+from kube.cri.programs.references import is_host_program_image
 from kube.kubelet import events
 from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
@@ -79,7 +79,7 @@ class ImagePuller:
         return None, self._pull_or_wait(pod, container, spec, reference, background)
 
     def _is_host_program(self, image: str) -> bool:
-        return self._node.runtime.name == PROCESS and is_program_reference(image)
+        return self._node.runtime.name == PROCESS and is_host_program_image(image)
 
     def discard_pull_results(self, images: Iterable[str]) -> None:
         """Discards the pull results for these images, because a container is starting with them."""
@@ -135,9 +135,9 @@ class ImagePuller:
     ) -> Coroutine[Any, Any, None]:
         self._node.record_event(reference, events.PULLING_IMAGE, f'Pulling image "{spec.image}"')
         self._pulling[spec.image] = None
-        return self._pull(pod, name, spec, reference)
+        return self._pull_image(pod, name, spec, reference)
 
-    async def _pull(self, pod: Pod, name: str, spec: ImageSpec, reference: ObjectReference) -> None:
+    async def _pull_image(self, pod: Pod, name: str, spec: ImageSpec, reference: ObjectReference) -> None:
         started = self._node.clock.now()
         try:
             image = await self._node.helper.pull_image(pod, spec)

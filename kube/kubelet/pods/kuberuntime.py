@@ -17,7 +17,7 @@ from kube.kubelet.container import ResourceClaimError, VolumeError
 from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.actions import PodActions, compute_pod_actions, container_removal_order
-from kube.kubelet.pods.allocation import PodAllocation
+from kube.kubelet.pods.allocation import PodResourceAllocation
 from kube.kubelet.pods.container_start import RETRY_SECONDS, ContainerStarter
 from kube.kubelet.pods.container_status import PodStatusInputs
 from kube.kubelet.pods.container_stop import ContainerStopper
@@ -43,7 +43,7 @@ class PodRuntime:
     """
 
     def __init__(self, pod: Pod, node: NodeState) -> None:
-        self.allocation = PodAllocation(pod, node)
+        self.allocation = PodResourceAllocation(pod, node)
         self.pod = self.allocation.with_allocated_resources(pod)
         self.status: PodStatus = NO_STATUS
         self.finished = False
@@ -80,7 +80,7 @@ class PodRuntime:
             self._own_stopper = ContainerStopper(self._node)
         return self._own_stopper
 
-    def discard_idle_helpers(self) -> None:
+    def discard_idle_starter_and_stopper(self) -> None:
         """Discards the pod's ContainerStarter and ContainerStopper if they are idle, to save memory."""
         if self._starter is not None and self._starter.is_idle:
             self._starter = None
@@ -89,7 +89,7 @@ class PodRuntime:
 
     # Syncing
 
-    async def sync(self, started_at: float, background: BackgroundRunner) -> None:
+    async def sync_pod(self, started_at: float, background: BackgroundRunner) -> None:
         """Creates the sandbox and starts or kills containers until the pod matches its spec or has to wait.
         ``started_at`` is the pod's status.startTime in wall-clock seconds.
 
@@ -116,7 +116,7 @@ class PodRuntime:
                 resized=self.allocation.containers_to_restart(self.pod, self.status),
             )
             self.finished |= actions.finished
-            if self.finished or not await self._execute_actions(actions, background):
+            if self.finished or not await self._execute_pod_actions(actions, background):
                 break
             started = not probed
         else:
@@ -154,13 +154,13 @@ class PodRuntime:
     async def refresh_status(self) -> None:
         """Read the pod's status from the runtime, and report containers that have started."""
         status = await self._node.runtime.pod_status(self.pod.metadata.uid)
-        self.status = status = self._node.helper.complete_status(self.pod, status, self.starter.hooked)
+        self.status = status = self._node.helper.complete_pod_status(self.pod, status, self.starter.hooked)
         if status.sandbox is not None:
             self._sandbox_id = status.sandbox.id
         if self.starter.under_way:
             self.starter.record_started_events(status)
 
-    async def _execute_actions(self, actions: PodActions, background: BackgroundRunner) -> bool:
+    async def _execute_pod_actions(self, actions: PodActions, background: BackgroundRunner) -> bool:
         """Executes the actions, and returns whether they made progress so that another step should follow."""
         if actions.reset:
             self._restart_all_containers(background)
@@ -176,7 +176,7 @@ class PodRuntime:
                 return True  # the containers need the pod's addresses, which the next step reads
             done = True
         for kill in actions.kill:
-            if self._stopper.kill(self.pod, self.status, kill, background) and kill.replaced:
+            if self._stopper.kill_container(self.pod, self.status, kill, background) and kill.replaced:
                 self.replaced = {**self.replaced, kill.status.name: kill.status.id}
         for start in actions.start:
             if self.starter.hooked:
@@ -254,12 +254,12 @@ class PodRuntime:
             await self._node.runtime.remove_pod_sandbox(sandbox.id)
         await self._node.helper.remove(self.pod)
 
-    def status_inputs(self, *, terminal: bool) -> PodStatusInputs:
+    def build_pod_status_inputs(self, *, terminal: bool) -> PodStatusInputs:
         """Returns the inputs for the pod's status. ``terminal`` means that no container will be started again."""
         return PodStatusInputs(
             runtime=self.status,
             runtime_name=self._node.runtime.name,
-            recursive_read_only=self._node.runtime.recursive_read_only,
+            recursive_read_only=self._node.runtime.supports_recursive_read_only,
             host_ip=self._node.config.node_ip,
             waiting=self.starter.waiting,
             probes=self.probes.probes,

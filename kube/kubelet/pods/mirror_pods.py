@@ -44,7 +44,7 @@ class MirrorPodManager(StatusManager):
 
     async def _ensure_mirror_pod(self, pod: Pod) -> Pod:
         """Returns a mirror pod for this version of the static pod, replacing an outdated mirror if necessary."""
-        mirror = self.mirror or await self._get_pod(pod)
+        mirror = self.mirror or await self._fetch_pod(pod)
         if mirror is not None and not is_mirror_of(mirror, pod):
             await self.delete(mirror)
             mirror = None

@@ -2,32 +2,32 @@
 
 from kube.api.types.core_v1 import Pod
 from kube.kubelet import events
-from kube.kubelet.containers.linux_resources import is_critical
-from kube.kubelet.host import WorkerHost
+from kube.kubelet.containers.linux_resources import is_critical_pod
+from kube.kubelet.host import PodWorkerHost
 from kube.kubelet.node import preemption
-from kube.kubelet.node.admission import Rejection, resource_shortfall
+from kube.kubelet.node.admission import PodAdmissionRejection, resource_shortfall
 from kube.kubelet.node.state import NodeState
 
 
-class Preemptor:
+class CriticalPodPreemptor:
     """Preempts other pods on behalf of one pod that failed admission."""
 
-    def __init__(self, node: NodeState, host: WorkerHost) -> None:
+    def __init__(self, node: NodeState, host: PodWorkerHost) -> None:
         self._node = node
         self._host = host
         self._victims: list[Pod] = []
 
-    def preempt_for_pod(self, pod: Pod, rejection: Rejection) -> Rejection | None:
+    def preempt_for_pod(self, pod: Pod, rejection: PodAdmissionRejection) -> PodAdmissionRejection | None:
         """Evicts pods so that a critical pod fits. Returns a rejection if the pod cannot be admitted, or None
         if it will be checked again after the victims terminate.
         """
         node = self._node
-        if not is_critical(pod):
+        if not is_critical_pod(pod):
             return rejection
         refusal = node.admit(pod, is_room_made=True)
         if refusal is not None:
             return refusal
-        node.defer_pod(pod)
+        node.defer_pod_until_resources_free(pod)
         if any(each.metadata.uid in node.usage.pods for each in self._victims):
             return None
         others = [each for each in self._host.pods() if each.metadata.uid in node.usage.pods]
@@ -36,7 +36,7 @@ class Preemptor:
                 pod, others, resource_shortfall(pod, node.node, node.usage)
             )
         except preemption.NoVictimsError as error:
-            return Rejection(preemption.UNEXPECTED, f"{preemption.FAILED}: {error}")
+            return PodAdmissionRejection(preemption.UNEXPECTED, f"{preemption.FAILED}: {error}")
         for each in self._victims:
             node.record_warning(events.pod_reference(each), events.PREEMPTING, preemption.MESSAGE)
             self._host.evict(each, events.PREEMPTING, preemption.MESSAGE, preemption.DISRUPTION)

@@ -11,8 +11,8 @@ from kube.base.backoff import Backoff, BackoffState
 from kube.kubelet import events
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.objects import references
-from kube.kubelet.objects.manager import ObjectManager
-from kube.kubelet.objects.references import ROOT_CA, Reference
+from kube.kubelet.objects.manager import PodDependencyWatcher
+from kube.kubelet.objects.references import ROOT_CA, RequiredObjectReference
 
 MOUNT_RETRY: Final = Backoff(0.5, 122.0)
 """The back-off after a volume could not be set up (pkg/util/goroutinemap/exponentialbackoff)."""
@@ -37,7 +37,7 @@ class VolumeChecker:
         records an event for every failing volume. Raises ApiError.
         """
         node = self._node
-        volumes = _volumes_to_check(pod, node.objects) if pod.spec.volumes else None
+        volumes = _volumes_needing_prerequisite_check(pod, node.objects) if pod.spec.volumes else None
         if not volumes:
             return None
         now = node.clock.now()
@@ -55,7 +55,7 @@ class VolumeChecker:
         return self._due
 
 
-def _volumes_to_check(pod: Pod, objects: ObjectManager) -> list[Volume]:
+def _volumes_needing_prerequisite_check(pod: Pod, objects: PodDependencyWatcher) -> list[Volume]:
     """Returns the volumes whose sources must be fetched. Most pods have only the service account volume,
     which needs no request.
     """
@@ -75,17 +75,17 @@ def _refers_only_to_root_ca(volume: Volume) -> bool:
     return True
 
 
-async def _collect_volume_errors(pod: Pod, volumes: list[Volume], objects: ObjectManager) -> list[str]:
+async def _collect_volume_errors(pod: Pod, volumes: list[Volume], objects: PodDependencyWatcher) -> list[str]:
     """The event messages for volumes that can't be set up. Raises ApiError."""
     namespace = pod.metadata.namespace
     complaints = []
     for volume in volumes:
         sources = tuple(references.volume_references(volume))
-        if not sources or not references.is_mounted(pod, volume.name):
+        if not sources or not references.is_volume_mounted(pod, volume.name):
             continue
         faults: list[str] = []
         for reference in sources:
-            fault = await _check_reference(pod, reference, objects, variable=False)
+            fault = await _describe_unusable_reference(pod, reference, objects, variable=False)
             if not fault:
                 continue
             if reference.kind is PersistentVolumeClaim:
@@ -97,17 +97,19 @@ async def _collect_volume_errors(pod: Pod, volumes: list[Volume], objects: Objec
     return complaints
 
 
-async def check_env_references(pod: Pod, container: Container, objects: ObjectManager) -> str:
+async def check_env_references(pod: Pod, container: Container, objects: PodDependencyWatcher) -> str:
     """Returns the reason that the container's environment variables can't be resolved, or an empty string.
     Raises ApiError.
     """
     for reference in references.env_references(container):
-        if fault := await _check_reference(pod, reference, objects, variable=True):
+        if fault := await _describe_unusable_reference(pod, reference, objects, variable=True):
             return fault
     return ""
 
 
-async def _check_reference(pod: Pod, reference: Reference, objects: ObjectManager, *, variable: bool) -> str:
+async def _describe_unusable_reference(
+    pod: Pod, reference: RequiredObjectReference, objects: PodDependencyWatcher, *, variable: bool
+) -> str:
     """Returns the reason that a referenced object can't be used, or an empty string. In the first case, the
     object is watched so that the pod is synced again when the object changes.
     """
@@ -118,12 +120,12 @@ async def _check_reference(pod: Pod, reference: Reference, objects: ObjectManage
             return ""
         fault = references.not_found_message(reference)
     else:
-        key = references.find_missing_key(reference, found, binary=not variable)
+        key = references.find_missing_required_key(reference, found, binary=not variable)
         if not key:
             return ""
         if variable:
             fault = references.missing_env_key_message(reference, metadata.namespace, key)
         else:
             fault = references.missing_volume_key_message(reference, key)
-    objects.notify_on_change(reference, metadata.namespace, found, metadata.uid)
+    objects.notify_pod_on_object_change(reference, metadata.namespace, found, metadata.uid)
     return fault

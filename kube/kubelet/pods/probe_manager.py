@@ -8,13 +8,13 @@ from kube.api.types.core_v1 import Container, Pod
 from kube.cri.interface import ContainerState, ContainerStatus, PodStatus, RuntimeServiceError
 from kube.cri.simulated.behaviour import probes_may_fail_later
 from kube.kubelet import events
-from kube.kubelet.config import SteadyNodeConfig
+from kube.kubelet.config import NeverFailingNodeConfig
 from kube.kubelet.container import all_containers, find_container_status, is_sidecar
-from kube.kubelet.containers.prober import ContainerProbes, Health, Prober, has_probes
+from kube.kubelet.containers.prober import ContainerProbes, ContainerProbeStatus, ProbeState, has_probes
 from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
 
-_NO_HEALTH: Final[Mapping[str, Health]] = {}
+_NO_HEALTH: Final[Mapping[str, ContainerProbeStatus]] = {}
 
 
 class _ProbeTarget(NamedTuple):
@@ -39,22 +39,24 @@ class ProbeManager:
         self.probes: dict[str, ContainerProbes] = {}
         self._is_terminating = False
 
-    def keep_only_readiness(self) -> None:
+    def stop_non_readiness_probes(self) -> None:
         """Stops all but the readiness probes when the pod begins terminating. Readiness probes continue so
         that Services stop routing to the pod in time.
         """
         if not self._is_terminating:
             self._is_terminating = True
             for probes in self.probes.values():
-                probes.keep_only_readiness()
+                probes.drop_all_but_readiness_probes()
 
-    def reset(self) -> None:
+    def discard_probe_state(self) -> None:
         """Discards all probe state. Called when the annotations that simulate probe results have changed."""
         self._generation = -1
         self.probes.clear()
 
-    def health_by_container(self) -> Mapping[str, Health]:
-        return {id_: probes.health for id_, probes in self.probes.items()} if self.probes else _NO_HEALTH
+    def health_by_container(self) -> Mapping[str, ContainerProbeStatus]:
+        return (
+            {id_: probes.probe_health for id_, probes in self.probes.items()} if self.probes else _NO_HEALTH
+        )
 
     async def run(self, pod: Pod, status: PodStatus, background: BackgroundRunner) -> float | None:
         """Run the probes that are due; returns when the next one is due."""
@@ -62,7 +64,7 @@ class ProbeManager:
         next_due: float | None = None
         sidecars = [each for each in pod.spec.init_containers if is_sidecar(each)]
         for container in (*sidecars, *pod.spec.containers):
-            known = status.find(container.name)
+            known = status.find_container_status(container.name)
             if known is None or known.state is not ContainerState.RUNNING:
                 if known is not None:
                     self.probes.pop(known.id, None)
@@ -81,7 +83,7 @@ class ProbeManager:
         probes would otherwise take most of the run time of a simulation.
         """
         return (
-            isinstance(self._node.config, SteadyNodeConfig)
+            isinstance(self._node.config, NeverFailingNodeConfig)
             and not self._is_terminating
             and all(prober.good and prober.last for prober in probes.probers)
             and not probes_may_fail_later(self._node.script(pod))
@@ -97,7 +99,7 @@ class ProbeManager:
     def _has_probes(self, pod: Pod) -> bool:
         if any(map(has_probes, all_containers(pod.spec))):
             return True
-        annotations, implies = self._node.script(pod), self._node.probes.implies_readiness
+        annotations, implies = self._node.script(pod), self._node.probes.is_ready_without_probing
         return bool(annotations) and any(implies(annotations, each.name) for each in pod.spec.containers)
 
     def _get_or_create_probes(
@@ -105,7 +107,7 @@ class ProbeManager:
     ) -> ContainerProbes | None:
         probes = self.probes.get(known.id)
         if probes is None:
-            implied = self._node.probes.implies_readiness(self._node.script(pod), container.name)
+            implied = self._node.probes.is_ready_without_probing(self._node.script(pod), container.name)
             if not implied and not has_probes(container):
                 return None
             statuses = (*pod.status.container_statuses, *pod.status.init_container_statuses)
@@ -119,23 +121,23 @@ class ProbeManager:
                 ready=probed and reported is not None and reported.ready,
             )
             if self._is_terminating:
-                probes.keep_only_readiness()
+                probes.drop_all_but_readiness_probes()
         return probes
 
     async def _run_due_probes(
         self, target: _ProbeTarget, probes: ContainerProbes, now: float, background: BackgroundRunner
     ) -> None:
         for _ in range(2):  # once the startup probe succeeds, the other probes run immediately
-            started = probes.started
+            started = probes.has_passed_startup_probe
             for prober in probes.active_probers():
                 if prober.due <= now and not prober.running:
                     await self._node.helper.probe(
                         prober, partial(self._run_probe, target, prober), background
                     )
-            if probes.started is started:
+            if probes.has_passed_startup_probe is started:
                 break
 
-    async def _run_probe(self, target: _ProbeTarget, prober: Prober) -> bool:
+    async def _run_probe(self, target: _ProbeTarget, prober: ProbeState) -> bool:
         """Runs a probe and returns whether a success was recorded. A probe error is not recorded as a result,
         because it says nothing about the container.
         """
@@ -143,7 +145,7 @@ class ProbeManager:
         try:
             success, output = await self._node.probes.probe(kind, target.id, target.ip, prober.probe)
         except RuntimeServiceError as error:
-            prober.schedule_next(clock.now())
+            prober.schedule_next_probe(clock.now())
             if self._is_result_relevant(prober):
                 self._record_unhealthy_event(
                     target, f"{kind} probe errored and resulted in unknown state: {error}"
@@ -158,7 +160,7 @@ class ProbeManager:
             prober.running = False
         return False
 
-    def _is_result_relevant(self, prober: Prober) -> bool:
+    def _is_result_relevant(self, prober: ProbeState) -> bool:
         """Returns whether the probe's result still matters. A result may arrive after the pod has begun terminating."""
         return not self._is_terminating or prober.kind == "Readiness"
 

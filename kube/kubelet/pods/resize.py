@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, Pod, PodCondition, ResourceRequirements
 from kube.apimachinery.meta.accessor import find_condition
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.cri.interface import ContainerState, PodStatus
 from kube.kubelet.pods.conditions import RESIZE_IN_PROGRESS, RESIZE_PENDING
 
@@ -28,7 +28,7 @@ def resources_by_container(pod: Pod) -> ResourcesByContainer:
     return {_POD: spec.resources, **{each.name: each.resources for each in _resizable_containers(pod)}}
 
 
-def replace_resources(pod: Pod, wanted: ResourcesByContainer) -> Pod:
+def replace_container_resources(pod: Pod, wanted: ResourcesByContainer) -> Pod:
     """Returns a copy of the pod with the resources in ``wanted``."""
 
     def resize_containers(containers: Collection[Container]) -> tuple[Container, ...]:
@@ -60,7 +60,7 @@ def restore_allocated_resources(pod: Pod) -> ResourcesByContainer | None:
     return found
 
 
-class PodResize:
+class PendingPodResize:
     """One pod's unfinished resize. ``granted`` holds the resources that the node has allocated."""
 
     def __init__(self, granted: ResourcesByContainer) -> None:
@@ -90,7 +90,7 @@ class PodResize:
         run with their old resources.
         """
         for container in _resizable_containers(pod):
-            known, before = status.find(container.name), self.granted.get(container.name)
+            known, before = status.find_container_status(container.name), self.granted.get(container.name)
             if known is None or known.state is not ContainerState.RUNNING or before is None:
                 continue
             if self.former.setdefault(known.id, before) == container.resources:
@@ -99,7 +99,7 @@ class PodResize:
         self._conditions.clear()
         self._set_condition(RESIZE_IN_PROGRESS, pod.metadata.generation, "", "", now)
 
-    def clear_pending(self) -> None:
+    def clear_pending_condition(self) -> None:
         """Clears the pending condition, because the spec was reverted to the allocated resources."""
         self._conditions.pop(RESIZE_PENDING, None)
 
@@ -114,7 +114,7 @@ class PodResize:
         """Returns the IDs of the containers whose resizePolicy requires a restart for this resize."""
         found = []
         for container in _resizable_containers(pod):
-            known = status.find(container.name)
+            known = status.find_container_status(container.name)
             if known is not None and known.id in self.former and known.state is ContainerState.RUNNING:
                 changed = _changed_resource_names(self.former[known.id], container.resources)
                 if any(
@@ -124,7 +124,7 @@ class PodResize:
                     found.append(known.id)
         return frozenset(found)
 
-    def mark_actuated(self, left: Collection[str]) -> int | None:
+    def mark_containers_resized(self, left: Collection[str]) -> int | None:
         """Marks all containers as resized, except the IDs in ``left``. Returns the pod generation of the
         resize if the resize is now complete, or else None.
         """
@@ -134,7 +134,7 @@ class PodResize:
         return self._conditions.pop(RESIZE_IN_PROGRESS).observed_generation
 
     def _set_condition(self, type_: str, generation: int, reason: str, message: str, now: float) -> None:
-        moment, old = from_seconds(now), self._conditions.get(type_)
+        moment, old = time_from_unix_seconds(now), self._conditions.get(type_)
         self._conditions[type_] = PodCondition(
             type=type_,
             status="True",
@@ -146,7 +146,7 @@ class PodResize:
         )
 
 
-def resize_event_message(what: str, pod: Pod, generation: int, error: str = "") -> str:
+def format_resize_event_message(what: str, pod: Pod, generation: int, error: str = "") -> str:
     """Returns ``what`` followed by the containers' resources as JSON."""
 
     def summarize_containers(containers: Collection[Container]) -> list[object]:

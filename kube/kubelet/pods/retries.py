@@ -7,7 +7,7 @@ from kube.apimachinery.errors import ApiError
 from kube.base.logging import Logger
 from kube.cri.interface import RuntimeServiceError
 from kube.kubelet import events
-from kube.kubelet.backoff import Backoff
+from kube.kubelet.backoff import PerKeyBackoff
 from kube.kubelet.node.state import NodeState
 
 RETRY_SECONDS: Final = 1.0
@@ -19,7 +19,7 @@ class SyncRetryTracker:
     def __init__(self, node: NodeState, log: Logger) -> None:
         self._node = node
         self._log = log
-        self._backoff = Backoff(RETRY_SECONDS, MAX_RETRY_SECONDS)
+        self._backoff = PerKeyBackoff(RETRY_SECONDS, MAX_RETRY_SECONDS)
         self._last_error = ""
 
     def record_failure(self, pod: Pod, reason: str, what: str, error: Exception) -> float:

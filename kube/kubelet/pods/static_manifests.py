@@ -14,12 +14,12 @@ from kube.api.defaults.pod import default_pod_level_resources
 from kube.api.helpers.pods import CONFIG_SOURCE_ANNOTATION, MIRROR_POD_ANNOTATION, PENDING
 from kube.api.helpers.references import find_api_object_reference
 from kube.api.helpers.taints import NO_EXECUTE, add_toleration
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Pod, PodStatus, Toleration
 from kube.api.validation import validate
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import OwnerReference
-from kube.client.manifest import parse
+from kube.client.manifest import parse_manifest_objects
 
 HASH: Final = "kubernetes.io/config.hash"
 MAX_SIZE: Final = 10 << 20
@@ -28,7 +28,7 @@ MAX_SIZE: Final = 10 << 20
 def read_static_pod(content: bytes, path: str, node: str) -> Pod:
     """Parses and validates a static pod manifest. Raises ValueError if it is invalid."""
     try:
-        found = parse(content, builtin_table(), source=path)
+        found = parse_manifest_objects(content, build_builtin_resource_table(), source=path)
     except ApiError as error:
         raise ValueError(str(error)) from None
     if len(found) != 1 or not isinstance(found[0], Pod):

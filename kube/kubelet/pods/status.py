@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import FAILED, is_phase_terminal
-from kube.api.helpers.qos import pod_qos
+from kube.api.helpers.qos import get_pod_qos_class
 from kube.api.helpers.resources import derive_missing_pod_limits, pod_requests, to_amounts, to_quantities
 from kube.api.types.core_v1 import (
     Container,
@@ -25,12 +25,24 @@ from kube.api.types.core_v1 import (
 from kube.api.types.core_v1 import ContainerState as ApiState
 from kube.api.types.core_v1 import ContainerStatus as ApiStatus
 from kube.apimachinery.quantity import Quantity
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.base.cache import memoize, memoize_recent_calls
 from kube.cri.interface import SandboxState
 from kube.kubelet.container import ephemeral_containers, is_sidecar
-from kube.kubelet.pods.conditions import NO_SANDBOX, STOPPED_SANDBOX, TRUE, ConditionState, pod_conditions
-from kube.kubelet.pods.container_status import CREATING, INITIALIZING, LOST, PodStatusInputs, container_status
+from kube.kubelet.pods.conditions import (
+    NO_SANDBOX,
+    STOPPED_SANDBOX,
+    TRUE,
+    ConditionState,
+    build_pod_conditions,
+)
+from kube.kubelet.pods.container_status import (
+    CREATING,
+    INITIALIZING,
+    LOST,
+    PodStatusInputs,
+    build_api_container_status,
+)
 from kube.kubelet.pods.phase import pod_phase
 
 _NO_RESOURCES: Final = ResourceRequirements()
@@ -40,18 +52,19 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: PodStatusInputs, now: f
     """Builds the pod's API status. ``old`` is the status that the kubelet last wrote, or else the pod's
     current status. Fields owned by other components are copied from the pod.
     """
-    moment = from_seconds(now)
+    moment = time_from_unix_seconds(now)
     spec = pod.spec
     initial = INITIALIZING if spec.init_containers else CREATING
     regular = [
-        container_status(pod, each, old.container_statuses, initial, facts) for each in spec.containers
+        build_api_container_status(pod, each, old.container_statuses, initial, facts)
+        for each in spec.containers
     ]
     init: list[ApiStatus] = []
     by_name = {each.name: each for each in regular}
     initialized = _any_container_started(regular)
     if spec.init_containers:
         init = [
-            container_status(
+            build_api_container_status(
                 pod, each, old.init_container_statuses, initial, facts, ends=not is_sidecar(each)
             )
             for each in spec.init_containers
@@ -59,24 +72,24 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: PodStatusInputs, now: f
         by_name.update({each.name: each for each in init})
     if len(regular) > 1:
         regular.sort(key=_container_name)
-    phase, reason, message = _resolve_phase(
+    phase, reason, message = _resolve_phase_reason_and_message(
         pod, old, facts, pod_phase(spec, by_name, terminal=facts.terminal, initialized=initialized)
     )
     ip, ips = _pod_ips(pod, old, facts)
-    resources = _pod_resources(pod)
+    resources = _pod_level_resources_for_status(pod)
     return replace(
         pod.status,
         observed_generation=pod.metadata.generation,
         phase=phase,
         reason=reason,
         message=message,
-        conditions=pod_conditions(
+        conditions=build_pod_conditions(
             pod,
             by_name,
             phase,
             old.conditions,
             moment,
-            sandbox=_sandbox_condition(facts),
+            sandbox=_build_sandbox_ready_condition(facts),
             initialized=initialized,
             resetting=facts.resetting,
             resizing=() if facts.resize is None or facts.terminal else facts.resize.conditions,
@@ -88,14 +101,14 @@ def generate_pod_status(pod: Pod, old: PodStatus, facts: PodStatusInputs, now: f
         start_time=old.start_time or pod.status.start_time or moment,
         init_container_statuses=tuple(init),
         container_statuses=tuple(regular),
-        ephemeral_container_statuses=_ephemeral_statuses(pod, old, initial, facts),
-        qos_class=pod_qos(pod),
+        ephemeral_container_statuses=_ephemeral_container_statuses(pod, old, initial, facts),
+        qos_class=get_pod_qos_class(pod),
         allocated_resources=resources.requests,
         resources=resources,
     )
 
 
-def _pod_resources(pod: Pod) -> ResourceRequirements:
+def _pod_level_resources_for_status(pod: Pod) -> ResourceRequirements:
     """Returns the pod-level resources for the status (KEP-5419). Container limits add up to a pod limit only
     if every container limits that resource.
     """
@@ -113,7 +126,7 @@ def _compute_pod_resources(
     overhead: Mapping[str, Quantity],
     claims: tuple[NodeAllocatableResourceClaimStatus, ...],
 ) -> ResourceRequirements:
-    """The memoized part of ``_pod_resources``. Pods from the same template pass equal arguments."""
+    """The memoized part of ``_pod_level_resources_for_status``. Pods from the same template pass equal arguments."""
     spec = PodSpec(
         containers=containers, init_containers=init_containers, resources=resources, overhead=overhead
     )
@@ -138,14 +151,14 @@ def _intern_requirements(
     return ResourceRequirements(requests=to_quantities(dict(requests)), limits=to_quantities(dict(limits)))
 
 
-def _ephemeral_statuses(
+def _ephemeral_container_statuses(
     pod: Pod, old: PodStatus, initial: ApiState, facts: PodStatusInputs
 ) -> tuple[ApiStatus, ...]:
     """Returns the statuses of the ephemeral containers. They are never ready, and don't affect the pod's phase."""
     if not pod.spec.ephemeral_containers:
         return ()
     found = [
-        container_status(pod, each, old.ephemeral_container_statuses, initial, facts)
+        build_api_container_status(pod, each, old.ephemeral_container_statuses, initial, facts)
         for each in ephemeral_containers(pod.spec)
     ]
     return tuple(replace(each, ready=False, started=None) for each in sorted(found, key=_container_name))
@@ -160,7 +173,7 @@ def _host_ips(address: str) -> tuple[HostIP, ...]:
     return (HostIP(ip=address),)
 
 
-def rejected_status(pod: Pod, reason: str, message: str, now: float) -> PodStatus:
+def build_rejected_pod_status(pod: Pod, reason: str, message: str, now: float) -> PodStatus:
     """The status of a pod that the node does not admit."""
     return replace(
         pod.status,
@@ -168,12 +181,12 @@ def rejected_status(pod: Pod, reason: str, message: str, now: float) -> PodStatu
         phase=FAILED,
         reason=reason,
         message=f"Pod was rejected: {message}",
-        start_time=pod.status.start_time or from_seconds(now),
-        qos_class=pod_qos(pod),
+        start_time=pod.status.start_time or time_from_unix_seconds(now),
+        qos_class=get_pod_qos_class(pod),
     )
 
 
-def terminated_status(status: PodStatus) -> PodStatus:
+def build_terminal_pod_status(status: PodStatus) -> PodStatus:
     """Returns the final status of a pod whose containers have stopped. The phase is terminal and the
     containers are terminated, with ContainerStatusUnknown if the runtime reported no result.
     """
@@ -205,14 +218,16 @@ def _any_container_started(statuses: Sequence[ApiStatus]) -> bool:
     return any(_has_container_run(status) for status in statuses)
 
 
-def _sandbox_condition(facts: PodStatusInputs) -> ConditionState:
+def _build_sandbox_ready_condition(facts: PodStatusInputs) -> ConditionState:
     sandbox = facts.runtime.sandbox
     if sandbox is None:
         return NO_SANDBOX
     return TRUE if sandbox.state is SandboxState.READY else STOPPED_SANDBOX
 
 
-def _resolve_phase(pod: Pod, old: PodStatus, facts: PodStatusInputs, computed: str) -> tuple[str, str, str]:
+def _resolve_phase_reason_and_message(
+    pod: Pod, old: PodStatus, facts: PodStatusInputs, computed: str
+) -> tuple[str, str, str]:
     """Returns the phase, reason and message. A terminal phase never changes, and the reason and message are
     kept until the phase changes.
     """

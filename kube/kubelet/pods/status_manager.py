@@ -91,10 +91,10 @@ class StatusManager:
         """Returns the current pod, or None if it was deleted or replaced by another pod of the same name.
         Raises ApiError.
         """
-        current = await self._get_pod(pod)
+        current = await self._fetch_pod(pod)
         return current if current is not None and current.metadata.uid == pod.metadata.uid else None
 
-    async def _get_pod(self, pod: Pod) -> Pod | None:
+    async def _fetch_pod(self, pod: Pod) -> Pod | None:
         try:
             return await self._client.get(Pod, pod.metadata.name, namespace=pod.metadata.namespace)
         except ApiError as error:

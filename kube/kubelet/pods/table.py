@@ -7,11 +7,11 @@ from kube.api.helpers.pods import is_static_pod
 from kube.api.types.core_v1 import Pod
 
 if TYPE_CHECKING:
-    from kube.kubelet.containers.prober import Prober
+    from kube.kubelet.containers.prober import ProbeState
     from kube.kubelet.pods.worker import PodWorker
 
 
-class PodTable(dict[str, "PodWorker"]):
+class PodWorkerTable(dict[str, "PodWorker"]):
     """Maps each pod UID to its worker. The methods return pods with their latest status."""
 
     def pods(self) -> list[Pod]:
@@ -31,6 +31,6 @@ class PodTable(dict[str, "PodWorker"]):
                 )
         return None
 
-    def probers(self) -> Iterator[tuple[Pod, str, "Prober"]]:
+    def iter_container_probers(self) -> Iterator[tuple[Pod, str, "ProbeState"]]:
         for worker in self.values():
             yield from worker.probers()

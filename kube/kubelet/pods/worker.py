@@ -12,26 +12,26 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
-from kube.base.checkpoints import checkpoint
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.base.timers import Timer
 from kube.kubelet import events
-from kube.kubelet.containers.prober import Prober
-from kube.kubelet.host import WorkerHost
-from kube.kubelet.node.admission import Rejection
+from kube.kubelet.containers.prober import ProbeState
+from kube.kubelet.host import PodWorkerHost
+from kube.kubelet.node.admission import PodAdmissionRejection
 from kube.kubelet.node.eviction import add_disruption_condition
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.node.status import NETWORK_NOT_READY
 from kube.kubelet.pods.kuberuntime import PodRuntime, pod_start_time
-from kube.kubelet.pods.preemptor import Preemptor
+from kube.kubelet.pods.preemptor import CriticalPodPreemptor
 from kube.kubelet.pods.retries import SyncRetryTracker
-from kube.kubelet.pods.status import generate_pod_status, rejected_status, terminated_status
+from kube.kubelet.pods.status import build_rejected_pod_status, build_terminal_pod_status, generate_pod_status
 from kube.kubelet.pods.status_manager import StatusManager, kubelet_owned_fields
 
 EVICTION_GRACE: Final = 1.0
 """The grace period of an evicted pod, in seconds."""
 
 
-class PodWorkerStage(Enum):
+class PodWorkerLifecycleStage(Enum):
     ADMISSION = "Admission"
     SYNC = "SyncPod"
     TERMINATING = "TerminatingPod"
@@ -43,10 +43,10 @@ class PodWorker:
     and is retried with back-off.
     """
 
-    def __init__(self, pod: Pod, node: NodeState, manager: StatusManager, host: WorkerHost) -> None:
+    def __init__(self, pod: Pod, node: NodeState, manager: StatusManager, host: PodWorkerHost) -> None:
         self.pod = pod
         """The latest known version of the pod, from the watch or from a write response."""
-        self.stage = PodWorkerStage.ADMISSION
+        self.stage = PodWorkerLifecycleStage.ADMISSION
         self.removed = False
         """Whether the pod has been deleted from the API."""
         self._node = node
@@ -60,8 +60,8 @@ class PodWorker:
         self._running = False
         self._timer: Timer | None = None
         self._retries: SyncRetryTracker | None = None
-        self._rejection: Rejection | None = None
-        self._preemptor: Preemptor | None = None
+        self._rejection: PodAdmissionRejection | None = None
+        self._preemptor: CriticalPodPreemptor | None = None
         self._kill: asyncio.Task[None] | None = None
         self._grace = float("inf")
         self._is_deleted = False
@@ -74,17 +74,17 @@ class PodWorker:
     def request_sync(self) -> None:
         """Schedules a sync. Syncs never run concurrently."""
         self._dirty = True
-        if not self._running and not self._host.stopping:
+        if not self._running and not self._host.is_stopping:
             self._running = True
-            self._host.start(self._run(), self.pod.metadata.name)
+            self._host.start(self._run_worker_loop(), self.pod.metadata.name)
 
-    async def _run(self) -> None:
+    async def _run_worker_loop(self) -> None:
         while self._dirty:
-            await checkpoint(queue="pods")
+            await yield_if_time_slice_spent(queue="pods")
             self._dirty = False
             self.cancel_timer()
             try:
-                with self._node.helper.measure_sync(self.pod):
+                with self._node.helper.measure_pod_sync_duration(self.pod):
                     await self._advance_lifecycle()
             except Exception as error:  # noqa: BLE001  # any failure affects only this pod
                 self._handle_failure(events.FAILED_SYNC, "error syncing pod", error)
@@ -92,17 +92,17 @@ class PodWorker:
 
     async def _advance_lifecycle(self) -> None:
         """Advances the pod through its lifecycle stages as far as is currently possible."""
-        if self.stage is PodWorkerStage.ADMISSION:
-            await self._admit()
-        if self.stage is PodWorkerStage.SYNC:
-            await self._sync()
-        if self.stage is PodWorkerStage.TERMINATING:
-            self._terminate()
+        if self.stage is PodWorkerLifecycleStage.ADMISSION:
+            await self._run_node_admission()
+        if self.stage is PodWorkerLifecycleStage.SYNC:
+            await self._sync_pod()
+        if self.stage is PodWorkerLifecycleStage.TERMINATING:
+            self._terminate_pod()
             await self._sync_readiness_while_stopping()
-        elif self.stage is PodWorkerStage.TERMINATED:
+        elif self.stage is PodWorkerLifecycleStage.TERMINATED:
             await self._sync_terminated_pod()
 
-    async def _admit(self) -> None:
+    async def _run_node_admission(self) -> None:
         """Decides once whether the pod may run on this node. A pod that has a start time was already admitted
         by a previous kubelet.
         """
@@ -114,10 +114,10 @@ class PodWorker:
         ):
             rejection = node.admit(self.pod)
             if rejection is not None:
-                await self._host.read_node()  # the known Node may be outdated
+                await self._host.refetch_node()  # the known Node may be outdated
                 rejection = node.admit(self.pod)
             if rejection is not None:
-                self._preemptor = self._preemptor or Preemptor(node, self._host)
+                self._preemptor = self._preemptor or CriticalPodPreemptor(node, self._host)
                 rejection = self._preemptor.preempt_for_pod(self.pod, rejection)
                 if rejection is None:
                     return
@@ -128,11 +128,11 @@ class PodWorker:
                 self._record_warning(rejection.reason, rejection.message)
             self._rejection = rejection
         if self._rejection is None:
-            self.stage = PodWorkerStage.SYNC
+            self.stage = PodWorkerLifecycleStage.SYNC
             return
         reason, message = self._rejection.reason, self._rejection.message
-        await self._write_status(rejected_status(self.pod, reason, message, node.clock.now()))
-        self.stage = PodWorkerStage.TERMINATED
+        await self._write_status(build_rejected_pod_status(self.pod, reason, message, node.clock.now()))
+        self.stage = PodWorkerLifecycleStage.TERMINATED
 
     def _is_terminal_or_deleted(self) -> bool:
         """Returns whether the pod has terminated or been deleted, so that its containers must not run."""
@@ -141,11 +141,11 @@ class PodWorker:
             self.removed or pod.metadata.deletion_timestamp is not None or is_phase_terminal(pod.status.phase)
         )
 
-    async def _sync(self) -> None:
+    async def _sync_pod(self) -> None:
         """Start the containers that should run, and write the status."""
         taken_over = self._written is None and self.pod.status.container_statuses
         if self._is_terminal_or_deleted() or (taken_over and await self._has_lost_containers()):
-            self.stage = PodWorkerStage.TERMINATING
+            self.stage = PodWorkerLifecycleStage.TERMINATING
             return
         node = self._node
         if node.network_error and not self.pod.spec.host_network:
@@ -154,16 +154,16 @@ class PodWorker:
             self._record_warning(events.NETWORK_NOT_READY, f"network is not ready: {why}")
         else:
             self._runtime.pod = self._runtime.allocation.admit_resize(self.pod, self._runtime.status)
-            await self._runtime.sync(pod_start_time(self.pod, node.clock.now()), self._run_in_background)
+            await self._runtime.sync_pod(pod_start_time(self.pod, node.clock.now()), self._run_in_background)
             if self._runtime.finished:
-                self.stage = PodWorkerStage.TERMINATING
+                self.stage = PodWorkerLifecycleStage.TERMINATING
                 return
         status = self._generate_status(terminal=False)
         if is_phase_terminal(status.phase):  # a terminal pod's resources are freed, so stop its containers
-            self.stage = PodWorkerStage.TERMINATING
+            self.stage = PodWorkerLifecycleStage.TERMINATING
             return
         await self._write_status(status)
-        self._runtime.discard_idle_helpers()
+        self._runtime.discard_idle_starter_and_stopper()
         if self._runtime.wake_at is not None and not self._dirty:
             self._schedule_sync(self._runtime.wake_at - node.clock.now())
 
@@ -174,7 +174,7 @@ class PodWorker:
         await self._runtime.refresh_status()
         return is_phase_terminal(self._generate_status(terminal=False).phase)
 
-    def _terminate(self) -> None:
+    def _terminate_pod(self) -> None:
         """Stops all containers within the pod's current grace period. If the grace period has been shortened,
         the stop in progress is cancelled and started again.
         """
@@ -184,7 +184,7 @@ class PodWorker:
                 return
             self._kill.cancel()
         self._grace = grace
-        self._runtime.probes.keep_only_readiness()
+        self._runtime.probes.stop_non_readiness_probes()
         self._kill = self._host.start(self._kill_pod(grace), f"kill {self.pod.metadata.name}")
 
     async def _sync_readiness_while_stopping(self) -> None:
@@ -197,7 +197,7 @@ class PodWorker:
         if due is None:  # no probed container is running, or a probe is still in flight
             return
         status, old = self._generate_status(terminal=False), self.pod_with_latest_status.status
-        if _container_readiness(status) != _container_readiness(old):
+        if _list_container_ready_flags(status) != _list_container_ready_flags(old):
             # Keep the old phase until all containers have stopped, because a terminal pod's resources count
             # as free.
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
@@ -222,7 +222,7 @@ class PodWorker:
             self._grace = float("inf")
             self._handle_failure(events.FAILED_KILL_POD, "error killing pod", error)
             return
-        self.stage = PodWorkerStage.TERMINATED
+        self.stage = PodWorkerLifecycleStage.TERMINATED
         self.request_sync()
 
     async def _sync_terminated_pod(self) -> None:
@@ -250,14 +250,14 @@ class PodWorker:
         """Writes the terminal status, unless the pod was rejected or had terminated before this kubelet saw it."""
         known = self._runtime.status.sandbox is not None
         if self._kill is not None and (known or not is_phase_terminal(self.pod.status.phase)):
-            await self._write_status(terminated_status(self._generate_status(terminal=True)))
+            await self._write_status(build_terminal_pod_status(self._generate_status(terminal=True)))
 
     # The status
 
     def _generate_status(self, *, terminal: bool) -> PodStatus:
         old, now = self.pod.status if self._written is None else self._written, self._node.clock.now()
         status = generate_pod_status(
-            self._runtime.pod, old, self._runtime.status_inputs(terminal=terminal), now
+            self._runtime.pod, old, self._runtime.build_pod_status_inputs(terminal=terminal), now
         )
         if terminal and self._disruption:
             return add_disruption_condition(status, self._disruption, self.pod.metadata.generation, now)
@@ -293,41 +293,41 @@ class PodWorker:
         """Handles a new version of the pod. The worker's own writes do not trigger a sync."""
         old = self.pod
         if pod.metadata.resource_version == old.metadata.resource_version:
-            self._keep_watch_copy_of_pod(pod)
+            self._replace_pod_with_equal_watch_copy(pod)
             return
         if _resource_version(pod) < _resource_version(old):
             return
         self._set_pod(pod)
         after, before = pod.metadata, old.metadata
         if after.labels != before.labels or after.annotations != before.annotations:
-            self._on_metadata_changed()
+            self._on_labels_or_annotations_changed()
         if _needs_sync(pod, old) or pod.status != self._written:
             self.request_sync()
 
-    def _on_metadata_changed(self) -> None:
+    def _on_labels_or_annotations_changed(self) -> None:
         """Handles changed labels or annotations. Annotations control simulated containers, and downward API
         volumes can expose both.
         """
         helper = self._node.helper
         try:
             if helper.update_simulation_annotations(self.pod):
-                self._runtime.probes.reset()
+                self._runtime.probes.discard_probe_state()
                 self.request_sync()
         except ValueError as error:
             self._record_warning(events.FAILED_SYNC, str(error))
-        if helper.supports_volume_files():
+        if helper.supports_downward_api_volumes():
             self.on_dependency_changed()
 
     def _set_pod(self, pod: Pod) -> None:
         """Stores the latest version of the pod. Containers keep their old resources until the node admits the
         resize.
         """
-        if self.stage is PodWorkerStage.SYNC:
+        if self.stage is PodWorkerLifecycleStage.SYNC:
             self._runtime.allocation.detect_resize(self.pod, pod)
         self.pod = pod
         self._runtime.pod = self.with_allocated_resources(pod)
 
-    def _keep_watch_copy_of_pod(self, same: Pod) -> None:
+    def _replace_pod_with_equal_watch_copy(self, same: Pod) -> None:
         """Saves memory by keeping only the watch's copy of a pod version. Over HTTP, the write response and
         the watch event are decoded into two equal objects.
         """
@@ -352,7 +352,7 @@ class PodWorker:
         self.request_sync()
 
     def evict(self, reason: str, message: str, disruption: str) -> None:
-        """See ``WorkerHost.evict``."""
+        """See ``PodWorkerHost.evict``."""
         self._disruption = disruption
         self._runtime.evict(reason, message)
         self.request_sync()
@@ -360,16 +360,16 @@ class PodWorker:
     # Read-only accessors
 
     @property
-    def busy(self) -> bool:
+    def is_busy(self) -> bool:
         """Whether the worker is changing the pod, so that its state may temporarily differ from the API."""
-        return self._dirty or self._running or (self.stage is PodWorkerStage.TERMINATING)
+        return self._dirty or self._running or (self.stage is PodWorkerLifecycleStage.TERMINATING)
 
     @property
     def pod_with_latest_status(self) -> Pod:
         """The pod with the status that was last written, or is being written."""
         return self.pod if self._written is None else replace(self.pod, status=self._written)
 
-    def probers(self) -> Iterator[tuple[Pod, str, Prober]]:
+    def probers(self) -> Iterator[tuple[Pod, str, ProbeState]]:
         """Yields (pod, container ID, prober) for each of the pod's probes."""
         for container_id, probes in self._runtime.probes.probes.items():
             for each in probes.probers:
@@ -395,10 +395,10 @@ class PodWorker:
 
     def _run_in_background(self, work: Coroutine[Any, Any, None], name: str) -> None:
         """Runs ``work`` in the background, and syncs the pod again when it finishes."""
-        task = self._host.start(self._run_then_sync(work), name)
+        task = self._host.start(self._run_work_then_request_sync(work), name)
         task.add_done_callback(lambda _: work.close())  # the kubelet may stop before the task's first step
 
-    async def _run_then_sync(self, work: Coroutine[Any, Any, None]) -> None:
+    async def _run_work_then_request_sync(self, work: Coroutine[Any, Any, None]) -> None:
         try:
             await work
         except Exception as error:  # noqa: BLE001  # any failure affects only this pod
@@ -423,7 +423,7 @@ class PodWorker:
             timer.cancel()
 
 
-def _container_readiness(status: PodStatus) -> list[bool]:
+def _list_container_ready_flags(status: PodStatus) -> list[bool]:
     return [each.ready for each in (*status.init_container_statuses, *status.container_statuses)]
 
 

@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import Container, Pod
 from kube.cri.interface import ContainerConfig, PodStatus
 from kube.kubelet import events
 from kube.kubelet.containers.downward import PodRuntimeInfo
-from kube.kubelet.containers.environment import expand_all, make_environment_variables
+from kube.kubelet.containers.environment import expand_variables_in_all, make_environment_variables
 from kube.kubelet.node.runtime_helper import RuntimeHelper
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.volumes.manager import VolumeManager
@@ -28,7 +28,7 @@ class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
         self._node = node
         self._volumes = volumes
 
-    def supports_volume_files(self) -> bool:
+    def supports_downward_api_volumes(self) -> bool:
         return True
 
     def has_volumes(self, uid: str) -> bool:
@@ -36,7 +36,7 @@ class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
 
     async def refresh_volumes(self, pod: Pod, status: PodStatus, *, changed: bool) -> float | None:  # noqa: ARG002  # a subclass needs it
         warn = partial(self._node.record_warning, events.pod_reference(pod), events.FAILED_MOUNT_VOLUME)
-        return await self._volumes.refresh(pod, self._node.objects, warn, changed=changed)
+        return await self._volumes.refresh_projected_volumes(pod, self._node.objects, warn, changed=changed)
 
     async def remove(self, pod: Pod) -> None:
         self._volumes.forget_pod(pod.metadata.uid)
@@ -60,10 +60,10 @@ class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
         variables = {**services, **defaults, **own}
         return replace(
             config,
-            command=expand_all(container.command, variables),
-            args=expand_all(container.args, variables),
+            command=expand_variables_in_all(container.command, variables),
+            args=expand_variables_in_all(container.args, variables),
             envs=tuple(variables.items()),
-            mounts=await self._volumes.mount(container, facts, variables, objects),
+            mounts=await self._volumes.set_up_container_mounts(container, facts, variables, objects),
             ports=tuple((port.name, port.container_port) for port in container.ports),
         )
 
@@ -72,5 +72,9 @@ class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
         node, host_ip = self._node, self._node.config.node_ip
         ips = status.sandbox.ips if status.sandbox is not None else ()
         return PodRuntimeInfo(
-            pod, ips or (host_ip,), host_ip, node.node.status.allocatable, node.runtime.recursive_read_only
+            pod,
+            ips or (host_ip,),
+            host_ip,
+            node.node.status.allocatable,
+            node.runtime.supports_recursive_read_only,
         )

@@ -9,14 +9,16 @@ from kube.cri.images.keyring import KeyringError, credentials_from_secrets
 from kube.cri.interface import Image, ImageSpec, RuntimeServiceError
 from kube.kubelet import events
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.objects.references import Reference
+from kube.kubelet.objects.references import RequiredObjectReference
 
 
 async def pull_with_secrets(node: NodeState, pod: Pod, spec: ImageSpec) -> Image:
     """Pulls an image, trying each of the pod's credentials until one works. Raises RuntimeServiceError or ApiError."""
     found, missing = [], []
     for wanted in pod.spec.image_pull_secrets:
-        secret = await node.objects.reader.get(Reference(Secret, wanted.name), pod.metadata.namespace)
+        secret = await node.objects.reader.get(
+            RequiredObjectReference(Secret, wanted.name), pod.metadata.namespace
+        )
         if isinstance(secret, Secret):
             found.append(secret)
         else:

@@ -3,34 +3,38 @@
 from kube.api.types.core_v1 import Container, Pod
 from kube.client.typed import TypedClient
 from kube.cri.interface import ContainerConfig, PodStatus
-from kube.cri.programs.file_names import symlink_renamed_files
-from kube.cri.programs.runner import HostPrograms
+from kube.cri.programs.file_names import symlink_renamed_file_mounts
+from kube.cri.programs.runner import HostProgramRunner
 from kube.kubelet.node.state import NodeState
-from kube.kubelet.objects.manager import ObjectReader
+from kube.kubelet.objects.manager import ReferencedObjectReader
 from kube.kubelet.runtimes.files import FileBackedRuntimeHelper
-from kube.kubelet.volumes.manager import MemoryStorage, ProgramVolumeManager
+from kube.kubelet.volumes.manager import HostProgramVolumeManager, InMemoryVolumeStorage
 
 
-class ProgramRuntimeHelper(FileBackedRuntimeHelper[ProgramVolumeManager]):
+class HostProcessRuntimeHelper(FileBackedRuntimeHelper[HostProgramVolumeManager]):
     def __init__(
-        self, programs: HostPrograms, client: TypedClient, reader: ObjectReader, node: NodeState
+        self,
+        programs: HostProgramRunner,
+        client: TypedClient,
+        reader: ReferencedObjectReader,
+        node: NodeState,
     ) -> None:
         super().__init__(
             node,
-            ProgramVolumeManager(
-                programs.ensure_pod_dir, MemoryStorage(programs.pod_tmpfs_dir), client, reader
+            HostProgramVolumeManager(
+                programs.ensure_pod_dir, InMemoryVolumeStorage(programs.pod_tmpfs_dir), client, reader
             ),
         )
         self._programs = programs
 
-    async def complete_config(
+    async def complete_container_config(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
-        config = await super().complete_config(config, container, pod, status)
-        if self._programs.find_rule(container.image) is None:
+        config = await super().complete_container_config(config, container, pod, status)
+        if self._programs.find_image_rule(container.image) is None:
             return config
         defaults = {"HOSTNAME": pod.spec.hostname or pod.metadata.name}  # real runtimes set it themselves
         config = await self._resolve_config(
             config, container, self._downward_api_inputs(pod, status), defaults=defaults, services={}
         )
-        return symlink_renamed_files(config, self._programs.ensure_pod_dir(pod.metadata.uid))
+        return symlink_renamed_file_mounts(config, self._programs.ensure_pod_dir(pod.metadata.uid))

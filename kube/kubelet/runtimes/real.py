@@ -27,8 +27,8 @@ from kube.cri.interface import (
 from kube.kubelet import events
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.hooks import HandlerRunner
-from kube.kubelet.containers.prober import Prober
-from kube.kubelet.host import BackgroundRunner, WorkerHost
+from kube.kubelet.containers.prober import ProbeState
+from kube.kubelet.host import BackgroundRunner, PodWorkerHost
 from kube.kubelet.node.container_manager import ContainerManager
 from kube.kubelet.node.eviction_manager import EvictionManager
 from kube.kubelet.node.image_collection import ImageGCManager
@@ -37,14 +37,14 @@ from kube.kubelet.node.runtime_operations import RuntimeMetrics
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.runtimes.files import FileBackedRuntimeHelper
 from kube.kubelet.runtimes.image_pull import pull_with_secrets
-from kube.kubelet.volumes.manager import ContainerVolumeManager
+from kube.kubelet.volumes.manager import OnDiskVolumeManager
 
 
-class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
+class RealRuntimeHelper(FileBackedRuntimeHelper[OnDiskVolumeManager]):
     def __init__(
         self,
         manager: ContainerManager,
-        volumes: ContainerVolumeManager,
+        volumes: OnDiskVolumeManager,
         hooks: HandlerRunner,
         operations: RuntimeMetrics,
         node: NodeState,
@@ -55,7 +55,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
         self._operations = operations
         self._metrics = operations.lifecycle
 
-    def start(self, host: WorkerHost) -> None:
+    def start(self, host: PodWorkerHost) -> None:
         collection = ImageGCManager(self._node, host)
         collection.start()
         LogRotator(self._node, host).start()
@@ -67,11 +67,11 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
         """Starts the sandbox and waits until the pod's NetworkPolicies are enforced, so that no container
         starts unprotected. May also raise ResourceClaimError and VolumeError.
         """
-        config, manager, runtime = self._sandbox_config(pod, attempt), self._manager, self._runtime
+        config, manager, runtime = self._build_sandbox_config(pod, attempt), self._manager, self._runtime
         await manager.reject_if_devices_needed(pod)
         manager.prepare_pod(pod, config)
-        await self._volumes.set_up_all(self._downward_api_inputs(pod, NO_STATUS), self._node.objects)
-        sandbox_id = await runtime.run_pod_sandbox(config, await manager.runtime_handler(pod))
+        await self._volumes.set_up_all_volumes(self._downward_api_inputs(pod, NO_STATUS), self._node.objects)
+        sandbox_id = await runtime.run_pod_sandbox(config, await manager.get_runtime_handler(pod))
         try:
             status = await runtime.pod_status(pod.metadata.uid)
             if status.sandbox is not None:
@@ -80,20 +80,20 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
             await runtime.stop_pod_sandbox(sandbox_id)
             raise
 
-    def _sandbox_config(self, pod: Pod, attempt: int) -> PodSandboxConfig:
-        config, warning = self._manager.build_sandbox_config(pod, super()._sandbox_config(pod, attempt))
+    def _build_sandbox_config(self, pod: Pod, attempt: int) -> PodSandboxConfig:
+        config, warning = self._manager.build_sandbox_config(pod, super()._build_sandbox_config(pod, attempt))
         if warning:
             self._node.record_warning(events.pod_reference(pod), events.DNS_CONFIG_FORMING, warning)
         return config
 
-    def complete_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
+    def complete_pod_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
         return self._manager.add_termination_messages(pod, status, hooked)
 
-    async def resize(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
-        await self._manager.resize(pod, status, restarting)
+    async def resize_pod_containers(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
+        await self._manager.apply_resized_container_limits(pod, status, restarting)
 
     async def finish_interrupted_resize(self, pod: Pod, status: PodStatus) -> None:
-        await self._manager.resize(pod, status, ())
+        await self._manager.apply_resized_container_limits(pod, status, ())
 
     async def refresh_volumes(self, pod: Pod, status: PodStatus, *, changed: bool) -> float | None:
         runs = any(each.state is ContainerState.RUNNING for each in status.containers)
@@ -113,7 +113,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
     async def pull_image(self, pod: Pod, spec: ImageSpec) -> Image:
         return await pull_with_secrets(self._node, pod, spec)
 
-    async def complete_config(
+    async def complete_container_config(
         self, config: ContainerConfig, container: Container, pod: Pod, status: PodStatus
     ) -> ContainerConfig:
         facts, services = (
@@ -138,7 +138,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
     async def create_container(
         self, sandbox_id: str, config: ContainerConfig, pod: Pod, status: PodStatus
     ) -> str:
-        sandbox = None if status.sandbox is None else self._sandbox_config(pod, status.sandbox.attempt)
+        sandbox = None if status.sandbox is None else self._build_sandbox_config(pod, status.sandbox.attempt)
         self._metrics.record_container_start(config.annotations[CONTAINER_TYPE])
         with self._metrics.count_start_failures(config.annotations[CONTAINER_TYPE], "CreateContainerError"):
             return await self._runtime.create_container(sandbox_id, config, sandbox)
@@ -169,7 +169,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
         return node.clock.monotonic() - began
 
     async def probe(
-        self, prober: Prober, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
+        self, prober: ProbeState, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
     ) -> None:
         """Real probes run in the background, because they may take long."""
 
@@ -183,7 +183,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[ContainerVolumeManager]):
 
     # Metrics
 
-    def measure_sync(self, pod: Pod) -> AbstractContextManager[None]:
+    def measure_pod_sync_duration(self, pod: Pod) -> AbstractContextManager[None]:
         return self._operations.measure_pod_sync("sync" if pod.status.start_time else "create")
 
     def record_status_change(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:
@@ -194,7 +194,7 @@ def _target_container_id(pod: Pod, container: Container, status: PodStatus) -> s
     """Returns the ID of the container that an ephemeral container targets, or an empty string. Raises ValueError."""
     for each in pod.spec.ephemeral_containers:
         if each.name == container.name and each.target_container_name:
-            target = status.find(each.target_container_name)
+            target = status.find_container_status(each.target_container_name)
             if target is None:
                 raise ValueError(f"unable to find target container {each.target_container_name}")
             return target.id

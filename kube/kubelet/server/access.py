@@ -49,7 +49,7 @@ class KubeletAuth(DelegatingAuth):
             what = ResourceAttributes(
                 verb=verb, version="v1", resource="nodes", subresource=subresource, name=self._node
             )
-            if await self.authorize(user, what):
+            if await self.is_authorized(user, what):
                 return ""
         listed = " ".join(wanted)
         return f"Forbidden (user={user.username}, verb={verb}, resource=nodes, subresource(s)=[{listed}])\n"

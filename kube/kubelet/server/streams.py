@@ -16,7 +16,7 @@ from kube.base.on_demand import LazyModule
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Run, StreamingService, Terminal
 from kube.kubelet.container import find_container_status
-from kube.kubelet.containers.prober import Prober
+from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.node.state import NodeState
 
 if TYPE_CHECKING:
@@ -40,7 +40,7 @@ class PodProvider(Protocol):
 
     def find(self, namespace: str, name: str) -> Pod | None: ...
 
-    def probers(self) -> Iterable[tuple[Pod, str, Prober]]:
+    def iter_container_probers(self) -> Iterable[tuple[Pod, str, ProbeState]]:
         """Returns (pod, container ID, prober) for each active probe."""
 
 
@@ -102,7 +102,7 @@ class KubeletServer:
     def _create_stats_handler(self) -> "StatsHandler":
         from kube.kubelet.stats.pages import StatsHandler  # noqa: PLC0415  # a dozen modules that few clusters need
 
-        return StatsHandler(self._node, self._pods.pods, self._pods.probers)
+        return StatsHandler(self._node, self._pods.pods, self._pods.iter_container_probers)
 
     async def _serve_log_path(self, path: str) -> tuple[str, bytes] | None:
         return None if path else log_files.render_directory_listing(())
@@ -113,7 +113,7 @@ class KubeletServer:
         """Connects to a pod's port. Raises OSError, or RuntimeServiceError if nothing is listening."""
         return await self._streaming.connect(self._get_pod_uid(namespace, name), port)
 
-    async def port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
+    async def resolve_pod_port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
         """Returns the address at which this host can reach a pod's port. Raises RuntimeServiceError if
         nothing is listening.
         """

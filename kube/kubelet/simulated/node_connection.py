@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
-from kube.base.clock import Clock, get_timeline, unwrap_stall_guard
+from kube.base.clock import Clock, get_timer_scheduler, unwrap_stall_guard
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 
@@ -12,7 +12,7 @@ TIMEOUT: Final = 10.0
 """The kubelet's request timeout in seconds."""
 
 
-class NodeConnection:
+class FaultInjectingNodeTransport:
     """Implements ``kube.client.interface.Transport``. Forwards requests unchanged unless a fault is injected."""
 
     def __init__(self, name: str, make: Callable[[str], Transport], clock: Clock) -> None:
@@ -46,33 +46,33 @@ class NodeConnection:
         )
 
     async def _call_with_injected_faults(self, request: Request) -> Any:
-        await self._apply_faults(request)
+        await self._apply_injected_faults(request)
         return await self._inner.call(request)
 
     async def watch(self, request: Request, sink: WatchSink) -> WatchHandle:
         if self._changed is not None:
-            await self._apply_faults(request)
+            await self._apply_injected_faults(request)
         return await self._inner.watch(request, sink)
 
     async def aclose(self) -> None:
         await self._inner.aclose()
 
-    async def _apply_faults(self, request: Request) -> None:
+    async def _apply_injected_faults(self, request: Request) -> None:
         """Delays or blocks the request according to the injected faults. Raises ConnectionFailedError on timeout."""
         if self.delay:
             await self._clock.sleep(self.delay)
         try:
             async with asyncio.timeout(None) as limit:
-                timer = get_timeline(self._clock).call_later(TIMEOUT, lambda: limit.reschedule(0))
+                timer = get_timer_scheduler(self._clock).call_later(TIMEOUT, lambda: limit.reschedule(0))
                 try:
-                    while self._changed is not None and self._is_blocked(request):
+                    while self._changed is not None and self._is_request_blocked(request):
                         await self._changed.wait()
                 finally:
                     timer.cancel()
         except TimeoutError:
             raise ConnectionFailedError(f"{request.verb} {request.resource.plural}: i/o timeout") from None
 
-    def _is_blocked(self, request: Request) -> bool:
+    def _is_request_blocked(self, request: Request) -> bool:
         return self.is_cut or (self.is_mute and _is_heartbeat(request))
 
 

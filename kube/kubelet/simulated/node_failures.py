@@ -11,7 +11,11 @@ from msgspec.structs import force_setattr
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
-from kube.cri.simulated.distributions import Distribution, parse_time, sample_value
+from kube.cri.simulated.distributions import (
+    Distribution,
+    draw_if_distribution,
+    parse_duration_or_distribution,
+)
 from kube.cri.wildcard import matches_wildcard
 
 if TYPE_CHECKING:
@@ -30,7 +34,7 @@ process busy.
 def parse_time_field(name: str, given: Any) -> float | Distribution:
     """Parses a time field into seconds or a distribution. Raises FieldError."""
     try:
-        return parse_time(given)
+        return parse_duration_or_distribution(given)
     except ValueError as error:
         raise FieldError(name, str(error)) from None
 
@@ -85,11 +89,11 @@ class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
         """Yields the (start, end) of each failure of one node. The intervals don't overlap, and the sequence
         may be infinite.
         """
-        begin: float = sample_value(self.every if self.at is None else self.at, chance)
+        begin: float = draw_if_distribution(self.every if self.at is None else self.at, chance)
         while begin < inf:
-            end = begin + sample_value(self.duration, chance)
+            end = begin + draw_if_distribution(self.duration, chance)
             if chance.random() < self.probability:
                 yield begin, end
             if self.every is None:
                 return
-            begin = max(begin + max(sample_value(self.every, chance), MIN_FAILURE_INTERVAL), end)
+            begin = max(begin + max(draw_if_distribution(self.every, chance), MIN_FAILURE_INTERVAL), end)

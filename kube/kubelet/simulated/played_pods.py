@@ -26,10 +26,15 @@ from kube.cri.interface import (
     RuntimeServiceError,
     SandboxState,
 )
-from kube.cri.simulated.behaviour import Behaviour, BehaviourError, default_behaviour, resolve_behaviour
+from kube.cri.simulated.behaviour import (
+    BehaviourError,
+    ContainerRunBehaviour,
+    default_behaviour,
+    resolve_behaviour,
+)
 from kube.cri.simulated.pod import After, SimulatedContainer, SimulatedPod
 from kube.cri.simulated.runtime import SimulatedRuntime
-from kube.cri.simulated.stats import sandbox_stats
+from kube.cri.simulated.stats import build_sandbox_stats
 from kube.cri.stats import PodSandboxStats
 from kube.kubelet.container import find_container_status
 
@@ -57,7 +62,7 @@ class KwokPodRuntime(SimulatedRuntime):
                 return _fill_container_statuses(pod)
         return None
 
-    def probers(self) -> tuple[()]:
+    def iter_container_probers(self) -> tuple[()]:
         return ()
 
     def get_container(self, container_id: str) -> SimulatedContainer:
@@ -80,7 +85,7 @@ class KwokPodRuntime(SimulatedRuntime):
     async def list_pod_sandbox_stats(self) -> tuple[PodSandboxStats, ...]:
         now = self._clock.now()
         return tuple(
-            sandbox_stats(
+            build_sandbox_stats(
                 pod.metadata.uid,
                 pod.metadata.uid,
                 [
@@ -152,14 +157,16 @@ def _build_sandbox(pod: Pod) -> SimulatedPod:
     return SimulatedPod(status, PodSandboxConfig(name=metadata.name, uid=uid, namespace=metadata.namespace))
 
 
-def _behaviour_or_none(pod: Pod, container: Container, status: ContainerStatus) -> Behaviour | None:
+def _behaviour_or_none(
+    pod: Pod, container: Container, status: ContainerStatus
+) -> ContainerRunBehaviour | None:
     """Returns the container's scripted behaviour, or None if an annotation is invalid."""
     with suppress(RuntimeServiceError):
         return _container_behaviour(pod, container, status)
     return None
 
 
-def _container_behaviour(pod: Pod, container: Container, status: ContainerStatus) -> Behaviour:
+def _container_behaviour(pod: Pod, container: Container, status: ContainerStatus) -> ContainerRunBehaviour:
     """Returns the container's scripted behaviour, which is the same on every call. Raises RuntimeServiceError
     if an annotation is invalid.
     """

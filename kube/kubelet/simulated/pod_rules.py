@@ -57,7 +57,7 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             given if isinstance(given, str) else ",".join([f"{key}={value}" for key, value in given.items()])
         )
         try:
-            labels.parse(text)
+            labels.parse_label_selector(text)
         except ValueError as error:
             raise FieldError("labels", str(error)) from None
         force_setattr(self, "labels", text)
@@ -69,7 +69,7 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         patterns = ((self.namespace, meta.namespace), (self.name, meta.name), (self.node, pod.spec.node_name))
         return (
             all(matches_wildcard(pattern, text) for pattern, text in patterns)
-            and (not self.labels or labels.parse(str(self.labels)).matches(meta.labels))
+            and (not self.labels or labels.parse_label_selector(str(self.labels)).matches(meta.labels))
             and (not self.owner or any(matches_wildcard(self.owner, owner) for owner in _owner_names(pod)))
             and (not self.image or any(self._matches_image(each) for each in all_containers(pod.spec)))
         )
@@ -81,19 +81,22 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         """Returns whether the rule applies to this container of a matching pod. A rule with an empty script
         still applies, and gives the container the default behaviour.
         """
-        if self.containers and not self.script.texts:
+        if self.containers and not self.script.set_values_as_strings:
             return container.name in self.containers
         return container.name in self.containers or not self.image or self._matches_image(container)
 
-    def script_entries(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
+    def iter_container_script_values(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
         """Yields (key, container name, value) for each script entry, container-specific entries first. An
         empty container name means all containers.
         """
         containers = all_containers(pod.spec)
         for each in containers:
             if each.name in self.containers:
-                yield from ((key, each.name, text) for key, text in self.containers[each.name].texts.items())
-        for key, text in self.script.texts.items():
+                yield from (
+                    (key, each.name, text)
+                    for key, text in self.containers[each.name].set_values_as_strings.items()
+                )
+        for key, text in self.script.set_values_as_strings.items():
             if not self.image or key in POD_LEVEL_KEYS:
                 yield key, "", text
             else:
@@ -134,7 +137,7 @@ def build_script_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | Non
     }
     for rule in rules:
         if rule.matches_pod(pod):
-            for key, container, text in rule.script_entries(pod):
+            for key, container, text in rule.iter_container_script_values(pod):
                 if key not in found:  # an earlier value for all containers takes precedence
                     found.setdefault(f"{key}.{container}" if container else key, text)
     if seed is not None:

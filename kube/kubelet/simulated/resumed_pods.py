@@ -23,8 +23,8 @@ from kube.cri.interface import (
 from kube.cri.linux import DEFAULT_CONTAINER, LinuxContainerConfig
 from kube.cri.simulated.runtime import SimulatedRuntime
 from kube.kubelet.container import all_containers, ephemeral_containers, find_container_status, is_sidecar
-from kube.kubelet.containers.linux_resources import container_resources
-from kube.kubelet.node.runtime_helper import simulated_env_vars, simulated_mounts
+from kube.kubelet.containers.linux_resources import build_linux_container_resources
+from kube.kubelet.node.runtime_helper import iter_simulated_mounts, iter_statically_known_env_vars
 
 
 def resume_pod(runtime: SimulatedRuntime, pod: Pod, script: Mapping[str, str]) -> None:
@@ -71,10 +71,12 @@ def _build_container_config(
         image_ref="",
         command=container.command,
         args=container.args,
-        envs=tuple(simulated_env_vars(pod, container)),
-        mounts=tuple(simulated_mounts(pod, container)),
+        envs=tuple(iter_statically_known_env_vars(pod, container)),
+        mounts=tuple(iter_simulated_mounts(pod, container)),
         annotations={CONTAINER_TYPE: type_, RESTART_POLICY: pod.spec.restart_policy},
-        linux=LinuxContainerConfig(container_resources(pod, container, 0)) if script else DEFAULT_CONTAINER,
+        linux=LinuxContainerConfig(build_linux_container_resources(pod, container, 0))
+        if script
+        else DEFAULT_CONTAINER,
     )
 
 

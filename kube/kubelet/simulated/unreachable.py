@@ -53,5 +53,5 @@ class UnreachableKubelet:
     async def connect(self, namespace: str, name: str, port: int) -> tuple[StreamReader, StreamWriter]:  # noqa: ARG002  # required by the interface
         raise OSError(self._dial_error)
 
-    async def port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:  # noqa: ARG002  # required by the interface
+    async def resolve_pod_port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:  # noqa: ARG002  # required by the interface
         raise RuntimeServiceError(self._dial_error)

@@ -77,8 +77,8 @@ class _CgroupUsage(Struct, frozen=True):
 def render_cadvisor_metrics(node: Node, usage: NodeUsage) -> bytes:
     page = Metrics()
     found: dict[str, list[Sample]] = {name: [] for name in _METRICS}
-    for group in _iter_cgroups(usage):
-        for name, more, value, at in _iter_samples(group):
+    for group in _iter_cgroup_usages(usage):
+        for name, more, value, at in _iter_cgroup_metric_samples(group):
             if value is not None:
                 found[name].append(((*group.owner, *more), value, at))
     for name, (description, labels) in _METRICS.items():
@@ -93,11 +93,13 @@ def render_cadvisor_metrics(node: Node, usage: NodeUsage) -> bytes:
         ("machine_memory_bytes", "Memory.", "memory"),
     ):
         if resource in capacity:  # a KWOK Stage may omit the resource
-            page.gauge(name, description, _MACHINE).child(*ids).set(parse_quantity(capacity[resource]) / 1e9)
+            page.gauge(name, description, _MACHINE).get_or_create_series(*ids).set(
+                parse_quantity(capacity[resource]) / 1e9
+            )
     return page.render()
 
 
-def _iter_cgroups(usage: NodeUsage) -> Iterator[_CgroupUsage]:
+def _iter_cgroup_usages(usage: NodeUsage) -> Iterator[_CgroupUsage]:
     machine = usage.swap, usage.pressure
     yield _CgroupUsage(("", "/", "", "", "", ""), usage.cpu, usage.memory, None, None, None, *machine)
     for pod, stats in usage.pods:
@@ -117,7 +119,7 @@ def _images_by_container(pod: Pod) -> dict[str, str]:
     return {each.name: each.image for each in (*status.init_container_statuses, *status.container_statuses)}
 
 
-def _iter_samples(group: _CgroupUsage) -> Iterator[tuple[str, Labels, float | None, float]]:
+def _iter_cgroup_metric_samples(group: _CgroupUsage) -> Iterator[tuple[str, Labels, float | None, float]]:
     """Yields (metric name, extra label values, value or None, timestamp) for each of a cgroup's metrics."""
     cpu, memory, disk, network = group.cpu, group.memory, group.disk, group.network
     if cpu is not None:

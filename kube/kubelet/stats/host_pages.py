@@ -13,7 +13,7 @@ from kube.kubelet.node.state import NodeState
 from kube.kubelet.stats import machine
 from kube.kubelet.stats.pages import Probers, StatsHandler
 from kube.kubelet.stats.pod_disks import PodDiskStats
-from kube.kubelet.stats.summary import build_container_stats, network_stats
+from kube.kubelet.stats.summary import build_container_stats, build_network_stats
 from kube.kubelet.stats.types import NodeStats, Summary
 from kube.kubelet.stats.usage import HostUsageCollector, NodeUsage
 
@@ -46,15 +46,15 @@ class HostStatsHandler(StatsHandler):
         node, now = self._node, self._node.clock.now()
         images = (await node.images.image_fs_info()).image_filesystems[:1]
         root, host = self._manager.root, self._manager.machine
-        network = network_stats(network_usage(host.root / "proc/1/net/dev", now))
+        network = build_network_stats(network_usage(host.root / "proc/1/net/dev", now))
         stats = machine.node_stats(node.config.node_name, root, images[0] if images else None, network, now)
         pods = f"{host.cgroup}/kubepods"
         return replace(
             stats,
             system_containers=(
-                build_container_stats("kubelet", None, *machine.process_usage(now)),
+                build_container_stats("kubelet", None, *machine.read_own_process_usage(now)),
                 build_container_stats(
-                    "pods", None, cgroups.cpu_usage(pods, now), cgroups.memory_usage(pods, now)
+                    "pods", None, cgroups.cpu_usage(pods, now), cgroups.read_memory_usage(pods, now)
                 ),
             ),
         )

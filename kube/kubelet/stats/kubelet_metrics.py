@@ -60,7 +60,7 @@ def render_volume_metrics(pods: Iterable[PodStats]) -> bytes:
         assert each.pvc_ref is not None
         for field, family in families.items():
             if (value := getattr(each, field)) is not None:
-                family.child(each.pvc_ref.namespace, each.pvc_ref.name).set(value)
+                family.get_or_create_series(each.pvc_ref.namespace, each.pvc_ref.name).set(value)
     return page.render()
 
 

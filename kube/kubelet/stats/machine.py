@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.cri.oci import cgroups
 from kube.cri.stats import CpuUsage, FilesystemUsage, MemoryUsage, PsiStats, SwapUsage
 from kube.kubelet.node.machine_info import read_meminfo, read_pid_usage
@@ -21,7 +21,7 @@ from kube.kubelet.stats.types import FsStats, NetworkStats, NodeStats, RlimitSta
 _PROC: Final = Path("/proc")
 
 
-def memory_usage(now: float) -> MemoryUsage:
+def read_memory_usage(now: float) -> MemoryUsage:
     """Reads the host's memory usage from /proc, as cAdvisor does, because the root cgroup in cgroup v2 has no
     memory usage files.
     """
@@ -49,7 +49,7 @@ def read_pressure_stats() -> Mapping[str, PsiStats]:
     return cgroups.read_pressure_files(_PROC / "pressure")
 
 
-def process_usage(now: float) -> tuple[CpuUsage, MemoryUsage]:
+def read_own_process_usage(now: float) -> tuple[CpuUsage, MemoryUsage]:
     resident = int((_PROC / "self/statm").read_text().split()[1]) * PAGESIZE
     return CpuUsage(now, time.process_time_ns()), MemoryUsage(now, resident, rss_bytes=resident)
 
@@ -67,7 +67,7 @@ def node_stats(
         )
     return NodeStats(
         node_name=name,
-        start_time=from_seconds(_read_counters(_PROC / "stat").get("btime", 0)),
+        start_time=time_from_unix_seconds(_read_counters(_PROC / "stat").get("btime", 0)),
         network=network,
         fs=read_filesystem_stats(root, now),
         runtime=RuntimeStats(image_fs, image_fs),
@@ -78,7 +78,7 @@ def node_stats(
 def read_filesystem_stats(path: Path | str, now: float) -> FsStats:
     found = os.statvfs(path)
     return FsStats(
-        time=from_seconds(now),
+        time=time_from_unix_seconds(now),
         available_bytes=found.f_bavail * found.f_frsize,
         capacity_bytes=found.f_blocks * found.f_frsize,
         used_bytes=(found.f_blocks - found.f_bfree) * found.f_frsize,
@@ -90,7 +90,7 @@ def read_filesystem_stats(path: Path | str, now: float) -> FsStats:
 
 def _read_rlimit_stats(now: float) -> RlimitStats:
     running, most = read_pid_usage()
-    return RlimitStats(from_seconds(now), most, running)
+    return RlimitStats(time_from_unix_seconds(now), most, running)
 
 
 def _read_counters(path: Path) -> dict[str, int]:

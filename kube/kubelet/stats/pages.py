@@ -9,7 +9,7 @@ from typing import Final
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.serializer import encode
 from kube.cri.interface import RuntimeServiceError
-from kube.kubelet.containers.prober import Prober
+from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.stats.cadvisor_metrics import render_cadvisor_metrics
 from kube.kubelet.stats.kubelet_metrics import render_kubelet_metrics, render_volume_metrics
@@ -19,7 +19,7 @@ from kube.kubelet.stats.summary import build_summary, reduce_to_cpu_and_memory, 
 from kube.kubelet.stats.types import NodeStats, PodStats, Summary
 from kube.kubelet.stats.usage import NodeUsage, UsageCollector
 
-Probers = Callable[[], Iterable[tuple[Pod, str, Prober]]]
+Probers = Callable[[], Iterable[tuple[Pod, str, ProbeState]]]
 METRICS_CONTENT_TYPE: Final = "text/plain; version=0.0.4; charset=utf-8"
 
 
@@ -41,7 +41,7 @@ class StatsHandler:
         match path.rstrip("/"):
             case "/stats/summary":
                 short = list(query.get("only_cpu_and_memory", ())) == ["true"]
-                return "application/json", encode(await self._build_summary(short=short))
+                return "application/json", encode(await self._build_stats_summary(short=short))
             case "/metrics/resource":
                 return METRICS_CONTENT_TYPE, render_resource_metrics(await self._try_collect_usage())
             case "/metrics/cadvisor":
@@ -77,11 +77,11 @@ class StatsHandler:
         if not any(each.persistent_volume_claim or each.ephemeral for each in volumes):
             return ()
         try:
-            return (await self._build_summary(short=False)).pods
+            return (await self._build_stats_summary(short=False)).pods
         except RuntimeServiceError:
             return ()
 
-    async def _build_summary(self, *, short: bool) -> Summary:
+    async def _build_stats_summary(self, *, short: bool) -> Summary:
         usage = await self._collect_usage()
         try:
             found = build_summary(await self._get_node_stats(), usage)

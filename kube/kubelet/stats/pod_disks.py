@@ -12,11 +12,11 @@ from typing import Final
 from msgspec.structs import asdict, replace
 
 from kube.api.types.core_v1 import Pod, Volume
-from kube.cri.disk_usage import disk_usage
+from kube.cri.disk_usage import measure_disk_usage
 from kube.kubelet.node.container_manager import ContainerManager
 from kube.kubelet.stats.machine import read_filesystem_stats
 from kube.kubelet.stats.types import FsStats, PVCReference, Summary, VolumeStats
-from kube.kubelet.volumes.manager import has_secrets
+from kube.kubelet.volumes.manager import may_contain_secrets
 
 _CACHE_SECONDS: Final = 60.0
 """How long a measurement is cached (the kubelet's volumeStatsAggPeriod)."""
@@ -36,15 +36,15 @@ class PodDiskStats:
     async def add_to_summary(self, found: Summary, pods: Iterable[Pod], now: float) -> Summary:
         """Returns the summary with volume, log and ephemeral storage usage added. Raises OSError."""
         by_uid = {pod.metadata.uid: pod for pod in pods}
-        return await asyncio.to_thread(self._add_to_summary, found, by_uid, now)
+        return await asyncio.to_thread(self._add_disk_stats_to_summary, found, by_uid, now)
 
-    def _add_to_summary(self, found: Summary, pods: dict[str, Pod], now: float) -> Summary:
+    def _add_disk_stats_to_summary(self, found: Summary, pods: dict[str, Pod], now: float) -> Summary:
         sizes: Sizes = {}
 
         def measure_directory(folder: Path) -> FsStats:
             known = self._sizes.get(folder)
             if known is None or now - known[0] >= _CACHE_SECONDS:
-                known = (now, *disk_usage(folder))
+                known = (now, *measure_disk_usage(folder))
             sizes[folder] = known
             return replace(read_filesystem_stats(folder, now), used_bytes=known[1], inodes_used=known[2])
 
@@ -67,7 +67,7 @@ class PodDiskStats:
                 replace(
                     stats,
                     containers=tuple(containers),
-                    volume=tuple(_volume_stats(pod, volume, part) for volume, part in volumes),
+                    volume=tuple(_build_volume_stats(pod, volume, part) for volume, part in volumes),
                     ephemeral_storage=None if found.node.fs is None else _sum_fs_usage(found.node.fs, parts),
                 )
             )
@@ -81,9 +81,11 @@ class PodDiskStats:
         containers, uid = self._containers, pod.metadata.uid
         for volume in pod.spec.volumes:
             folder = (
-                containers.memory_directory(uid) if has_secrets(volume) else containers.pod_directory(uid)
+                containers.pod_tmpfs_directory(uid)
+                if may_contain_secrets(volume)
+                else containers.pod_directory(uid)
             )
-            path: Path | None = containers.machine.resolve_path(folder.absolute()) / "volumes" / volume.name
+            path: Path | None = containers.machine.to_host_path(folder.absolute()) / "volumes" / volume.name
             if _pvc_name(pod, volume):
                 path = self._place(uid, volume.name)
             if path is not None and path.is_dir():
@@ -97,14 +99,16 @@ def _pvc_name(pod: Pod, volume: Volume) -> str:
     return "" if volume.persistent_volume_claim is None else volume.persistent_volume_claim.claim_name
 
 
-def _volume_stats(pod: Pod, volume: Volume, part: FsStats) -> VolumeStats:
+def _build_volume_stats(pod: Pod, volume: Volume, part: FsStats) -> VolumeStats:
     claim = _pvc_name(pod, volume)
     reference = PVCReference(claim, pod.metadata.namespace) if claim else None
     return VolumeStats(**asdict(part), name=volume.name, pvc_ref=reference)
 
 
 def _is_in_memory(volume: Volume) -> bool:
-    return has_secrets(volume) or (volume.empty_dir is not None and volume.empty_dir.medium == "Memory")
+    return may_contain_secrets(volume) or (
+        volume.empty_dir is not None and volume.empty_dir.medium == "Memory"
+    )
 
 
 def _sum_fs_usage(disk: FsStats, parts: list[FsStats]) -> FsStats:

@@ -8,12 +8,12 @@ from typing import Final
 
 from kube.api.types.core_v1 import Pod
 from kube.base.metrics import Metrics, Sample
-from kube.kubelet.containers.prober import Prober
+from kube.kubelet.containers.prober import ProbeState
 
 _LABELS: Final = ("probe_type", "result", "container", "pod", "namespace", "pod_uid")
 
 
-def render_probe_metrics(probers: Iterable[tuple[Pod, str, Prober]]) -> bytes:
+def render_probe_metrics(probers: Iterable[tuple[Pod, str, ProbeState]]) -> bytes:
     """Renders the probe metrics from (pod, container ID, prober) tuples."""
     page, probers = Metrics(), tuple(probers)
     durations = page.histogram(
@@ -23,7 +23,9 @@ def render_probe_metrics(probers: Iterable[tuple[Pod, str, Prober]]) -> bytes:
     )
     for pod, container_id, prober in probers:
         if prober.seconds is not None and (name := _container_name(pod, container_id)):
-            shown = durations.child(prober.kind, name, pod.metadata.name, pod.metadata.namespace)
+            shown = durations.get_or_create_series(
+                prober.kind, name, pod.metadata.name, pod.metadata.namespace
+            )
             shown.counts, shown.total = prober.seconds.counts, prober.seconds.total
     page.register_callback(
         "prober_probe_total",
@@ -35,7 +37,7 @@ def render_probe_metrics(probers: Iterable[tuple[Pod, str, Prober]]) -> bytes:
     return page.render()
 
 
-def _probe_result_samples(probers: Iterable[tuple[Pod, str, Prober]]) -> Iterator[Sample]:
+def _probe_result_samples(probers: Iterable[tuple[Pod, str, ProbeState]]) -> Iterator[Sample]:
     for pod, container_id, prober in probers:
         if name := _container_name(pod, container_id):
             of_pod = (name, pod.metadata.name, pod.metadata.namespace, pod.metadata.uid)

@@ -45,7 +45,9 @@ def render_resource_metrics(usage: NodeUsage | None) -> bytes:
         reading("container_swap_limit_bytes", "The most swap that the container may use.", limits.copy)
         reading("container_start_time_seconds", "When the container started, in Unix time.", starts.copy)
     for name in ("scrape_error", "resource_scrape_error"):
-        page.gauge(name, "1 if the use could not be measured, else 0.").child().set(usage is None)
+        page.gauge(name, "1 if the use could not be measured, else 0.").get_or_create_series().set(
+            usage is None
+        )
     return page.render()
 
 

@@ -11,7 +11,7 @@ from msgspec.structs import asdict, replace
 
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import Quantity, value
-from kube.apimachinery.time import Time, from_seconds
+from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.cri.interface import Image
 from kube.cri.stats import (
     CpuUsage,
@@ -48,7 +48,9 @@ P = TypeVar("P", ContainerStats, PodStats, NodeStats)
 def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:
     """Builds the summary. ``node`` holds the machine's statistics other than CPU and memory."""
     node = replace(
-        node, cpu=_convert_usage(CPUStats, usage.cpu), memory=_convert_usage(MemoryStats, usage.memory)
+        node,
+        cpu=_usage_to_stats_struct(CPUStats, usage.cpu),
+        memory=_usage_to_stats_struct(MemoryStats, usage.memory),
     )
     node = add_swap_and_psi(node, usage.swap, usage.pressure, usage.cpu.timestamp)
     return Summary(node, tuple(_build_pod_stats(pod, stats) for pod, stats in usage.pods))
@@ -56,7 +58,7 @@ def build_summary(node: NodeStats, usage: NodeUsage) -> Summary:
 
 def add_swap_and_psi(stats: P, swap: SwapUsage | None, pressure: Mapping[str, PsiStats], now: float) -> P:
     """Adds swap usage and pressure stall information (PSI)."""
-    time = from_seconds(now)
+    time = time_from_unix_seconds(now)
     if swap is not None:
         stats = replace(stats, swap=SwapStats(time, swap.swap_available_bytes, swap.swap_usage_bytes))
     if stats.cpu is not None:
@@ -72,7 +74,7 @@ def simulated_node_stats(
     """Returns the node stats of a simulated machine, whose disk holds only images."""
     capacity = value(Quantity({**DEFAULT_CAPACITY, **config.capacity}["ephemeral-storage"]))
     used = sum(image.size for image in images)
-    disk = FsStats(from_seconds(now), max(capacity - used, 0), capacity, used)
+    disk = FsStats(time_from_unix_seconds(now), max(capacity - used, 0), capacity, used)
     return NodeStats(config.node_name, since, fs=disk, runtime=RuntimeStats(disk, disk))
 
 
@@ -97,7 +99,9 @@ def reduce_to_cpu_and_memory(whole: Summary) -> Summary:
 def build_container_stats(
     name: str, since: Time | None, cpu: CpuUsage | None, memory: MemoryUsage | None
 ) -> ContainerStats:
-    return ContainerStats(name, since, _convert_usage(CPUStats, cpu), _convert_usage(MemoryStats, memory))
+    return ContainerStats(
+        name, since, _usage_to_stats_struct(CPUStats, cpu), _usage_to_stats_struct(MemoryStats, memory)
+    )
 
 
 def _build_pod_stats(pod: Pod, stats: PodSandboxStats) -> PodStats:
@@ -116,18 +120,18 @@ def _build_pod_stats(pod: Pod, stats: PodSandboxStats) -> PodStats:
             )
             for each in stats.containers
         ),
-        cpu=_convert_usage(CPUStats, stats.cpu),
-        memory=_convert_usage(MemoryStats, stats.memory),
-        network=network_stats(stats.network),
+        cpu=_usage_to_stats_struct(CPUStats, stats.cpu),
+        memory=_usage_to_stats_struct(MemoryStats, stats.memory),
+        network=build_network_stats(stats.network),
         process_stats=None if count is None else ProcessStats(count),
     )
     return add_swap_and_psi(found, stats.swap, stats.pressure, now)
 
 
-def _convert_usage(kind: type[S], usage: CpuUsage | MemoryUsage | None) -> S | None:
+def _usage_to_stats_struct(kind: type[S], usage: CpuUsage | MemoryUsage | None) -> S | None:
     if usage is None:
         return None
-    return kind(from_seconds(usage.timestamp), **_select_values_for_struct(kind, usage))
+    return kind(time_from_unix_seconds(usage.timestamp), **_select_values_for_struct(kind, usage))
 
 
 def _select_values_for_struct(kind: type[Struct], measured: Struct) -> dict[str, Any]:
@@ -140,14 +144,18 @@ def _select_values_for_struct(kind: type[Struct], measured: Struct) -> dict[str,
 def _writable_layer_stats(usage: FilesystemUsage | None) -> FsStats | None:
     if usage is None:
         return None
-    return FsStats(from_seconds(usage.timestamp), used_bytes=usage.used_bytes, inodes_used=usage.inodes_used)
+    return FsStats(
+        time_from_unix_seconds(usage.timestamp), used_bytes=usage.used_bytes, inodes_used=usage.inodes_used
+    )
 
 
-def network_stats(usage: NetworkUsage | None) -> NetworkStats | None:
+def build_network_stats(usage: NetworkUsage | None) -> NetworkStats | None:
     if usage is None or usage.default_interface is None:
         return None
     interfaces = usage.default_interface, *usage.interfaces
     default, *others = (
         InterfaceStats(**_select_values_for_struct(InterfaceStats, each)) for each in interfaces
     )
-    return NetworkStats(time=from_seconds(usage.timestamp), interfaces=(default, *others), **asdict(default))
+    return NetworkStats(
+        time=time_from_unix_seconds(usage.timestamp), interfaces=(default, *others), **asdict(default)
+    )

@@ -81,10 +81,12 @@ class UsageCollector:
         """Returns a simulated machine's usage: the sum of its pods plus a small idle overhead."""
         memory = sum_usage([_IDLE_MEMORY, *[stats.memory for _, stats in pods]]) or _IDLE_MEMORY
         return NodeUsage(
-            self._simulated_cpu([stats.cpu for _, stats in pods], now), replace(memory, timestamp=now), pods
+            self._simulated_cpu_usage([stats.cpu for _, stats in pods], now),
+            replace(memory, timestamp=now),
+            pods,
         )
 
-    def _simulated_cpu(self, pods: Iterable[CpuUsage | None], now: float) -> CpuUsage:
+    def _simulated_cpu_usage(self, pods: Iterable[CpuUsage | None], now: float) -> CpuUsage:
         """Returns a simulated machine's CPU usage. The cumulative CPU time is kept in its own counter,
         because a sum over the pods would decrease when a pod is removed.
         """
@@ -130,7 +132,7 @@ class HostUsageCollector(UsageCollector):
     ) -> NodeUsage:
         cpu = self._add_cpu_rate("", cgroups.cpu_usage("", now), samples)
         return NodeUsage(
-            cpu, machine.memory_usage(now), pods, machine.swap_usage(now), machine.read_pressure_stats()
+            cpu, machine.read_memory_usage(now), pods, machine.swap_usage(now), machine.read_pressure_stats()
         )
 
 

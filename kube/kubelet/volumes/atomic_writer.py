@@ -25,7 +25,7 @@ _MAX_PATH: Final = 4096
 _MAX_NAME: Final = 255
 
 
-class File(msgspec.Struct, frozen=True):
+class FileProjection(msgspec.Struct, frozen=True):
     """A file to write. ``owner`` is its UID, or None for the kubelet's user."""
 
     data: bytes
@@ -33,7 +33,7 @@ class File(msgspec.Struct, frozen=True):
     owner: int | None = None
 
 
-Files = dict[str, File]
+Files = dict[str, FileProjection]
 """Maps each path in the volume to its file."""
 
 
@@ -109,7 +109,7 @@ def _read_existing_files(folder: Path) -> dict[str, bytes]:
     return {str(path.relative_to(folder)): path.read_bytes() for path in folder.rglob("*") if path.is_file()}
 
 
-def _write_file(path: Path, file: File) -> None:
+def _write_file(path: Path, file: FileProjection) -> None:
     path.write_bytes(file.data)
     path.chmod(file.mode)  # the mode of a new file would depend on the umask
     if file.owner is not None and sys.platform != "win32":

@@ -10,23 +10,25 @@ from typing import Final
 from kube.api.types.core_v1 import DownwardAPIVolumeFile, KeyToPath, Pod, VolumeMount
 from kube.kubelet.container import all_containers
 from kube.kubelet.containers.downward import PodRuntimeInfo, resolve_field_ref, resolve_resource_field_ref
-from kube.kubelet.volumes.atomic_writer import File, Files
+from kube.kubelet.volumes.atomic_writer import FileProjection, Files
 
 DEFAULT_MODE: Final = 0o644
 
 
-def select_files(data: Mapping[str, bytes], items: Iterable[KeyToPath], mode: int | None = None) -> Files:
+def build_files_for_items(
+    data: Mapping[str, bytes], items: Iterable[KeyToPath], mode: int | None = None
+) -> Files:
     """The files for ``items``, or one for each key if ``items`` is empty. ``mode`` is the volume's defaultMode."""
     default = DEFAULT_MODE if mode is None else mode
     chosen = {
-        item.path: File(data[item.key], default if item.mode is None else item.mode)
+        item.path: FileProjection(data[item.key], default if item.mode is None else item.mode)
         for item in items
         if item.key in data
     }
-    return chosen if items else {key: File(value, default) for key, value in data.items()}
+    return chosen if items else {key: FileProjection(value, default) for key, value in data.items()}
 
 
-def downward_api_files(
+def build_downward_api_files(
     items: Iterable[DownwardAPIVolumeFile], facts: PodRuntimeInfo, mode: int | None = None
 ) -> Files:
     """Returns the files of a downward API volume. Raises ValueError for an unknown field."""
@@ -38,7 +40,7 @@ def downward_api_files(
             text = resolve_field_ref(facts, item.field_ref)
         elif item.resource_field_ref is not None:
             text = resolve_resource_field_ref(facts, item.resource_field_ref, "")
-        files[item.path] = File(text.encode(), default if item.mode is None else item.mode)
+        files[item.path] = FileProjection(text.encode(), default if item.mode is None else item.mode)
     return files
 
 

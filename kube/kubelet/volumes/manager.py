@@ -20,13 +20,13 @@ from kube.kubelet.config import ExtraMount
 from kube.kubelet.container import RECURSIVE, VolumeError
 from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.objects import references
-from kube.kubelet.objects.manager import ObjectManager, ObjectReader
+from kube.kubelet.objects.manager import PodDependencyWatcher, ReferencedObjectReader
 from kube.kubelet.volumes import atomic_writer, env_file, sub_paths
 from kube.kubelet.volumes.files import mount_path, nested_mount_points
 from kube.kubelet.volumes.ownership import set_volume_ownership
 from kube.kubelet.volumes.plugins import registry
 from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
-from kube.kubelet.volumes.plugins.projected import ProjectedVolumeBuilder, is_projected
+from kube.kubelet.volumes.plugins.projected import ProjectedVolumeBuilder, has_projected_files
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 
 TOKEN_RENEWAL_FRACTION: Final = 0.8
@@ -40,7 +40,7 @@ _PROPAGATION: Final = {
 }
 
 
-class MemoryStorage(NamedTuple):
+class InMemoryVolumeStorage(NamedTuple):
     """The in-memory storage that keeps Secrets and tokens off the disk. ``folder`` maps a pod UID to its
     private directory inside the node. ``reach`` converts a path inside the node to a path that this process
     can open.
@@ -68,7 +68,11 @@ class VolumeManager(ABC):
     """Sets up and refreshes pod volumes. ``folder`` maps a pod UID to the pod's private directory."""
 
     def __init__(
-        self, folder: Callable[[str], Path], memory: MemoryStorage, client: TypedClient, reader: ObjectReader
+        self,
+        folder: Callable[[str], Path],
+        memory: InMemoryVolumeStorage,
+        client: TypedClient,
+        reader: ReferencedObjectReader,
     ) -> None:
         self._pod_directory = folder
         self._memory = memory
@@ -78,7 +82,7 @@ class VolumeManager(ABC):
         self._pods: dict[str, _PodVolumes] = {}
 
     @abstractmethod
-    async def _set_up_source(
+    async def _set_up_non_projected_volume(
         self, volume: Volume, facts: PodRuntimeInfo, folder: Path, /
     ) -> MountSource | None:
         """Sets up a non-projected volume. Returns None if containers should start without it."""
@@ -94,19 +98,19 @@ class VolumeManager(ABC):
         """The first ``size`` bytes of a file in a volume. Raises OSError, ValueError."""
 
     @abstractmethod
-    def _fs_group(self, pod: Pod, /) -> int | None:
+    def _get_fs_group(self, pod: Pod, /) -> int | None:
         """Returns the GID that owns the pod's files, if any."""
 
     @abstractmethod
-    def _projected_source(self, folder: Path) -> MountSource:
+    def _projected_volume_mount_source(self, folder: Path) -> MountSource:
         """Returns the mount source for a projected volume's directory."""
 
-    async def mount(
+    async def set_up_container_mounts(
         self,
         container: Container,
         facts: PodRuntimeInfo,
         variables: Mapping[str, str],
-        objects: ObjectManager,
+        objects: PodDependencyWatcher,
     ) -> tuple[Mount, ...]:
         """Sets up the volumes that a container mounts. Raises VolumeError, or ApiError, RuntimeServiceError,
         OSError or ValueError if a subPath can't be mounted.
@@ -115,11 +119,11 @@ class VolumeManager(ABC):
         for index, wanted in enumerate(container.volume_mounts):
             if (source := await self._ensure_volume(wanted.name, facts, objects)) is not None:
                 place = f"{container.name}/{index}"
-                mounts.append(await self._build_mount(source, wanted, variables, facts, place))
+                mounts.append(await self._build_container_mount(source, wanted, variables, facts, place))
         return tuple(mounts)
 
     async def read_env_file_value(
-        self, facts: PodRuntimeInfo, objects: ObjectManager, ref: FileKeySelector
+        self, facts: PodRuntimeInfo, objects: PodDependencyWatcher, ref: FileKeySelector
     ) -> str | None:
         """Returns the value of a key in an env file in an emptyDir, or None if an optional key is missing.
         Raises ValueError or VolumeError.
@@ -139,7 +143,7 @@ class VolumeManager(ABC):
         return value or None
 
     async def _ensure_volume(
-        self, name: str, facts: PodRuntimeInfo, objects: ObjectManager
+        self, name: str, facts: PodRuntimeInfo, objects: PodDependencyWatcher
     ) -> MountSource | None:
         """Sets up a volume unless it is already set up. Raises VolumeError."""
         mounted = self._pods.setdefault(facts.pod.metadata.uid, _PodVolumes(facts))
@@ -154,7 +158,7 @@ class VolumeManager(ABC):
                 mounted.sources[name] = source
         return source
 
-    async def _build_mount(
+    async def _build_container_mount(
         self,
         source: MountSource,
         wanted: VolumeMount,
@@ -185,8 +189,8 @@ class VolumeManager(ABC):
             propagation=_PROPAGATION.get(wanted.mount_propagation or "", MountPropagation.PRIVATE),
         )
 
-    async def refresh(
-        self, pod: Pod, objects: ObjectManager, warn: Callable[[str], None], *, changed: bool
+    async def refresh_projected_volumes(
+        self, pod: Pod, objects: PodDependencyWatcher, warn: Callable[[str], None], *, changed: bool
     ) -> float | None:
         """Rewrites projected volumes if an object or the pod has ``changed``, or a token expires soon. On
         failure, a volume keeps its files and ``warn`` is called with the reason. Returns the wall time of the
@@ -224,19 +228,19 @@ class VolumeManager(ABC):
         self._projections.forget_pod(uid)
 
     async def _set_up_volume(
-        self, volume: Volume, mounted: _PodVolumes, objects: ObjectManager
+        self, volume: Volume, mounted: _PodVolumes, objects: PodDependencyWatcher
     ) -> MountSource | None:
         path, on_disk = self._volume_directory(volume, mounted), self._disk_path(volume, mounted)
-        if not is_projected(volume):
-            return await self._set_up_source(volume, mounted.facts, path)
+        if not has_projected_files(volume):
+            return await self._set_up_non_projected_volume(volume, mounted.facts, path)
         await self._write_projected_volume(volume, mounted, objects)
         if path != on_disk:
             shutil.rmtree(on_disk, ignore_errors=True)  # left over from an earlier release
-        return self._projected_source(path)
+        return self._projected_volume_mount_source(path)
 
     def _volume_directory(self, volume: Volume, mounted: _PodVolumes) -> Path:
         """Returns the directory, inside the node, of a volume that is deleted with its pod."""
-        if has_secrets(volume) and volume.name not in mounted.on_disk:
+        if may_contain_secrets(volume) and volume.name not in mounted.on_disk:
             return self._memory.folder(mounted.facts.pod.metadata.uid) / "volumes" / volume.name
         return self._disk_path(volume, mounted)
 
@@ -244,7 +248,7 @@ class VolumeManager(ABC):
         return self._pod_directory(mounted.facts.pod.metadata.uid) / "volumes" / volume.name
 
     async def _write_projected_volume(
-        self, volume: Volume, mounted: _PodVolumes, objects: ObjectManager
+        self, volume: Volume, mounted: _PodVolumes, objects: PodDependencyWatcher
     ) -> None:
         """Writes the data of the source objects into a volume's files, and starts watching those objects.
         Raises ApiError, OSError, or ValueError if a required object or key is missing.
@@ -264,26 +268,26 @@ class VolumeManager(ABC):
                 reference,
                 found,
             ) in seen:  # the watch also reports a change made since the object was read
-                objects.notify_on_change(
+                objects.notify_pod_on_object_change(
                     reference, meta.namespace, found, meta.uid, deletion=reference.optional
                 )
         folder = self._memory.reach(self._volume_directory(volume, mounted))
         folder.mkdir(parents=True, exist_ok=True)
         for path in nested_mount_points(facts.pod, volume.name):
             atomic_writer.make_directories(folder, path)
-        group = self._fs_group(facts.pod)
+        group = self._get_fs_group(facts.pod)
         atomic_writer.write_files(
             folder, files, now, lambda target: set_volume_ownership(target, group, read_only=True)
         )
         mounted.renew_at[volume.name] = now + (expires - now) * TOKEN_RENEWAL_FRACTION
 
 
-class ProgramVolumeManager(VolumeManager):
+class HostProgramVolumeManager(VolumeManager):
     """The volume manager for host programs, which can't use mounts. A PVC becomes an empty directory that is
     deleted with its pod.
     """
 
-    async def _set_up_source(
+    async def _set_up_non_projected_volume(
         self, volume: Volume, _facts: PodRuntimeInfo, folder: Path
     ) -> MountSource | None:
         if volume.empty_dir is None and volume.persistent_volume_claim is None:
@@ -298,22 +302,22 @@ class ProgramVolumeManager(VolumeManager):
         with (volume / part).open("rb") as file:
             return file.read(size)
 
-    def _fs_group(self, _pod: Pod) -> None:
+    def _get_fs_group(self, _pod: Pod) -> None:
         return None
 
-    def _projected_source(self, folder: Path) -> MountSource:
+    def _projected_volume_mount_source(self, folder: Path) -> MountSource:
         return MountSource(folder)
 
 
-class ContainerVolumeManager(VolumeManager):
+class OnDiskVolumeManager(VolumeManager):
     """The volume manager for real containers. ``run`` executes the mount commands in the node's namespaces."""
 
     def __init__(
         self,
         folder: Callable[[str], Path],
-        memory: MemoryStorage,
+        memory: InMemoryVolumeStorage,
         client: TypedClient,
-        reader: ObjectReader,
+        reader: ReferencedObjectReader,
         *,
         run: Run,
         provisioned: ProvisionedVolumes | None,
@@ -324,8 +328,10 @@ class ContainerVolumeManager(VolumeManager):
         self._provisioned = provisioned
         self._extra_mounts = extra_mounts
 
-    async def _set_up_source(self, volume: Volume, facts: PodRuntimeInfo, folder: Path) -> MountSource:
-        group = self._fs_group(facts.pod)
+    async def _set_up_non_projected_volume(
+        self, volume: Volume, facts: PodRuntimeInfo, folder: Path
+    ) -> MountSource:
+        group = self._get_fs_group(facts.pod)
         context = VolumeSetupContext(
             facts.pod,
             folder,
@@ -336,7 +342,7 @@ class ContainerVolumeManager(VolumeManager):
             self._provisioned,
             self._extra_mounts,
         )
-        return await registry.set_up(volume, context)
+        return await registry.set_up_volume(volume, context)
 
     async def _prepare_sub_path(self, volume: Path, part: str, place: Path) -> Path:
         return await sub_paths.bind_mount_sub_path(volume, part, place, self._run)
@@ -344,23 +350,23 @@ class ContainerVolumeManager(VolumeManager):
     async def _read_file(self, volume: Path, part: str, size: int) -> bytes:
         return await sub_paths.read_sub_path(volume, part, size, self._run)
 
-    def _fs_group(self, pod: Pod) -> int | None:
+    def _get_fs_group(self, pod: Pod) -> int | None:
         context = pod.spec.security_context
         return None if context is None else context.fs_group
 
-    def _projected_source(self, folder: Path) -> MountSource:
+    def _projected_volume_mount_source(self, folder: Path) -> MountSource:
         return MountSource(folder, read_only=True)
 
-    async def set_up_all(self, facts: PodRuntimeInfo, objects: ObjectManager) -> None:
+    async def set_up_all_volumes(self, facts: PodRuntimeInfo, objects: PodDependencyWatcher) -> None:
         """Sets up the volumes of all containers, because no container may start while any volume is missing.
         Raises VolumeError.
         """
         for volume in facts.pod.spec.volumes:
-            if references.is_mounted(facts.pod, volume.name):
+            if references.is_volume_mounted(facts.pod, volume.name):
                 await self._ensure_volume(volume.name, facts, objects)
 
     async def set_up_block_devices(
-        self, container: Container, facts: PodRuntimeInfo, objects: ObjectManager
+        self, container: Container, facts: PodRuntimeInfo, objects: PodDependencyWatcher
     ) -> tuple[Device, ...]:
         """The raw block devices of a container. Raises ValueError, VolumeError."""
         devices = []
@@ -374,29 +380,31 @@ class ContainerVolumeManager(VolumeManager):
         return tuple(devices)
 
     def adopt_pod_volumes(self, facts: PodRuntimeInfo) -> None:
-        """Adopts the volumes of a pod that a previous process started, so that the next ``refresh`` rewrites them."""
+        """Adopts the volumes of a pod that a previous process started, so that the next
+        ``refresh_projected_volumes`` rewrites them.
+        """
         mounted = self._pods[facts.pod.metadata.uid] = _PodVolumes(facts)
         for volume in facts.pod.spec.volumes:
-            if has_secrets(volume) and self._disk_path(volume, mounted).exists():
+            if may_contain_secrets(volume) and self._disk_path(volume, mounted).exists():
                 mounted.on_disk.add(volume.name)
-            if is_projected(volume) and references.is_mounted(facts.pod, volume.name):
+            if has_projected_files(volume) and references.is_volume_mounted(facts.pod, volume.name):
                 mounted.renew_at[volume.name] = -inf
 
     def remove_secrets_from_disk(self, pod: Pod) -> None:
         """Removes a terminated pod's Secrets and tokens that an earlier release wrote to disk."""
-        for volume in filter(has_secrets, pod.spec.volumes):
+        for volume in filter(may_contain_secrets, pod.spec.volumes):
             shutil.rmtree(self._pod_directory(pod.metadata.uid) / "volumes" / volume.name, ignore_errors=True)
 
 
 def _require_source_object_and_keys(
-    reference: references.Reference, found: references.Referable | None
+    reference: references.RequiredObjectReference, found: references.Referable | None
 ) -> None:
     if found is None and not reference.optional:
         raise ValueError(references.not_found_message(reference))
-    if found is not None and (key := references.find_missing_key(reference, found, binary=True)):
+    if found is not None and (key := references.find_missing_required_key(reference, found, binary=True)):
         raise ValueError(references.missing_volume_key_message(reference, key))
 
 
-def has_secrets(volume: Volume) -> bool:
+def may_contain_secrets(volume: Volume) -> bool:
     """Returns whether a volume may contain Secrets, tokens or private keys."""
     return volume.secret is not None or volume.projected is not None

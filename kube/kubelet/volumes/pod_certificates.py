@@ -64,7 +64,7 @@ class PodCertificateManager:
         if record.refusal:
             raise ValueError(record.refusal)
         if not record.request and (current is None or self._now() >= current.refresh_at - POLL_SECONDS):
-            await self._create_request(pod, source, record)
+            await self._create_certificate_request(pod, source, record)
         if current is None:
             raise ValueError("credential bundle is not issued yet")
         return current, self._now() + POLL_SECONDS if record.request else current.refresh_at
@@ -73,7 +73,7 @@ class PodCertificateManager:
         for key in [key for key in self._records if key[0] == uid]:
             del self._records[key]
 
-    async def _create_request(
+    async def _create_certificate_request(
         self, pod: Pod, source: PodCertificateProjection, record: _CertificateState
     ) -> None:
         meta, spec = pod.metadata, pod.spec

@@ -13,11 +13,11 @@ from kube.base.child_process import Process
 from kube.base.logging import get_logger
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.network.nftables import Table, replace_table_script
-from kube.cri.network.nftables import update_table_script as differences
+from kube.cri.network.nftables import build_table_update_script as differences
 from kube.proxy.change_tracker import Changes
 from kube.proxy.conntrack import NETLINK_NETFILTER, delete_stale_udp_flows
 from kube.proxy.endpoints import Address
-from kube.proxy.network import Network
+from kube.proxy.network import NodeNetworkNamespace
 from kube.proxy.nftables import session
 from kube.proxy.nftables.ruleset import Ruleset
 from kube.proxy.proxier import ProxierError
@@ -45,7 +45,7 @@ class NftablesProxier:
     ``clean_up`` removes them.
     """
 
-    def __init__(self, network: Network, settings: ProxierSettings) -> None:
+    def __init__(self, network: NodeNetworkNamespace, settings: ProxierSettings) -> None:
         self._network = network
         self._name = f"{settings.ip} kube-proxy"
         self._ruleset = Ruleset(settings)

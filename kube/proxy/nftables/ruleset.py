@@ -6,7 +6,7 @@ packet, because netfilter applies the same address translation to later packets.
 
 from typing import Final
 
-from kube.cri.network.nftables import Chain, Set, Table
+from kube.cri.network.nftables import Chain, NftablesSet, Table
 from kube.proxy.change_tracker import Changes
 from kube.proxy.nftables.service_rules import (
     CLUSTER_IPS,
@@ -70,7 +70,7 @@ class Ruleset:
                 del sets[each]
             sets |= new.sets
             for element in {**old.elements, **new.elements}:
-                verdict = self._resolve_verdict(element, name, new.elements.get(element))
+                verdict = self._record_and_pick_verdict(element, name, new.elements.get(element))
                 shared, key = element
                 if shared not in elements:
                     elements[shared] = dict(sets[shared].elements)
@@ -78,10 +78,12 @@ class Ruleset:
                     del elements[shared][key]
                 else:
                     elements[shared][key] = verdict
-        sets |= {name: Set(sets[name].type, content) for name, content in elements.items()}
+        sets |= {name: NftablesSet(sets[name].type, content) for name, content in elements.items()}
         self.table = Table(sets, chains)
 
-    def _resolve_verdict(self, element: Element, name: ServicePortName, verdict: str | None) -> str | None:
+    def _record_and_pick_verdict(
+        self, element: Element, name: ServicePortName, verdict: str | None
+    ) -> str | None:
         """Records the verdict that this virtual server requests for an element (None withdraws it), and
         returns the winning verdict.
         """
@@ -117,10 +119,10 @@ def _build_base_table(settings: ProxierSettings) -> Table:
     )
     return Table(
         sets={
-            CLUSTER_IPS: Set(address),
-            HAIRPINS: Set(f"{address} . {address}"),
-            SERVICE_IPS: Set(f"{address} . inet_proto . inet_service : verdict"),
-            SERVICE_NODE_PORTS: Set("inet_proto . inet_service : verdict"),
+            CLUSTER_IPS: NftablesSet(address),
+            HAIRPINS: NftablesSet(f"{address} . {address}"),
+            SERVICE_IPS: NftablesSet(f"{address} . inet_proto . inet_service : verdict"),
+            SERVICE_NODE_PORTS: NftablesSet("inet_proto . inet_service : verdict"),
         },
         chains={
             REJECT: Chain(("reject",)),

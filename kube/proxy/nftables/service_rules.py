@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from kube.apimachinery.netip import join_host_port
-from kube.cri.network.nftables import Chain, Set
+from kube.cri.network.nftables import Chain, NftablesSet
 from kube.proxy.endpoints import Address
 from kube.proxy.service_port import ServicePortName
 from kube.proxy.settings import ProxierSettings
@@ -33,7 +33,7 @@ Element = tuple[str, str]
 
 class ServiceRules(msgspec.Struct, frozen=True):
     chains: dict[str, Chain] = {}
-    sets: dict[str, Set] = {}
+    sets: dict[str, NftablesSet] = {}
     """The sets that belong to this virtual server only."""
     elements: dict[Element, str] = {}
     """Maps each element to its verdict, which is empty for set elements."""
@@ -55,14 +55,16 @@ def build_service_rules(
     base = f"{name.namespace}/{name.service}/{protocol}/{name.port}"
     names = _ChainNames(*(f"{kind}-{base}" for kind in _ChainNames._fields))
     chains: dict[str, tuple[str, ...]] = {}
-    sets: dict[str, Set] = {}
+    sets: dict[str, NftablesSet] = {}
     for chain, endpoints in ((names.service, server.cluster), (names.local, server.local)):
         if endpoints and port.affinity_seconds:
             seconds = port.affinity_seconds
             own = {_affinity_set_name(base, endpoint, seconds): endpoint for endpoint in endpoints}
-            clients = Set(f"{settings.family.lower()}_addr; flags dynamic,timeout; timeout {seconds}s")
+            clients = NftablesSet(
+                f"{settings.family.lower()}_addr; flags dynamic,timeout; timeout {seconds}s"
+            )
             sets |= dict.fromkeys(own, clients)
-            chains[chain] = _affinity_rules(own, protocol, settings.ip)
+            chains[chain] = _build_session_affinity_rules(own, protocol, settings.ip)
         elif endpoints:
             chains[chain] = (_random_dnat_rule(endpoints, protocol, settings.ip),)
 
@@ -81,7 +83,7 @@ def build_service_rules(
         f"goto {REJECT}" if not server.has_endpoints else f"goto {internal}" if internal in chains else "drop"
     )
     if port.is_external and server.has_endpoints:
-        chains[names.external] = _external_chain_rules(names, server, settings)
+        chains[names.external] = _build_external_chain_rules(names, server, settings)
     if port.load_balancer_ips and port.source_ranges:
         chains[names.firewall] = (_firewall_rule(server, settings), external)
     return ServiceRules({chain: Chain(rules) for chain, rules in chains.items()}, sets, elements)
@@ -103,7 +105,7 @@ def _random_dnat_rule(endpoints: Sequence[Address], protocol: str, ip: str) -> s
     return f"meta l4proto {protocol} dnat {ip} addr . port to {number} map {{ {choices} }}"
 
 
-def _affinity_rules(own: dict[str, Address], protocol: str, ip: str) -> tuple[str, ...]:
+def _build_session_affinity_rules(own: dict[str, Address], protocol: str, ip: str) -> tuple[str, ...]:
     """Builds session affinity rules. Known clients match first. For a new client, the first rule matches with
     probability 1/n, the next with 1/(n - 1), and so on.
 
@@ -119,7 +121,7 @@ def _affinity_rules(own: dict[str, Address], protocol: str, ip: str) -> tuple[st
     return (*known, *new, _random_dnat_rule(tuple(own.values()), protocol, ip))
 
 
-def _external_chain_rules(
+def _build_external_chain_rules(
     names: _ChainNames, server: VirtualServer, settings: ProxierSettings
 ) -> tuple[str, ...]:
     if not server.port.external_local:

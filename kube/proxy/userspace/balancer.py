@@ -44,7 +44,7 @@ def build_frontends(server: VirtualServer, node_port_ips: Iterable[str]) -> dict
     return {listening: frontend for listening, frontend in found.items() if frontend.endpoints}
 
 
-class Balancer:
+class EndpointBalancer:
     """Chooses endpoints for the clients of one virtual server."""
 
     def __init__(self, chance: random.Random, limit: int = MAX_AFFINITY_CLIENTS) -> None:

@@ -13,10 +13,10 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 from kube.proxy.change_tracker import Changes
 from kube.proxy.endpoints import Address
-from kube.proxy.network import Network
+from kube.proxy.network import NodeNetworkNamespace
 from kube.proxy.service_port import IPV6, ServicePortName
 from kube.proxy.settings import ProxierSettings
-from kube.proxy.userspace.balancer import Balancer, Frontend, ListenAddress, build_frontends
+from kube.proxy.userspace.balancer import EndpointBalancer, Frontend, ListenAddress, build_frontends
 from kube.proxy.userspace.tcp import TcpListener
 from kube.proxy.userspace.udp import UdpListener
 from kube.proxy.virtual_server import VirtualServer
@@ -29,7 +29,7 @@ class _VirtualServerState:
 
     def __init__(self, chance: random.Random) -> None:
         self.virtual: VirtualServer | None = None
-        self.balancer = Balancer(chance)
+        self.balancer = EndpointBalancer(chance)
         self.frontends: dict[ListenAddress, Frontend] = {}
         self.listeners: dict[ListenAddress, TcpListener | UdpListener] = {}
 
@@ -37,7 +37,7 @@ class _VirtualServerState:
 class UserspaceProxier:
     """The userspace proxier. If an address can't be bound, the error is logged and the other addresses still work."""
 
-    def __init__(self, network: Network, clock: Clock, chance: random.Random) -> None:
+    def __init__(self, network: NodeNetworkNamespace, clock: Clock, chance: random.Random) -> None:
         self._network = network
         self._clock = clock
         self._rng = chance

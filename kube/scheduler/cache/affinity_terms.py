@@ -23,7 +23,7 @@ Key = tuple[str, bytes]
 """Identifies a set of terms: the pod's namespace (if any term depends on it) and the encoded terms."""
 
 
-class Term(Struct, frozen=True):
+class ParsedAffinityTerm(Struct, frozen=True):
     """A parsed affinity term. ``weight`` is 0 for a required term, and negative for preferred anti-affinity."""
 
     topology_key: str
@@ -38,22 +38,22 @@ class PodTerms(Struct, frozen=True):
     """The terms of one pod: required affinity, required anti-affinity, and both kinds of preferences."""
 
     key: Key
-    affinity: tuple[Term, ...]
-    anti_affinity: tuple[Term, ...]
-    preferred: tuple[Term, ...]
+    affinity: tuple[ParsedAffinityTerm, ...]
+    anti_affinity: tuple[ParsedAffinityTerm, ...]
+    preferred: tuple[ParsedAffinityTerm, ...]
     error: str = ""
     """The parse error, if the pod's terms are invalid. A pod with invalid terms is not scheduled, but still
     counts on its node if it is already assigned.
     """
 
-    def __iter__(self) -> Iterator[Term]:
+    def __iter__(self) -> Iterator[ParsedAffinityTerm]:
         return chain(self.affinity, self.anti_affinity, self.preferred)
 
 
-def _parse_term(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Term:
+def _parse_term(term: PodAffinityTerm, namespace: str, weight: int = 0) -> ParsedAffinityTerm:
     """Parses a term. A term with neither namespaces nor a namespace selector applies to its pod's namespace."""
     means_own = not term.namespaces and term.namespace_selector is None
-    return Term(
+    return ParsedAffinityTerm(
         term.topology_key,
         from_label_selector(term.label_selector),
         frozenset((namespace,) if means_own else term.namespaces),
@@ -65,14 +65,16 @@ def _parse_term(term: PodAffinityTerm, namespace: str, weight: int = 0) -> Term:
 
 def _parse_affinity(
     affinity: PodAffinity | PodAntiAffinity | None, namespace: str, sign: int, errors: list[str]
-) -> tuple[tuple[Term, ...], tuple[Term, ...]]:
+) -> tuple[tuple[ParsedAffinityTerm, ...], tuple[ParsedAffinityTerm, ...]]:
     """Returns the required and the preferred terms. A list with a malformed selector is skipped and recorded
     in ``errors``.
     """
     if affinity is None:
         return (), ()
 
-    def parse_terms(name: str, terms: Iterable[tuple[PodAffinityTerm, int]]) -> tuple[Term, ...]:
+    def parse_terms(
+        name: str, terms: Iterable[tuple[PodAffinityTerm, int]]
+    ) -> tuple[ParsedAffinityTerm, ...]:
         try:
             return tuple(_parse_term(term, namespace, weight) for term, weight in terms)
         except SelectorError as error:
@@ -87,20 +89,20 @@ def _parse_affinity(
     )
 
 
-class AssignedTerm(Struct, frozen=True, eq=False):
+class AssignedPodAffinityTerm(Struct, frozen=True, eq=False):
     """An affinity term that assigned pods have. ``rows`` maps each node index to the number of pods with this
     term on that node.
     """
 
     name: tuple[Key, int]
     """Identifies the term by the ``Key`` of the set of terms that it belongs to, and its index in that set."""
-    term: Term
+    term: ParsedAffinityTerm
     forbids: bool
     """Whether this is required anti-affinity."""
     rows: Mapping[int, int]
 
 
-class AffinityTerms:
+class AffinityTermIndex:
     """Caches the parsed terms of pods, and tracks which nodes have pods with each term."""
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]]) -> None:
@@ -111,7 +113,7 @@ class AffinityTerms:
         consecutively.
         """
         self._rows: dict[Key, dict[int, int]] = {}
-        self.by_label: dict[tuple[str, str] | None, dict[tuple[Key, int], AssignedTerm]] = {}
+        self.by_label: dict[tuple[str, str] | None, dict[tuple[Key, int], AssignedPodAffinityTerm]] = {}
         """The terms of assigned pods, indexed by one label that each term requires, or by None if it requires
         no label.
         """
@@ -153,11 +155,11 @@ class AffinityTerms:
     # Which pods a term selects
 
     @property
-    def namespaces_version(self) -> str:
+    def namespaces_resource_version(self) -> str:
         """Changes whenever a namespace changes, provided that some term has a namespace selector."""
         return "" if self._namespaces is None else self._namespaces.resource_version
 
-    def matches_namespace(self, term: Term, namespace: str) -> bool:
+    def matches_namespace(self, term: ParsedAffinityTerm, namespace: str) -> bool:
         if namespace in term.namespaces:
             return True
         selector = term.namespace_selector
@@ -166,11 +168,11 @@ class AffinityTerms:
         found = self._namespaces.get("", namespace)
         return selector.matches({} if found is None else found.metadata.labels)
 
-    def matches_pod(self, term: Term, pod: Pod) -> bool:
+    def matches_pod(self, term: ParsedAffinityTerm, pod: Pod) -> bool:
         metadata = pod.metadata
         return term.selector.matches(metadata.labels) and self.matches_namespace(term, metadata.namespace)
 
-    def all_match_pod(self, terms: Iterable[Term], pod: Pod) -> bool:
+    def all_match_pod(self, terms: Iterable[ParsedAffinityTerm], pod: Pod) -> bool:
         for term in terms:  # noqa: SIM110  # all() takes twice as long
             if not self.matches_pod(term, pod):
                 return False
@@ -204,7 +206,7 @@ class AffinityTerms:
                 if not self.by_label[label]:
                     del self.by_label[label]
 
-    def terms_matching_pod(self, pod: Pod) -> list[AssignedTerm]:
+    def terms_matching_pod(self, pod: Pod) -> list[AssignedPodAffinityTerm]:
         by_label = self.by_label
         if not by_label:
             return []
@@ -216,20 +218,20 @@ class AffinityTerms:
             if self.matches_pod(placed.term, pod)
         ]
 
-    def pod_counts_on_node(self, row: int) -> dict[Key, int]:
+    def term_pod_counts_on_node(self, row: int) -> dict[Key, int]:
         """Returns the number of pods on the node at index ``row`` for each set of terms. This scans all terms."""
         return {key: rows[row] for key, rows in self._rows.items() if row in rows}
 
 
 def _terms_with_index_labels(
     terms: PodTerms, rows: Mapping[int, int]
-) -> Iterator[tuple[AssignedTerm, tuple[str, str] | None]]:
+) -> Iterator[tuple[AssignedPodAffinityTerm, tuple[str, str] | None]]:
     """Yields each term with every label under which it is indexed. A term whose selector matches nothing is skipped."""
     forbidding = range(len(terms.affinity), len(terms.affinity) + len(terms.anti_affinity))
     for number, term in enumerate(terms):
         if term.selector == NOTHING:
             continue
-        placed = AssignedTerm((terms.key, number), term, number in forbidding, rows)
+        placed = AssignedPodAffinityTerm((terms.key, number), term, number in forbidding, rows)
         needed = next((each for each in term.selector.requirements if each.operator in (IN, EQUALS)), None)
         if needed is None:
             yield placed, None

@@ -12,11 +12,15 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Namespace, Node, Pod
-from kube.base.cache import size_of
+from kube.base.cache import estimate_size_bytes
 from kube.client.cache.lister import Lister
-from kube.scheduler.cache.affinity_terms import AffinityTerms
+from kube.scheduler.cache.affinity_terms import AffinityTermIndex
 from kube.scheduler.cache.columns import NodeColumns
-from kube.scheduler.cache.pod_facts import PodFacts, PodFactsCache, status_resources_differ
+from kube.scheduler.cache.pod_facts import (
+    PodFactsCache,
+    PodSchedulingProperties,
+    status_resources_differ_from_spec,
+)
 
 _MAX_LOGGED_BYTES: Final = 64 << 10
 """When a pod larger than this many bytes is removed, the change log is cleared so that the log doesn't keep
@@ -26,7 +30,7 @@ the pod in memory.
 
 class AssignedPod(Struct, eq=False, gc=False):
     pod: Pod
-    facts: PodFacts
+    facts: PodSchedulingProperties
     node: str
     assumed: bool
 
@@ -35,7 +39,7 @@ class Cache:
     """The scheduler cache. Nodes and pods may be added in any order. If a call raises, its changes are undone."""
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]] = Lister) -> None:
-        self.columns = NodeColumns(AffinityTerms(watch_namespaces))
+        self.columns = NodeColumns(AffinityTermIndex(watch_namespaces))
         self.facts = PodFactsCache()
         self._pods: dict[str, AssignedPod] = {}
         self._pods_without_node: dict[str, dict[str, AssignedPod]] = {}
@@ -54,7 +58,7 @@ class Cache:
                 for assigned in self._pods_without_node.pop(name, {}).values():
                     self.columns.add_pod(row, assigned.pod, assigned.facts)
         except Exception:
-            self._rebuild()
+            self._rebuild_node_columns()
             raise
 
     def remove_node(self, name: str) -> None:
@@ -68,12 +72,12 @@ class Cache:
                 self._pods_without_node.setdefault(name, {})[uid] = assigned
             self.columns.remove_node(name)
         except Exception:
-            self._rebuild(without=name)
+            self._rebuild_node_columns(without=name)
             raise
 
     # Pods
 
-    def assume(self, pod: Pod, facts: PodFacts, node: str) -> None:
+    def assume(self, pod: Pod, facts: PodSchedulingProperties, node: str) -> None:
         """Counts the pod on the node as if it were bound, including the topology labels that binding adds.
         Raises ValueError if the pod is already cached.
         """
@@ -115,16 +119,18 @@ class Cache:
         self._add_assigned_pod(AssignedPod(pod, facts, node, assumed=False))
         return was_assumed
 
-    def _refresh_pod_facts(self, known: AssignedPod, pod: Pod) -> PodFacts:
-        """Returns the pod's cached ``PodFacts``, or new ones if its resource requests or host ports changed."""
+    def _refresh_pod_facts(self, known: AssignedPod, pod: Pod) -> PodSchedulingProperties:
+        """Returns the pod's cached ``PodSchedulingProperties``, or new ones if its resource requests or host
+        ports changed.
+        """
         before, spec = known.pod, pod.spec
         if (
             before.spec.containers is spec.containers
             and before.spec.init_containers is spec.init_containers
             and before.spec.resources is spec.resources
             and not pod.status.node_allocatable_resource_claim_statuses
-            and not status_resources_differ(pod)
-            and not status_resources_differ(before)
+            and not status_resources_differ_from_spec(pod)
+            and not status_resources_differ_from_spec(before)
         ):
             return known.facts
         facts = self.facts.get_facts(pod)
@@ -157,7 +163,7 @@ class Cache:
             try:
                 self.columns.add_pod(row, assigned.pod, assigned.facts)
             except Exception:
-                self._rebuild()
+                self._rebuild_node_columns()
                 raise
         self._pods[uid] = assigned
         priority = assigned.pod.spec.priority or 0
@@ -174,9 +180,9 @@ class Cache:
             try:
                 self.columns.remove_pod(row, assigned.pod, assigned.facts)
             except Exception:
-                self._rebuild()
+                self._rebuild_node_columns()
                 raise
-            if size_of(assigned.pod) > _MAX_LOGGED_BYTES:
+            if estimate_size_bytes(assigned.pod) > _MAX_LOGGED_BYTES:
                 self.columns.drop_log()
             return
         homeless = self._pods_without_node[assigned.node]
@@ -184,7 +190,7 @@ class Cache:
         if not homeless:
             del self._pods_without_node[assigned.node]
 
-    def _rebuild(self, without: str = "") -> None:
+    def _rebuild_node_columns(self, without: str = "") -> None:
         """Rebuilds the columns from the known nodes and pods after a failed update."""
         nodes = [node for node in self.columns.nodes if node is not None and node.metadata.name != without]
         self.columns.clear()

@@ -2,8 +2,8 @@
 the same index in all columns, which the code calls its ``row``.
 
 An event updates only one node's entries, so its cost is independent of the cluster size. The indexes of
-deleted nodes are reused. Code that caches results uses ``changed_since`` and ``structure`` to find out what
-changed.
+deleted nodes are reused. Code that caches results uses ``changes_since_log_position`` and ``structure`` to
+find out what changed.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -15,18 +15,18 @@ import numpy.typing as npt
 
 from kube.api.helpers.nodes import topology_labels
 from kube.api.helpers.resource_names import PODS
-from kube.api.helpers.volumes import uses_storage
+from kube.api.helpers.volumes import uses_pvc_or_attachable_volume
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.quantity import parse_quantity
 from kube.scheduler.cache import pod_volumes
-from kube.scheduler.cache.affinity_terms import AffinityTerms
-from kube.scheduler.cache.images import ImageStates
+from kube.scheduler.cache.affinity_terms import AffinityTermIndex
+from kube.scheduler.cache.images import NodeImageIndex
 from kube.scheduler.cache.labels import LabelColumns
-from kube.scheduler.cache.pod_facts import PodFacts, to_scheduler_units
-from kube.scheduler.cache.pod_groups import PodGroups, is_same_group
+from kube.scheduler.cache.pod_facts import PodSchedulingProperties, to_scheduler_units
+from kube.scheduler.cache.pod_groups import PodGroupCountIndex, is_same_group
 from kube.scheduler.cache.ports import PortColumns
 from kube.scheduler.cache.resource_columns import AmountsByNode, ResourceColumns, to_fast_read_view
-from kube.scheduler.cache.taints import TaintSets
+from kube.scheduler.cache.taints import NodeTaintSetTable
 
 Ints = npt.NDArray[np.int64]
 Bools = npt.NDArray[np.bool_]
@@ -66,7 +66,7 @@ class NodeColumns:
     ``structure``.
     """
 
-    def __init__(self, affinity: AffinityTerms) -> None:
+    def __init__(self, affinity: AffinityTermIndex) -> None:
         capacity = _FIRST_CAPACITY
         self.capacity = capacity
         self.size = 0
@@ -88,13 +88,13 @@ class NodeColumns:
         self.valid: Bools = np.zeros(capacity, np.bool_)
         self.unschedulable: Bools = np.zeros(capacity, np.bool_)
         self.unschedulable_count = 0
-        self.taints = TaintSets(capacity)
+        self.taints = NodeTaintSetTable(capacity)
         self.labels = LabelColumns()
         self.ports = PortColumns()
-        self.images = ImageStates()
+        self.images = NodeImageIndex()
         self.affinity = affinity
-        self._groups: PodGroups | None = None
-        self._volumes: pod_volumes.PodVolumes | None = None
+        self._groups: PodGroupCountIndex | None = None
+        self._volumes: pod_volumes.PodVolumeUsageIndex | None = None
         self.exact = True
         self.structure = 0
         self.log: list[Change] = []
@@ -113,7 +113,7 @@ class NodeColumns:
     def log_position(self) -> int:
         return self._log_base + len(self.log)
 
-    def changed_since(self, position: int) -> list[Change] | None:
+    def changes_since_log_position(self, position: int) -> list[Change] | None:
         """Returns the changes after ``position``, or None if the log no longer goes back that far."""
         start = position - self._log_base
         return None if start < 0 else self.log[start:]
@@ -143,10 +143,10 @@ class NodeColumns:
         if not is_same_group(old, new):
             for pod, sign in ((old, -1), (new, 1)):
                 if self._groups is not None:
-                    self._groups.update_pod_count(row, pod, sign)
-                self._log_change(row, pod, sign)
+                    self._groups.add_or_remove_pod(row, pod, sign)
+                self._append_to_change_log(row, pod, sign)
 
-    def _log_change(self, row: int, pod: Pod | None = None, sign: int = 0) -> None:
+    def _append_to_change_log(self, row: int, pod: Pod | None = None, sign: int = 0) -> None:
         self.versions[row] += 1
         self.log.append((row, pod, sign))
         if len(self.log) > _LOG_LIMIT:
@@ -168,7 +168,7 @@ class NodeColumns:
             old = self.nodes[row]
         if old is None or old.status.allocatable != node.status.allocatable:
             self._set_allocatable(row, () if old is None else old.status.allocatable, node.status.allocatable)
-            self._log_change(row)
+            self._append_to_change_log(row)
         if (
             old is None
             or old.spec.taints != node.spec.taints
@@ -199,7 +199,7 @@ class NodeColumns:
         self._set_unschedulable(row, False)
         self.taints.update_node(row, ())
         self._set_allocatable(row, node.status.allocatable, {})
-        self.resources.drop_unused(node.status.allocatable)
+        self.resources.drop_unused_resources(node.status.allocatable)
         self.nodes[row] = None
         self.names[row] = ""
         self.valid[row] = False
@@ -215,7 +215,7 @@ class NodeColumns:
             row = self.size
             self.size += 1
             if self.size > self.capacity:
-                self._grow()
+                self._grow_capacity()
             self.nodes.append(None)
             self.names.append("")
             self.topology.append({})
@@ -227,7 +227,7 @@ class NodeColumns:
         self.count += 1
         return row
 
-    def _grow(self) -> None:
+    def _grow_capacity(self) -> None:
         self.capacity *= 2
         grow = self.capacity // 2
 
@@ -261,7 +261,7 @@ class NodeColumns:
 
     def resource(self, name: str) -> tuple[Ints, Ints]:
         """The columns with the allocatable and the requested amounts of a resource."""
-        if self.resources.ensure_dense(name):
+        if self.resources.ensure_dense_columns(name):
             self.structure += 1
         return self.resources.common[name]
 
@@ -271,41 +271,41 @@ class NodeColumns:
         """
         found: list[AmountsByNode] = []
         for name in {*self.resources.common, *requested}:
-            found += self.resources.live_amount_views(name)
+            found += self.resources.live_allocatable_and_requested(name)
         others = self.non_zero_cpu, self.non_zero_memory, self.pod_count, self.allowed_pods
         return found + [to_fast_read_view(column) for column in others]
 
     # Pods
 
     @property
-    def groups(self) -> PodGroups:
+    def groups(self) -> PodGroupCountIndex:
         """The pods grouped by labels. The index is built on first access and then kept up to date."""
         if self._groups is None:
-            self._groups = PodGroups()
+            self._groups = PodGroupCountIndex()
             for row, pods in enumerate(self.pods):
                 for pod in pods.values():
-                    self._groups.update_pod_count(row, pod, 1)
+                    self._groups.add_or_remove_pod(row, pod, 1)
         return self._groups
 
     @property
-    def volumes(self) -> "pod_volumes.PodVolumes":
+    def volumes(self) -> "pod_volumes.PodVolumeUsageIndex":
         """The pods that use storage. The index is built on first access and then kept up to date."""
         if self._volumes is None:
-            self._volumes = pod_volumes.PodVolumes()
+            self._volumes = pod_volumes.PodVolumeUsageIndex()
             for row, pods in enumerate(self.pods):
-                for pod in filter(uses_storage, pods.values()):
-                    self._volumes.update_pod_count(row, pod, 1)
+                for pod in filter(uses_pvc_or_attachable_volume, pods.values()):
+                    self._volumes.add_or_remove_pod(row, pod, 1)
         return self._volumes
 
-    def add_pod(self, row: int, pod: Pod, facts: PodFacts) -> None:
+    def add_pod(self, row: int, pod: Pod, facts: PodSchedulingProperties) -> None:
         self._update_pod_counts(row, pod, facts, 1)
         self.pods[row][pod.metadata.uid] = pod
 
-    def remove_pod(self, row: int, pod: Pod, facts: PodFacts) -> None:
+    def remove_pod(self, row: int, pod: Pod, facts: PodSchedulingProperties) -> None:
         self._update_pod_counts(row, pod, facts, -1)
         del self.pods[row][pod.metadata.uid]
 
-    def _update_pod_counts(self, row: int, pod: Pod, facts: PodFacts, sign: int) -> None:
+    def _update_pod_counts(self, row: int, pod: Pod, facts: PodSchedulingProperties, sign: int) -> None:
         for name, amount in facts.requests.items():
             self.resources.add_requested(name, row, sign * amount)
         self.non_zero_cpu[row] += sign * facts.non_zero_milli_cpu
@@ -314,12 +314,12 @@ class NodeColumns:
         if facts.host_ports:
             self.ports.update_port_counts(row, facts.host_ports, sign, self.capacity)
         if self._groups is not None:
-            self._groups.update_pod_count(row, pod, sign)
+            self._groups.add_or_remove_pod(row, pod, sign)
         if pod.spec.affinity is not None:
             self.affinity.update_pod_count(row, pod, sign)
         if self._volumes is not None and facts.uses_storage:
-            self._volumes.update_pod_count(row, pod, sign)
-        self._log_change(row, pod, sign)
+            self._volumes.add_or_remove_pod(row, pod, sign)
+        self._append_to_change_log(row, pod, sign)
 
 
 class RowView:
@@ -336,7 +336,7 @@ class RowView:
         self.size = columns.size if isinstance(rows, slice) else len(rows)
 
     @classmethod
-    def all_rows(cls, columns: NodeColumns) -> "RowView":
+    def for_all_nodes(cls, columns: NodeColumns) -> "RowView":
         return cls(columns, slice(0, columns.size))
 
     def row_numbers(self) -> list[int]:

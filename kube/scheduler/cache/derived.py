@@ -12,7 +12,7 @@ Floats = npt.NDArray[np.float64]
 _MAX_INCREMENTAL_ROWS: Final = 16
 
 
-class FloatResourceUsage:
+class FloatResourceColumns:
     """The allocatable and the used amount of some resources.
 
     ``whole`` holds the allocatable amounts, with 0 replaced by 1 to avoid division by zero. ``lacking`` is
@@ -25,13 +25,17 @@ class FloatResourceUsage:
         self.used: list[Floats] = []
         self.lacking = False
 
-    def refresh(
+    def refresh_from_columns(
         self, columns: NodeColumns, sources: list[tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]]
     ) -> list[int] | None:
         """Updates the floats from ``sources``, which holds (allocatable, used) columns. Returns the indexes
         of the changed nodes, or None if all nodes were recomputed.
         """
-        changes = columns.changed_since(self._position) if self._structure == columns.structure else None
+        changes = (
+            columns.changes_since_log_position(self._position)
+            if self._structure == columns.structure
+            else None
+        )
         self._position, self._structure = columns.log_position, columns.structure
         if changes is None or len(changes) > _MAX_INCREMENTAL_ROWS:
             size = columns.size

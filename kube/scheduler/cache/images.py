@@ -16,7 +16,7 @@ class ImageState(Struct):
     rows: dict[int, None] = field(default_factory=dict)
 
 
-class ImageStates:
+class NodeImageIndex:
     def __init__(self) -> None:
         self._states: dict[str, ImageState] = {}
 

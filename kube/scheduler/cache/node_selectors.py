@@ -7,14 +7,14 @@ from kube.api.types.core_v1 import NodeSelector, NodeSelectorRequirement, NodeSe
 from kube.scheduler.cache.columns import Bools, NodeColumns
 
 
-def match_selector(selector: NodeSelector, columns: NodeColumns) -> Bools:
+def match_nodes_to_selector(selector: NodeSelector, columns: NodeColumns) -> Bools:
     matched = np.zeros(columns.size, np.bool_)
     for term in selector.node_selector_terms:
-        matched |= match_term(term, columns)
+        matched |= match_node_selector_term(term, columns)
     return matched
 
 
-def match_term(term: NodeSelectorTerm, columns: NodeColumns) -> Bools:
+def match_node_selector_term(term: NodeSelectorTerm, columns: NodeColumns) -> Bools:
     """Returns a mask of the nodes that a term matches. An empty term matches no nodes."""
     matched = np.full(columns.size, bool(term.match_expressions or term.match_fields))
     for requirement in term.match_expressions:

@@ -1,7 +1,7 @@
 """The pod properties that plugins use, parsed once and shared by equivalent pods.
 
-Pods that share a ``PodFacts`` object get the same filter and score results on every node (KEP-5598). Units
-are millicores, bytes and counts, as in pkg/scheduler/framework/types.go.
+Pods that share a ``PodSchedulingProperties`` object get the same filter and score results on every node
+(KEP-5598). Units are millicores, bytes and counts, as in pkg/scheduler/framework/types.go.
 """
 
 from collections.abc import Iterable, Mapping
@@ -12,7 +12,7 @@ import msgspec
 from kube.api.helpers.pods import host_ports
 from kube.api.helpers.resource_names import CPU, MEMORY
 from kube.api.helpers.resources import pod_requests
-from kube.api.helpers.volumes import uses_storage
+from kube.api.helpers.volumes import uses_pvc_or_attachable_volume
 from kube.api.types.core_v1 import Container, NodeSelector, Pod, PodSpec, PreferredSchedulingTerm, Toleration
 from kube.apimachinery.quantity import NANO
 from kube.base.cache import LruCache
@@ -46,7 +46,7 @@ def normalized_image_name(name: str) -> str:
     return f"{name}:latest" if name.rfind(":") <= name.rfind("/") else name
 
 
-class PodFacts:
+class PodSchedulingProperties:
     """The scheduling-relevant properties of a pod. Instances are immutable and compared by identity."""
 
     def __init__(self, pod: Pod, *, use_status: bool = False) -> None:
@@ -74,9 +74,9 @@ class PodFacts:
             self.affinity = affinity.required_during_scheduling_ignored_during_execution
             self.preferred = affinity.preferred_during_scheduling_ignored_during_execution
         self.images = tuple(normalized_image_name(image) for image in _pod_images(spec))
-        self.uses_storage = uses_storage(pod)
+        self.uses_storage = uses_pvc_or_attachable_volume(pod)
 
-    def has_same_node_usage(self, other: "PodFacts") -> bool:
+    def has_same_node_usage(self, other: "PodSchedulingProperties") -> bool:
         """Returns whether both pods use the same node resources and host ports."""
         return (
             self.requests == other.requests
@@ -101,28 +101,28 @@ def _pod_images(spec: PodSpec) -> Iterable[str]:
 
 
 class PodFactsCache:
-    """An LRU cache that gives pods with the same signature the same ``PodFacts`` object."""
+    """An LRU cache that gives pods with the same signature the same ``PodSchedulingProperties`` object."""
 
     def __init__(self) -> None:
-        self._known: LruCache[Any, PodFacts] = LruCache(_CACHE_SIZE, 8 << 20)
-        self._last: tuple[PodSpec, PodFacts] | None = None
+        self._known: LruCache[Any, PodSchedulingProperties] = LruCache(_CACHE_SIZE, 8 << 20)
+        self._last: tuple[PodSpec, PodSchedulingProperties] | None = None
         """Caches the last result, because pods from the same template share their spec and often arrive
         consecutively.
         """
 
-    def get_facts(self, pod: Pod) -> PodFacts:
-        """Returns the pod's ``PodFacts``. For a pod that is being resized, they also account for the
-        resources in the pod's status (KEP-1287).
+    def get_facts(self, pod: Pod) -> PodSchedulingProperties:
+        """Returns the pod's ``PodSchedulingProperties``. For a pod that is being resized, they also account
+        for the resources in the pod's status (KEP-1287).
         """
-        if status_resources_differ(pod):
-            return PodFacts(pod, use_status=True)
+        if status_resources_differ_from_spec(pod):
+            return PodSchedulingProperties(pod, use_status=True)
         claims = pod.status.node_allocatable_resource_claim_statuses
         if self._last is not None and self._last[0] is pod.spec and not claims:
             return self._last[1]
         key = pod_signature(pod)
         facts = self._known.get(key)
         if facts is None:
-            facts = self._known[key] = PodFacts(pod)
+            facts = self._known[key] = PodSchedulingProperties(pod)
         else:
             self._known.move_to_end(key)
         if not claims:
@@ -130,7 +130,7 @@ class PodFactsCache:
         return facts
 
 
-def status_resources_differ(pod: Pod) -> bool:
+def status_resources_differ_from_spec(pod: Pod) -> bool:
     """Returns whether the resources in the pod's status differ from its spec, because a resize is in progress."""
     status = pod.status
     if not status.container_statuses:
@@ -146,7 +146,7 @@ def status_resources_differ(pod: Pod) -> bool:
 
 
 def pod_signature(pod: Pod) -> Any:
-    """Returns a hashable key. Pods with equal keys can share one ``PodFacts`` object."""
+    """Returns a hashable key. Pods with equal keys can share one ``PodSchedulingProperties`` object."""
     spec = pod.spec
     rest: Any = None
     if spec.affinity is not None or spec.tolerations or spec.volumes or spec.resources is not None:
@@ -155,7 +155,7 @@ def pod_signature(pod: Pod) -> Any:
                 spec.affinity.node_affinity if spec.affinity is not None else None,
                 spec.tolerations,
                 [volume.image.reference for volume in spec.volumes if volume.image is not None],
-                uses_storage(pod),
+                uses_pvc_or_attachable_volume(pod),
                 spec.resources,
             )
         )
@@ -186,4 +186,4 @@ class PodInfo(msgspec.Struct, eq=False, gc=False):
 
     pod: Pod
     """The Pod object."""
-    facts: PodFacts
+    facts: PodSchedulingProperties

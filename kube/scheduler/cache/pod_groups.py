@@ -32,11 +32,11 @@ def _group_key(pod: Pod) -> Any:
     return frozenset(pod.metadata.labels.items()), pod.metadata.deletion_timestamp is None
 
 
-class PodGroups:
+class PodGroupCountIndex:
     def __init__(self) -> None:
         self.namespaces: dict[str, dict[Any, PodGroup]] = {}
 
-    def update_pod_count(self, row: int, pod: Pod, sign: int) -> None:
+    def add_or_remove_pod(self, row: int, pod: Pod, sign: int) -> None:
         namespace, key = pod.metadata.namespace, _group_key(pod)
         groups = self.namespaces.setdefault(namespace, {})
         group = groups.get(key)

@@ -9,7 +9,7 @@ from kube.api.types.core_v1 import Pod
 _NOWHERE: Final[dict[int, int]] = {}
 
 
-class PodVolumes:
+class PodVolumeUsageIndex:
     def __init__(self) -> None:
         self.pods: dict[int, dict[str, Pod]] = {}
         """Maps each node index to the node's pods that use storage, by UID."""
@@ -17,7 +17,7 @@ class PodVolumes:
         """For each PVC, maps node indexes to the number of pods on that node that use the PVC."""
         self._followers: list[set[int]] = []
 
-    def update_pod_count(self, row: int, pod: Pod, sign: int) -> None:
+    def add_or_remove_pod(self, row: int, pod: Pod, sign: int) -> None:
         if sign > 0:
             self.pods.setdefault(row, {})[pod.metadata.uid] = pod
         else:

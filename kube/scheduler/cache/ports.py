@@ -43,7 +43,7 @@ class PortColumns:
         """Returns the number of pods that use each host port on the node at index ``row``."""
         return {port: count for port, column in self._columns.items() if (count := column.item(row))}
 
-    def totals(self) -> dict[HostPort, int]:
+    def total_count_by_host_port(self) -> dict[HostPort, int]:
         return dict(self._totals)
 
     def conflicting_columns(self, port: HostPort) -> list[Counts]:

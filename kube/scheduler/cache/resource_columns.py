@@ -72,9 +72,9 @@ class ResourceColumns:
         if pair is not None:
             pair[0][row] = amount
         elif amount:
-            self._sparse_columns(name)[0][row] = amount
+            self._get_or_create_sparse_columns(name)[0][row] = amount
         else:
-            self._sparse_columns(name)[0].pop(row, None)
+            self._get_or_create_sparse_columns(name)[0].pop(row, None)
 
     def add_requested(self, name: str, row: int, amount: int) -> None:
         """Adds to the requested amount of a resource on the node at index ``row``. ``amount`` is negative
@@ -84,20 +84,20 @@ class ResourceColumns:
         if pair is not None:
             pair[1][row] += amount
             return
-        requested = self._sparse_columns(name)[1]
+        requested = self._get_or_create_sparse_columns(name)[1]
         requested[row] += amount
         if not requested[row]:
             del requested[row]
 
-    def _sparse_columns(self, name: str) -> tuple[_SparseColumn, _SparseColumn]:
+    def _get_or_create_sparse_columns(self, name: str) -> tuple[_SparseColumn, _SparseColumn]:
         pair = self._rare.get(name)
         if pair is None:
             pair = self._rare[name] = _SparseColumn(), _SparseColumn()
         return pair
 
-    def ensure_dense(self, name: str) -> bool:
+    def ensure_dense_columns(self, name: str) -> bool:
         """Converts a resource to dense columns, and returns whether it was sparse before. The conversion
-        invalidates earlier results of ``live_amount_views``.
+        invalidates earlier results of ``live_allocatable_and_requested``.
         """
         if name in self.common:
             return False
@@ -105,22 +105,22 @@ class ResourceColumns:
         self._rare.pop(name, None)
         return True
 
-    def drop_unused(self, names: Iterable[str]) -> None:
+    def drop_unused_resources(self, names: Iterable[str]) -> None:
         """Drops those of the named resources that no node has any more. This invalidates their
-        ``live_amount_views``.
+        ``live_allocatable_and_requested``.
         """
         for name in names:
             pair = self._rare.get(name)
             if pair is not None and not any(pair):
                 del self._rare[name]
 
-    def live_amount_views(self, name: str) -> tuple[AmountsByNode, AmountsByNode]:
+    def live_allocatable_and_requested(self, name: str) -> tuple[AmountsByNode, AmountsByNode]:
         """Returns live views of a resource's allocatable and requested amounts. The views become invalid when
         the columns grow, or when the resource is converted to dense columns or dropped.
         """
         pair = self.common.get(name)
         return (
-            self._sparse_columns(name)
+            self._get_or_create_sparse_columns(name)
             if pair is None
             else (to_fast_read_view(pair[0]), to_fast_read_view(pair[1]))
         )
@@ -130,9 +130,9 @@ class ResourceColumns:
         if pair is not None:
             return pair[0][rows], pair[1][rows]
         allocatable, requested = self._rare.get(name, (_SparseColumn(), _SparseColumn()))
-        return self._to_dense_column(allocatable)[rows], self._to_dense_column(requested)[rows]
+        return self._sparse_to_dense_column(allocatable)[rows], self._sparse_to_dense_column(requested)[rows]
 
-    def _to_dense_column(self, few: Mapping[int, int]) -> Ints:
+    def _sparse_to_dense_column(self, few: Mapping[int, int]) -> Ints:
         column = np.zeros(self._capacity, np.int64)
         for row, amount in few.items():
             column[row] = amount

@@ -6,7 +6,7 @@ import numpy.typing as npt
 from kube.api.types.core_v1 import Taint
 
 
-class TaintSets:
+class NodeTaintSetTable:
     """The distinct sets of taints. ``column`` holds, for each node, the index of its taints in ``sets``.
     Index 0 is the empty set.
     """

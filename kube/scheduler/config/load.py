@@ -14,14 +14,14 @@ from kube.api.validation_base.field import Field
 from kube.apimachinery.config_files import ConfigFile, ConfigurationError, parse_path, suggest_name
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.apimachinery.time import duration_seconds
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.client.leaderelection.candidate import ElectionConfig
 from kube.scheduler.config.plugin_args import ARGS_SCHEMAS
 from kube.scheduler.config.types import (
     KIND,
     VERSION,
     KubeSchedulerConfiguration,
-    LeaderElection,
+    LeaderElectionConfig,
     Plugins,
     PluginSet,
     SchedulerProfile,
@@ -93,7 +93,7 @@ def load_scheduler_config(
         enabled = {"enabled": [{"name": each} for each in plugins]}
         source = {"profiles": [{"plugins": {"multiPoint": enabled}}]}
     file = ConfigFile(source, name)
-    written = file.decode_kind(KubeSchedulerConfiguration, KIND, (VERSION,))
+    written = file.decode_versioned_config(KubeSchedulerConfiguration, KIND, (VERSION,))
     profiles = written.profiles or (SchedulerProfile(),)
     if len(profiles) == 1 and not profiles[0].scheduler_name:
         profiles = (replace(profiles[0], scheduler_name=DEFAULT_SCHEDULER_NAME),)
@@ -149,7 +149,7 @@ def _unknown_plugin_warnings(
 
 def _to_plugin_factory(plugin: PluginFactory) -> PluginFactory:
     """Returns a factory for the plugin. A class without its own constructor is called without arguments or a handle."""
-    require_sync("the factory of a scheduler plugin", plugin)
+    require_non_async_function("the factory of a scheduler plugin", plugin)
     if isinstance(plugin, type) and not any("__init__" in vars(each) for each in plugin.__mro__[:-1]):
         made: Callable[[], Any] = plugin
         return lambda _, __: made()
@@ -203,9 +203,9 @@ def _decode_args(name: str, args: dict[str, Any], form: type[Any], file: ConfigF
     kind = f"{name}Args"
     own = {key: value for key, value in args.items() if key not in ("kind", "apiVersion")}
     if (args.get("kind") or kind) != kind:
-        field.child("kind").invalid(args["kind"], f"args for plugin {name} were not of type {kind}")
+        field.child("kind").report_invalid(args["kind"], f"args for plugin {name} were not of type {kind}")
         return None
-    found = file.decode_part(own, parse_path(str(field)), form)
+    found = file.decode_subtree(own, parse_path(str(field)), form)
     found.validate(field)
     return found if len(field.errors) == before else None
 
@@ -225,7 +225,7 @@ def _enabled_plugin_weights(chosen: PluginSet) -> dict[str, int]:
     return {plugin.name: plugin.weight for plugin in chosen.enabled}
 
 
-def _convert_leader_election(written: LeaderElection, file: ConfigFile) -> ElectionConfig | None:
+def _convert_leader_election(written: LeaderElectionConfig, file: ConfigFile) -> ElectionConfig | None:
     """Converts the leader election settings, whose three durations have already been validated."""
     if not written.leader_elect:
         return None

@@ -33,13 +33,15 @@ class _PreemptionConfig(Struct, frozen=True, rename="camel"):
     def validate(self, field: Field) -> None:
         percentage, absolute = self.min_candidate_nodes_percentage, self.min_candidate_nodes_absolute
         if not 0 <= percentage <= 100:
-            field.child("minCandidateNodesPercentage").invalid(percentage, "not in valid range [0, 100]")
+            field.child("minCandidateNodesPercentage").report_invalid(
+                percentage, "not in valid range [0, 100]"
+            )
         if absolute < 0:
-            field.child("minCandidateNodesAbsolute").invalid(absolute, "not in valid range [0, inf)")
+            field.child("minCandidateNodesAbsolute").report_invalid(absolute, "not in valid range [0, inf)")
         if not percentage and not absolute:
             both = "cannot be zero at the same time as "
-            field.child("minCandidateNodesPercentage").invalid(0, f"{both}minCandidateNodesAbsolute")
-            field.child("minCandidateNodesAbsolute").invalid(0, f"{both}minCandidateNodesPercentage")
+            field.child("minCandidateNodesPercentage").report_invalid(0, f"{both}minCandidateNodesAbsolute")
+            field.child("minCandidateNodesAbsolute").report_invalid(0, f"{both}minCandidateNodesPercentage")
 
     def args(self) -> DefaultPreemptionArgs:
         return DefaultPreemptionArgs(self.min_candidate_nodes_percentage, self.min_candidate_nodes_absolute)
@@ -52,7 +54,7 @@ class _InterPodAffinityConfig(Struct, frozen=True, rename="camel"):
     def validate(self, field: Field) -> None:
         weight = self.hard_pod_affinity_weight
         if not 0 <= weight <= 100:
-            field.child("hardPodAffinityWeight").invalid(weight, "not in valid range [0, 100]")
+            field.child("hardPodAffinityWeight").report_invalid(weight, "not in valid range [0, 100]")
 
     def args(self) -> InterPodAffinityArgs:
         return InterPodAffinityArgs(
@@ -90,7 +92,7 @@ class _BalancedAllocationConfig(Struct, frozen=True):
                 at.child("name").duplicate(resource.name)
             seen.add(resource.name)
             if resource.weight != 1:
-                at.child("weight").invalid(resource.weight, "must be 1")
+                at.child("weight").report_invalid(resource.weight, "must be 1")
 
     def args(self) -> NodeResourcesBalancedAllocationArgs:
         return NodeResourcesBalancedAllocationArgs(_apply_default_weights(self.resources))
@@ -116,14 +118,14 @@ class _NodeResourcesFitConfig(Struct, frozen=True, rename="camel"):
             at.check(name, names.check_label_key)
         for at, group in field.child("ignoredResourceGroups").iter_items(self.ignored_resource_groups):
             if "/" in group:
-                at.invalid(group, "resource group name can't contain '/'")
+                at.report_invalid(group, "resource group name can't contain '/'")
             at.check(group, names.check_label_key)
         strategy, field = self.scoring_strategy, field.child("scoringStrategy")
         field.child("type").require_one_of(strategy.type, _STRATEGIES)
         for at, resource in field.child("resources").iter_items(_apply_default_weights(strategy.resources)):
             if not 0 < resource.weight <= 100:
                 detail = f"resource weight of {resource.name} not in valid range (0, 100]"
-                at.child("weight").invalid(resource.weight, detail)
+                at.child("weight").report_invalid(resource.weight, detail)
         ratio, field = strategy.requested_to_capacity_ratio, field.child("requestedToCapacityRatio")
         if strategy.type != _RATIO:
             if ratio is not None:
@@ -152,14 +154,14 @@ class _TopologySpreadConfig(Struct, frozen=True, rename="camel"):
     def validate(self, field: Field) -> None:
         kind = field.child("defaultingType")
         if self.defaulting_type not in ("System", "List"):
-            kind.not_supported(self.defaulting_type, ("System", "List"))
+            kind.add_not_supported_error(self.defaulting_type, ("System", "List"))
         elif self.defaulting_type == "System" and self.default_constraints:
-            kind.invalid(self.defaulting_type, "when .defaultConstraints are not empty")
+            kind.report_invalid(self.defaulting_type, "when .defaultConstraints are not empty")
         seen = set()
         for at, constraint in field.child("defaultConstraints").iter_items(self.default_constraints):
             action = constraint.when_unsatisfiable
             if constraint.max_skew <= 0:
-                at.child("maxSkew").invalid(constraint.max_skew, "not in valid range (0, inf)")
+                at.child("maxSkew").report_invalid(constraint.max_skew, "not in valid range (0, inf)")
             at.child("topologyKey").check_required(
                 constraint.topology_key, names.check_label_key, "can not be empty"
             )
@@ -186,10 +188,10 @@ class _VolumeBindingConfig(Struct, frozen=True, rename="camel"):
         seconds = self.bind_timeout_seconds
         if seconds < 0:
             detail = "invalid BindTimeoutSeconds, should not be a negative value"
-            field.child("bindTimeoutSeconds").invalid(seconds, detail)
+            field.child("bindTimeoutSeconds").report_invalid(seconds, detail)
         if self.shape not in ((), (UtilizationShapePoint(0, _MAX_SCORE), UtilizationShapePoint(100, 0))):
             detail = "only the default shape is supported, which prefers free storage; remove the field"
-            field.child("shape").invalid(self.shape, detail)
+            field.child("shape").report_invalid(self.shape, detail)
 
     def args(self) -> None:
         return None
@@ -209,7 +211,7 @@ class _DynamicResourcesConfig(Struct, frozen=True, rename="camel"):
         ):
             seconds = check_duration(text, field.child(name))
             if seconds is not None and seconds < least:
-                field.child(name).invalid(text, detail)
+                field.child(name).report_invalid(text, detail)
 
     def args(self) -> None:
         return None
@@ -238,7 +240,7 @@ def check_duration(text: Duration, field: Field) -> float | None:
     try:
         return duration_seconds(text)
     except ValueError as error:
-        field.invalid(text, str(error))
+        field.report_invalid(text, str(error))
         return None
 
 
@@ -252,10 +254,12 @@ def _validate_shape(shape: tuple[UtilizationShapePoint, ...], field: Field) -> N
         field.required("at least one point must be specified")
     for (at, point), before in zip(list(field.iter_items(shape))[1:], shape, strict=False):
         if before.utilization >= point.utilization:
-            at.child("utilization").invalid(point.utilization, "values must be sorted in increasing order")
+            at.child("utilization").report_invalid(
+                point.utilization, "values must be sorted in increasing order"
+            )
             break
     for at, point in field.iter_items(shape):
         if not 0 <= point.utilization <= 100:
-            at.child("utilization").invalid(point.utilization, "not in valid range [0, 100]")
+            at.child("utilization").report_invalid(point.utilization, "not in valid range [0, 100]")
         if not 0 <= point.score <= _MAX_SCORE:
-            at.child("score").invalid(point.score, f"not in valid range [0, {_MAX_SCORE}]")
+            at.child("score").report_invalid(point.score, f"not in valid range [0, {_MAX_SCORE}]")

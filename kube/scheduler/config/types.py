@@ -55,7 +55,7 @@ class SchedulerProfile(Struct, frozen=True, rename="camel"):
     plugin_config: tuple[PluginConfig, ...] = ()
 
 
-class LeaderElection(Struct, frozen=True, rename="camel"):
+class LeaderElectionConfig(Struct, frozen=True, rename="camel"):
     leader_elect: bool = True
     lease_duration: Duration = Duration("15s")
     renew_deadline: Duration = Duration("10s")
@@ -81,7 +81,7 @@ class KubeSchedulerConfiguration(Struct, frozen=True, rename="camel"):
     api_version: str = VERSION
     kind: str = KIND
     parallelism: int = 16
-    leader_election: LeaderElection = LeaderElection()
+    leader_election: LeaderElectionConfig = LeaderElectionConfig()
     client_connection: ClientConnection = ClientConnection()
     enable_profiling: bool = True
     enable_contention_profiling: bool = True

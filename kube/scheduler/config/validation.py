@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import fields
 
-from kube.api.helpers.resource_names import is_extended
+from kube.api.helpers.resource_names import is_extended_resource_name
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 from kube.scheduler.config.plugin_args import check_duration
@@ -16,7 +16,7 @@ from kube.scheduler.config.types import (
     VERSION,
     ClientConnection,
     KubeSchedulerConfiguration,
-    LeaderElection,
+    LeaderElectionConfig,
     Plugins,
     SchedulerProfile,
 )
@@ -35,24 +35,24 @@ def validate(configuration: KubeSchedulerConfiguration, field: Field, plugins: C
     _validate_election(configuration.leader_election, field.child("leaderElection"))
     if configuration.parallelism <= 0:
         detail = "should be an integer value greater than zero"
-        field.child("parallelism").invalid(configuration.parallelism, detail)
+        field.child("parallelism").report_invalid(configuration.parallelism, detail)
     _validate_profiles(configuration.profiles, field.child("profiles"), plugins)
     _validate_percentage(configuration.percentage_of_nodes_to_score, field.child("percentageOfNodesToScore"))
     first, most = configuration.pod_initial_backoff_seconds, configuration.pod_max_backoff_seconds
     if first <= 0:
-        field.child("podInitialBackoffSeconds").invalid(first, "must be greater than 0")
+        field.child("podInitialBackoffSeconds").report_invalid(first, "must be greater than 0")
     if most < first:
         detail = "must be greater than or equal to PodInitialBackoffSeconds"
-        field.child("podMaxBackoffSeconds").invalid(most, detail)
+        field.child("podMaxBackoffSeconds").report_invalid(most, detail)
     _validate_extenders(configuration.extenders, field.child("extenders"))
 
 
 def _validate_client(client: ClientConnection, field: Field) -> None:
     if client.burst < 0:
-        field.child("burst").invalid(client.burst, "must be non-negative")
+        field.child("burst").report_invalid(client.burst, "must be non-negative")
 
 
-def _validate_election(election: LeaderElection, field: Field) -> None:
+def _validate_election(election: LeaderElectionConfig, field: Field) -> None:
     if not election.leader_elect:
         return
     seconds = {
@@ -65,17 +65,21 @@ def _validate_election(election: LeaderElection, field: Field) -> None:
     }
     for name, number in seconds.items():
         if number is not None and number <= 0:
-            field.child(name).invalid(number, _GREATER)
+            field.child(name).report_invalid(number, _GREATER)
     lease, deadline = seconds["leaseDuration"], seconds["renewDeadline"]
     if lease is not None and deadline is not None and lease <= deadline:
-        field.child("leaseDuration").invalid(election.renew_deadline, "must be greater than `RenewDeadline`")
+        field.child("leaseDuration").report_invalid(
+            election.renew_deadline, "must be greater than `RenewDeadline`"
+        )
     if election.resource_lock != "leases":
-        field.child("resourceLock").invalid(election.resource_lock, 'resourceLock value must be "leases"')
+        field.child("resourceLock").report_invalid(
+            election.resource_lock, 'resourceLock value must be "leases"'
+        )
 
 
 def _validate_percentage(percentage: int | None, field: Field) -> None:
     if percentage is not None and not 0 <= percentage <= 100:
-        field.invalid(percentage, "not in valid range [0-100]")
+        field.report_invalid(percentage, "not in valid range [0-100]")
 
 
 def _validate_profiles(profiles: tuple[SchedulerProfile, ...], field: Field, plugins: Container[str]) -> None:
@@ -92,7 +96,7 @@ def _validate_profiles(profiles: tuple[SchedulerProfile, ...], field: Field, plu
         _validate_plugin_config(profile, at.child("pluginConfig"))
         if profile.plugins.queue_sort != profiles[0].plugins.queue_sort:
             queue_sort = profile.plugins.queue_sort
-            at.child("plugins", "queueSort").invalid(queue_sort, "must be the same for all profiles")
+            at.child("plugins", "queueSort").report_invalid(queue_sort, "must be the same for all profiles")
 
 
 def _validate_plugins(chosen: Plugins, field: Field, plugins: Container[str]) -> None:
@@ -104,7 +108,7 @@ def _validate_plugins(chosen: Plugins, field: Field, plugins: Container[str]) ->
                 at.child("name").duplicate(plugin.name)
             seen.add(plugin.name)
             if plugin.name in _REMOVED:
-                at.invalid(plugin.name, _removed_plugin_message())
+                at.report_invalid(plugin.name, _removed_plugin_message())
             elif plugin.name not in plugins:
                 at.child("name").not_found(plugin.name, "does not exist in the plugin registry")
 
@@ -116,7 +120,7 @@ def _validate_plugin_config(profile: SchedulerProfile, field: Field) -> None:
             at.duplicate(each.name)
         seen.add(each.name)
         if each.name in _REMOVED:
-            at.invalid(each.name, _removed_plugin_message())
+            at.report_invalid(each.name, _removed_plugin_message())
 
 
 def _removed_plugin_message() -> str:
@@ -127,18 +131,18 @@ def _validate_extenders(extenders: tuple[Extender, ...], field: Field) -> None:
     managed = set()
     for at, extender in field.iter_items(extenders):
         if extender.prioritize_verb and extender.weight <= 0:
-            at.child("weight").invalid(extender.weight, "must have a positive weight applied to it")
+            at.child("weight").report_invalid(extender.weight, "must have a positive weight applied to it")
         check_duration(extender.http_timeout, at.child("httpTimeout"))
         for resource_at, resource in at.child("managedResources").iter_items(extender.managed_resources):
             name = resource_at.child("name")
             if complaints := names.check_label_key(resource.name):
-                name.invalid(resource.name, *complaints)
-            elif not is_extended(resource.name):
-                name.invalid(resource.name, "is an invalid extended resource name")
+                name.report_invalid(resource.name, *complaints)
+            elif not is_extended_resource_name(resource.name):
+                name.report_invalid(resource.name, "is an invalid extended resource name")
             if resource.name in managed:
-                name.invalid(resource.name, "duplicate extender managed resource name")
+                name.report_invalid(resource.name, "duplicate extender managed resource name")
             managed.add(resource.name)
     binders = sum(bool(extender.bind_verb) for extender in extenders)
     if binders > 1:
         found = f"found {binders} extenders implementing bind"
-        field.invalid(found, "only one extender can implement bind")
+        field.report_invalid(found, "only one extender can implement bind")

@@ -38,7 +38,7 @@ class AllocatedDevices:
         uid = claim.metadata.uid
         allocation = None if new is None else new.status.allocation
         if allocation is not None:
-            self._remove_in_flight(uid)
+            self._remove_in_flight_allocation(uid)
         before = self._written.pop(uid, None)
         if before is not None:
             self._update_device_usage(before, -1)
@@ -61,7 +61,7 @@ class AllocatedDevices:
         """Returns whether the in-flight allocation was made for a pod of the same PodGroup."""
         return bool(group) and self._decided[uid].group == group
 
-    def retain_in_flight(self, uid: str) -> None:
+    def retain_in_flight_allocation(self, uid: str) -> None:
         """Adds a reference to an in-flight allocation, which the pod must later drop with ``release_in_flight``."""
         if uid in self._decided:
             self._decided[uid].holders += 1
@@ -72,9 +72,9 @@ class AllocatedDevices:
         if found is not None:
             found.holders -= 1
             if not found.holders:
-                self._remove_in_flight(uid)
+                self._remove_in_flight_allocation(uid)
 
-    def _remove_in_flight(self, uid: str) -> None:
+    def _remove_in_flight_allocation(self, uid: str) -> None:
         before = self._decided.pop(uid, None)
         if before is not None:
             self._update_device_usage(before.allocation, -1)
@@ -84,7 +84,7 @@ class AllocatedDevices:
             key = result.driver, result.pool, result.device
             if result.admin_access:
                 continue
-            self.changes.record(key)
+            self.changes.record_changed_key(key)
             if result.share_id is None:
                 self._owners[key] = self._owners.get(key, 0) + sign
                 if not self._owners[key]:
@@ -99,10 +99,10 @@ class AllocatedDevices:
                 if not shares:
                     del self._shares[key]
 
-    def has_owner(self, key: DeviceId) -> bool:
+    def is_device_allocated(self, key: DeviceId) -> bool:
         return key in self._owners
 
-    def is_shared(self, key: DeviceId) -> bool:
+    def is_device_shared(self, key: DeviceId) -> bool:
         return key in self._shares
 
     def is_used(self, key: DeviceId) -> bool:

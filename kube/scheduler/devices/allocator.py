@@ -16,7 +16,7 @@ from kube.api.types.core_v1 import Node
 from kube.api.types.resource_v1 import DeviceTaintRule, ResourceClaim
 from kube.scheduler.devices.allocated import AllocatedDevices
 from kube.scheduler.devices.choice import ChosenDevice, PartialAllocation, has_enough_capacity
-from kube.scheduler.devices.constraints import Constraint
+from kube.scheduler.devices.constraints import DeviceClaimConstraint
 from kube.scheduler.devices.inventory import CandidateDevices, DeviceId, PooledDevice
 from kube.scheduler.devices.pools import DevicePools
 from kube.scheduler.devices.requests import (
@@ -36,7 +36,7 @@ class _TooManyDevicesError(Exception):
     """Raised when a claim would get more than MAX_DEVICES_PER_CLAIM devices."""
 
 
-class Allocator(Struct, frozen=True, eq=False):
+class DeviceAllocator(Struct, frozen=True, eq=False):
     """Allocates devices, given all device pools and the existing allocations."""
 
     pools: DevicePools
@@ -67,7 +67,7 @@ class Allocator(Struct, frozen=True, eq=False):
 class _AllocationSearch:
     def __init__(
         self,
-        allocator: Allocator,
+        allocator: DeviceAllocator,
         node: Node,
         claims: Sequence[ResourceClaim],
         requests: Sequence[Sequence[Sequence[ResolvedRequest]]],
@@ -108,9 +108,9 @@ class _AllocationSearch:
     # Recursive search over claims, requests and devices
 
     def _allocate_claim(self, claim: int) -> bool:
-        return claim == len(self._claims) or self._allocate_request(claim, 0)
+        return claim == len(self._claims) or self._allocate_device_request(claim, 0)
 
-    def _allocate_request(self, claim: int, number: int) -> bool:
+    def _allocate_device_request(self, claim: int, number: int) -> bool:
         if number == len(self._requests[claim]):
             try:
                 return self._allocate_claim(claim + 1)
@@ -143,22 +143,24 @@ class _AllocationSearch:
     ) -> bool:
         """Chooses one device at or after ``start``, then recurses for the remaining devices."""
         if not missing:
-            return self._allocate_request(claim, number + 1)
+            return self._allocate_device_request(claim, number + 1)
         if len(self._choice.chosen[claim]) + missing > MAX_DEVICES_PER_CLAIM:
             raise _TooManyDevicesError
         known = self._candidates.get(id(request))
         if known is None:
             known = self._candidates[id(request)] = CandidateDevices(len(self._inventory.devices))
         constraints = self._choice.constraints_for_request(claim, request)
-        for position in self._candidate_positions(known, constraints, start):
+        for position in self._iter_candidate_device_indexes(known, constraints, start):
             device = self._inventory.devices[position]
             if constraints and not all(each.allows(device) for each in constraints):
                 continue
             if not known.certain[position]:
-                known.certain[position] = known.open[position] = self._is_candidate(claim, request, device)
+                known.certain[position] = known.open[position] = self._can_device_satisfy_request(
+                    claim, request, device
+                )
                 if not known.open[position]:
                     continue
-            self._count_search_step()
+            self._enforce_search_step_limit()
             rest = partial(self._allocate_exact_count, claim, number, request, missing - 1, position + 1)
             if not self._choice.is_already_chosen(claim, request, device.id) and self._try_device(
                 claim, request, device, rest
@@ -166,12 +168,12 @@ class _AllocationSearch:
                 return True
         return False
 
-    def _candidate_positions(
-        self, known: CandidateDevices, constraints: Sequence[Constraint], start: int
+    def _iter_candidate_device_indexes(
+        self, known: CandidateDevices, constraints: Sequence[DeviceClaimConstraint], start: int
     ) -> Iterator[int]:
         """Yields the positions, from ``start`` on, of devices that have not been ruled out for the request."""
         for constraint in constraints:
-            same = constraint.matching_positions(self._inventory)
+            same = constraint.find_matching_device_indexes(self._inventory)
             if same is not None:
                 later = range(bisect_left(same, start), len(same))
                 yield from (same[i] for i in later if known.open[same[i]])
@@ -185,7 +187,7 @@ class _AllocationSearch:
         self, claim: int, number: int, request: ResolvedRequest, devices: Sequence[PooledDevice]
     ) -> bool:
         if not devices:
-            return self._allocate_request(claim, number + 1)
+            return self._allocate_device_request(claim, number + 1)
         rest = partial(self._allocate_all_matching, claim, number, request, devices[1:])
         first = devices[0]
         is_in_use = self._is_owned_by_other_claim(request, first.id) or self._choice.is_already_chosen(
@@ -210,12 +212,12 @@ class _AllocationSearch:
 
     # Conditions
 
-    def _count_search_step(self) -> None:
+    def _enforce_search_step_limit(self) -> None:
         self._steps += 1
         if self._steps > MAX_SEARCH_STEPS:
             raise AllocationError(f"node {self._node.metadata.name}: timed out trying to allocate devices")
 
-    def _is_candidate(self, claim: int, request: ResolvedRequest, pooled: PooledDevice) -> bool:
+    def _can_device_satisfy_request(self, claim: int, request: ResolvedRequest, pooled: PooledDevice) -> bool:
         """Returns whether the device can satisfy the request, ignoring the devices that this search has
         already chosen.
         """
@@ -223,18 +225,18 @@ class _AllocationSearch:
             not self._is_owned_by_other_claim(request, pooled.id)
             and self._matches_selectors(claim, request, pooled)
             and not self._is_tainted(pooled, request)
-            and self._choice.compute_share(request, pooled, alone=True) is not None
+            and self._choice.compute_capacity_share(request, pooled, alone=True) is not None
             and self._choice.has_free_counters(pooled)
         )
 
     def _is_owned_by_other_claim(self, request: ResolvedRequest, key: DeviceId) -> bool:
         """Returns whether another claim owns the device exclusively. Requests with admin access ignore ownership."""
-        return not request.has_admin_access and self._allocated.has_owner(key)
+        return not request.has_admin_access and self._allocated.is_device_allocated(key)
 
     def _matches_selectors(self, claim: int, request: ResolvedRequest, device: PooledDevice) -> bool:
         """Returns whether the device matches the selectors of the class and the request, even if it is in use."""
         found = request.device_class
-        match = self._selectors.match
+        match = self._selectors.matches_all_selectors
         return match(found.spec.selectors, device, f"class {found.metadata.name}") and match(
             request.wanted.selectors, device, f"claim {namespaced_name(self._claims[claim])}"
         )

@@ -17,10 +17,10 @@ from kube.api.types.core_v1 import Node
 from kube.api.types.resource_v1 import ResourceClaim
 from kube.base.cache import LruCache
 from kube.scheduler.cache.columns import Bools, NodeColumns, RowView
-from kube.scheduler.devices.allocator import Allocator
+from kube.scheduler.devices.allocator import DeviceAllocator
 from kube.scheduler.devices.choice import ChosenDevice
-from kube.scheduler.devices.inventory import CandidateDevices, DeviceId, Inventory
-from kube.scheduler.devices.inventory_numbers import InventoryNumbers, pad_column
+from kube.scheduler.devices.inventory import CandidateDevices, DeviceId, NodeDeviceInventory
+from kube.scheduler.devices.inventory_numbers import NodeInventoryIdCache, pad_column
 from kube.scheduler.devices.node_changes import NodeChangeTracker
 from kube.scheduler.devices.requests import DeviceClassLookup, ResolvedRequest, resolve_requests
 
@@ -38,22 +38,22 @@ claims have ``firstAvailable`` requests.
 """
 
 
-class SharedAllocationResult(Struct, eq=False):
+class SharedDeviceAllocationResult(Struct, eq=False):
     """The allocation result shared by all nodes that can access the same devices."""
 
-    inventory: Inventory
+    inventory: NodeDeviceInventory
     candidates: dict[int, CandidateDevices] = field(default_factory=dict)
     """The candidate devices, keyed by the ``id()`` of each request."""
     devices: list[list[ChosenDevice]] | None = None
     is_known: bool = False
 
-    def invalidate_devices(self, changed: Iterable[DeviceId]) -> None:
+    def invalidate_for_changed_devices(self, changed: Iterable[DeviceId]) -> None:
         """Invalidates the result because these devices were allocated or released."""
         self.is_known = False
         for device in changed:
-            positions = self.inventory.affected_positions(device)
+            positions = self.inventory.find_affected_device_indexes(device)
             for each in self.candidates.values():
-                each.invalidate(positions)
+                each.reset_cached_flags(positions)
 
 
 class NodeAllocationResults(Struct, eq=False):
@@ -67,8 +67,8 @@ class NodeAllocationResults(Struct, eq=False):
     """Maps each node index to the devices that each claim would get on that node. Stored only if the node's
     score depends on which devices are chosen.
     """
-    common: dict[int, SharedAllocationResult] = field(default_factory=dict)
-    """The results shared by nodes that can access the same devices, keyed by ``Inventory.number``."""
+    common: dict[int, SharedDeviceAllocationResult] = field(default_factory=dict)
+    """The results shared by nodes that can access the same devices, keyed by ``NodeDeviceInventory.number``."""
     positions: tuple[int, int] = (0, 0)
     """The change log positions up to which the results are valid."""
 
@@ -76,7 +76,7 @@ class NodeAllocationResults(Struct, eq=False):
     def has_first_available_requests(self) -> bool:
         return any(options[0].parent for of_claim in self.requests for options in of_claim)
 
-    def score(self, row: int) -> int:
+    def first_available_score(self, row: int) -> int:
         """Returns a node's score, which is higher if the node can satisfy earlier entries of the
         ``firstAvailable`` lists.
         """
@@ -92,22 +92,22 @@ class NodeAllocationResults(Struct, eq=False):
 
 
 class AllocationCache:
-    def __init__(self, columns: NodeColumns, allocator: Allocator) -> None:
+    def __init__(self, columns: NodeColumns, allocator: DeviceAllocator) -> None:
         self._columns = columns
         self._allocator = allocator
         self._known: LruCache[tuple[bytes, ...], NodeAllocationResults] = LruCache(_CACHE_SIZE)
         self._nodes = NodeChangeTracker(columns, allocator.pools)
-        self._numbers = InventoryNumbers(columns, allocator.pools)
+        self._numbers = NodeInventoryIdCache(columns, allocator.pools)
 
     def clear(self) -> None:
         """Clears the cache after a change that may affect every node, such as a DeviceClass update."""
         self._known.clear()
 
-    def get_results(
+    def get_or_create_node_results(
         self, claims: Sequence[ResourceClaim], class_of: DeviceClassLookup
     ) -> NodeAllocationResults:
         """Returns the cache entry for these claims, creating it if necessary. Raises AllocationError."""
-        self._nodes.refresh()
+        self._nodes.record_changed_nodes()
         key = tuple(msgspec.json.encode(claim.spec) for claim in claims)
         known = self._known.get(key)
         if known is None:
@@ -121,13 +121,13 @@ class AllocationCache:
         """Invalidates the results for nodes whose devices have changed."""
         pools, allocated = self._allocator.pools, self._allocator.allocated
         nodes, devices = known.positions
-        known.positions = pools.changes.position, allocated.changes.position
+        known.positions = pools.node_change_log.position, allocated.changes.position
         if known.positions == (nodes, devices):
             return
         known.states = pad_column(known.states, self._columns.size)
         changed, shared = {""}, list[DeviceId]()
-        if pools.changes.is_complete_since(nodes) and allocated.changes.is_complete_since(devices):
-            changed = set(pools.changes.keys_changed_since(nodes))
+        if pools.node_change_log.is_complete_since(nodes) and allocated.changes.is_complete_since(devices):
+            changed = set(pools.node_change_log.keys_changed_since(nodes))
             for device in allocated.changes.keys_changed_since(devices):
                 home = pools.only_node_with_access(device[:2])
                 if home:
@@ -137,7 +137,7 @@ class AllocationCache:
         if "" in changed:
             known.common.clear()
         for each in known.common.values() if shared else ():
-            each.invalidate_devices(shared)
+            each.invalidate_for_changed_devices(shared)
         if "" in changed or shared:
             known.devices.clear()
             known.states[:] = _UNKNOWN
@@ -175,7 +175,7 @@ class AllocationCache:
             return self._allocator.allocate(node, claims, answers.requests)
         known = answers.common.get(inventory.number)
         if known is None:
-            known = answers.common[inventory.number] = SharedAllocationResult(inventory)
+            known = answers.common[inventory.number] = SharedDeviceAllocationResult(inventory)
         if not known.is_known:
             known.devices = self._allocator.allocate(node, claims, answers.requests, known.candidates)
             known.is_known = True
@@ -191,7 +191,7 @@ class AllocationCache:
         is_free = ~self._columns.valid[rows]
         unknown = rows[asked & ~is_free & (answers.states[rows] == _UNKNOWN)]
         if len(unknown):
-            numbers = self._numbers.numbers_by_node()[unknown]
+            numbers = self._numbers.inventory_ids_by_node()[unknown]
             for row in unknown[numbers == 0].tolist():
                 self.allocate_on_node(row, claims, answers)
             for number in np.flatnonzero(np.bincount(numbers)[1:]) + 1:

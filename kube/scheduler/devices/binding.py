@@ -15,17 +15,17 @@ from kube.api.types.resource_v1 import (
     ResourceClaimStatus,
 )
 from kube.apimachinery.errors import ApiError, is_conflict
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.typed import TypedClient
 from kube.scheduler.devices.requests import AllocationError
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.handle import FrameworkHandle
 
 TRIES: Final = 5
 """The maximum number of attempts to write a ResourceClaim when there are conflicts."""
 
 
-class ClaimBinder:
-    def __init__(self, handle: Handle) -> None:
+class ResourceClaimBinder:
+    def __init__(self, handle: FrameworkHandle) -> None:
         self._handle = handle
         self._creates_counter = handle.metrics.counter(
             "scheduler_resourceclaim_creates_total",
@@ -59,7 +59,7 @@ class ClaimBinder:
                         replace(claim, metadata=replace(claim.metadata, finalizers=finalizers))
                     )
                 return await client.update_status(
-                    _add_reservation(claim, decided, consumer, self._handle.now())
+                    _reserve_claim_for_consumer(claim, decided, consumer, self._handle.now())
                 )
             except ApiError as error:
                 if not left or not is_conflict(error):
@@ -85,9 +85,9 @@ class ClaimBinder:
         try:
             made = await client.create(replace(claim, metadata=metadata))
         except ApiError:
-            self._creates_counter.child("failure").inc()
+            self._creates_counter.get_or_create_series("failure").inc()
             raise
-        self._creates_counter.child("success").inc()
+        self._creates_counter.get_or_create_series("success").inc()
         status = PodExtendedResourceClaimStatus(
             request_mappings=tuple(mappings), resource_claim_name=made.metadata.name
         )
@@ -131,7 +131,7 @@ class ClaimBinder:
         await client.delete(ResourceClaim, metadata.name, namespace=metadata.namespace)
 
 
-def _add_reservation(
+def _reserve_claim_for_consumer(
     claim: ResourceClaim,
     decided: AllocationResult | None,
     consumer: ResourceClaimConsumerReference,
@@ -141,5 +141,7 @@ def _add_reservation(
     if all(user.uid != consumer.uid for user in status.reserved_for):
         status = replace(status, reserved_for=(*status.reserved_for, consumer))
     if decided is not None:
-        status = replace(status, allocation=replace(decided, allocation_timestamp=from_seconds(now)))
+        status = replace(
+            status, allocation=replace(decided, allocation_timestamp=time_from_unix_seconds(now))
+        )
     return replace(claim, status=status)

@@ -6,7 +6,7 @@ Amounts are in nano-units, as returned by ``parse_quantity``.
 from collections.abc import Mapping
 
 from kube.api.types.resource_v1 import CapacityRequestPolicy, Device, DeviceCapacity
-from kube.apimachinery.quantity import Format, Quantity, from_nano, parse_quantity
+from kube.apimachinery.quantity import Quantity, QuantityFormat, from_nano, parse_quantity
 
 Amounts = Mapping[str, int]
 
@@ -48,7 +48,7 @@ def _round_up_request(wanted: Quantity | None, capacity: DeviceCapacity) -> Quan
         if amount < least:
             return limits.min
         step = 0 if limits.step is None else parse_quantity(limits.step)
-        return from_nano(amount + (least - amount) % step, Format.BINARY_SI) if step else wanted
+        return from_nano(amount + (least - amount) % step, QuantityFormat.BINARY_SI) if step else wanted
     return next((each for each in policy.valid_values if amount <= parse_quantity(each)), wanted)
 
 

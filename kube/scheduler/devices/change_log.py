@@ -18,7 +18,7 @@ class ChangeLog(Generic[K]):
         self._last: dict[K, int] = {}
         """Maps each key to the position of its last change, in ascending order."""
 
-    def record(self, key: K) -> None:
+    def record_changed_key(self, key: K) -> None:
         self.position += 1
         self._last.pop(key, None)
         self._last[key] = self.position

@@ -8,7 +8,7 @@ from kube.api.types.resource_v1 import ResourceClaim
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.scheduler.devices.allocated import AllocatedDevices
 from kube.scheduler.devices.capacity import compute_consumed_capacity, has_free_capacity
-from kube.scheduler.devices.constraints import Constraint
+from kube.scheduler.devices.constraints import DeviceClaimConstraint
 from kube.scheduler.devices.inventory import Counters, DeviceId, Pool, PooledDevice, PoolId
 from kube.scheduler.devices.requests import AllocationError, ResolvedRequest, describe_request
 
@@ -31,14 +31,16 @@ class PartialAllocation:
     def __init__(self, claims: Sequence[ResourceClaim], allocated: AllocatedDevices) -> None:
         self._claims = claims
         self._allocated = allocated
-        self._constraints = [list(map(Constraint, claim.spec.devices.constraints)) for claim in claims]
+        self._constraints = [
+            list(map(DeviceClaimConstraint, claim.spec.devices.constraints)) for claim in claims
+        ]
         self._free: dict[PoolId, Counters] = {}
         """Each pool's shared counters, minus what other claims consume."""
         self._counters: dict[PoolId, Counters] = {}
         """Each pool's free counters, minus what the chosen devices consume."""
         self.chosen: list[list[ChosenDevice]] = [[] for _ in claims]
 
-    def constraints_for_request(self, claim: int, request: ResolvedRequest) -> list[Constraint]:
+    def constraints_for_request(self, claim: int, request: ResolvedRequest) -> list[DeviceClaimConstraint]:
         return [each for each in self._constraints[claim] if each.applies_to(request.name)]
 
     def is_already_chosen(self, claim: int, request: ResolvedRequest, key: DeviceId) -> bool:
@@ -56,19 +58,19 @@ class PartialAllocation:
         Raises AllocationError.
         """
         device = pooled.device
-        share = self.compute_share(request, pooled)
+        share = self.compute_capacity_share(request, pooled)
         if share is None:
             return False
         is_shared = bool(device.allow_multiple_allocations)
         is_counted = is_shared and (
-            self._allocated.is_shared(pooled.id)
+            self._allocated.is_device_shared(pooled.id)
             or any(each.device.id == pooled.id for each in self._all_chosen_devices())
         )
         counters = {} if is_counted else pooled.counters
         left = self._remaining_counters(pooled.pool) if counters else {}
         if any(left[name] < amount for name, amount in counters.items()):
             return False
-        if not self._add_to_constraints(claim, request, pooled):
+        if not self._try_add_device_to_constraints(claim, request, pooled):
             return False
         for name, amount in counters.items():
             left[name] -= amount
@@ -80,9 +82,9 @@ class PartialAllocation:
         for name, amount in chosen.counters.items():
             self._counters[chosen.device.pool.id][name] += amount
         for constraint in self.constraints_for_request(claim, chosen.request):
-            constraint.remove_last()
+            constraint.remove_last_device()
 
-    def compute_share(
+    def compute_capacity_share(
         self, request: ResolvedRequest, pooled: PooledDevice, *, alone: bool = False
     ) -> dict[str, Quantity] | None:
         """Returns the capacity that the request consumes, or None if too little is left. If ``alone`` is
@@ -121,12 +123,14 @@ class PartialAllocation:
             left = self._counters[pool.id] = dict(free)
         return left
 
-    def _add_to_constraints(self, claim: int, request: ResolvedRequest, pooled: PooledDevice) -> bool:
-        added: list[Constraint] = []
+    def _try_add_device_to_constraints(
+        self, claim: int, request: ResolvedRequest, pooled: PooledDevice
+    ) -> bool:
+        added: list[DeviceClaimConstraint] = []
         for constraint in self.constraints_for_request(claim, request):
             if not constraint.add(pooled):
                 for each in added:
-                    each.remove_last()
+                    each.remove_last_device()
                 if not request.count:
                     which = f"{describe_request(self._claims[claim], request.name)}: cannot add device"
                     why = "because a claim constraint would not be satisfied"

@@ -4,10 +4,10 @@ from collections.abc import Sequence
 from typing import Any
 
 from kube.api.types.resource_v1 import DeviceConstraint
-from kube.scheduler.devices.inventory import Inventory, PooledDevice
+from kube.scheduler.devices.inventory import NodeDeviceInventory, PooledDevice
 
 
-class Constraint:
+class DeviceClaimConstraint:
     def __init__(self, constraint: DeviceConstraint) -> None:
         self._requests = frozenset(constraint.requests)
         self._is_distinct = constraint.match_attribute is None
@@ -19,13 +19,13 @@ class Constraint:
         """Returns whether the constraint applies to a request, or to a subrequest named ``request/subrequest``."""
         return not self._requests or not self._requests.isdisjoint((request, request.partition("/")[0]))
 
-    def matching_positions(self, inventory: Inventory) -> Sequence[int] | None:
+    def find_matching_device_indexes(self, inventory: NodeDeviceInventory) -> Sequence[int] | None:
         """Returns the inventory positions of the devices whose attribute value matches that of the devices
         already chosen. Returns None if the constraint does not require a particular value.
         """
         if self._is_distinct or not self._values:
             return None
-        return inventory.positions_with_value(self._attribute, self._values[0])
+        return inventory.device_indexes_with_attribute(self._attribute, self._values[0])
 
     def allows(self, device: PooledDevice) -> bool:
         """Returns whether the device satisfies the constraint, given the devices already chosen."""
@@ -43,7 +43,7 @@ class Constraint:
         self._values.append(self._attribute_value(device))
         return True
 
-    def remove_last(self) -> None:
+    def remove_last_device(self) -> None:
         self._values.pop()
 
     def _attribute_value(self, device: PooledDevice) -> tuple[str, Any] | None:

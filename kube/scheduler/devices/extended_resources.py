@@ -80,18 +80,18 @@ def build_device_requests(
     mappings: list[ContainerExtendedResourceRequest] = []
     for resource, device_class in sorted(classes.items()):
         lasting, brief = _container_request_counts(pod, resource)
-        counts = {_request_name(at, container, resource): count for at, container, count in lasting}
-        used = [(container, _request_name(at, container, resource)) for at, container, _ in lasting]
+        counts = {_device_request_name(at, container, resource): count for at, container, count in lasting}
+        used = [(container, _device_request_name(at, container, resource)) for at, container, _ in lasting]
         beyond: list[tuple[int, str]] = []
         shared: list[tuple[Container, str]] = []
         for at, container, count in brief:
             missing = count
             for later, other, amount in lasting:
                 if later >= at and missing > 0:
-                    shared.append((container, _request_name(later, other, resource)))
+                    shared.append((container, _device_request_name(later, other, resource)))
                     missing -= amount
             if missing > 0:
-                beyond.append((missing, _request_name(at, container, resource)))
+                beyond.append((missing, _device_request_name(at, container, resource)))
                 shared.append((container, ""))
         most, name = max(beyond, key=lambda each: each[0], default=(0, ""))
         if most:
@@ -127,5 +127,5 @@ def _container_request_counts(pod: Pod, resource: str) -> tuple[_Amounts, _Amoun
     return lasting, brief
 
 
-def _request_name(at: int, container: Container, resource: str) -> str:
+def _device_request_name(at: int, container: Container, resource: str) -> str:
     return f"container-{at}-request-{sorted(container.resources.requests).index(resource)}"

@@ -55,7 +55,7 @@ class Pool(Struct, eq=False):
         return values[name]
 
 
-class Inventory:
+class NodeDeviceInventory:
     """The device pools that a node can access. If several nodes can share this inventory because they access
     the same pools, ``number`` is a positive ID. Otherwise it is 0.
     """
@@ -69,7 +69,7 @@ class Inventory:
         """Each pool with the position of its first device."""
         self._alike: dict[str, Mapping[Any, Sequence[int]]] = {}
 
-    def positions_with_value(self, attribute: str, value: tuple[str, Any]) -> Sequence[int]:
+    def device_indexes_with_attribute(self, attribute: str, value: tuple[str, Any]) -> Sequence[int]:
         found = self._alike.get(attribute)
         if found is None:
             positions = defaultdict[Any, list[int]](list)
@@ -78,7 +78,7 @@ class Inventory:
             found = self._alike[attribute] = dict(positions)
         return found.get(value, ())
 
-    def affected_positions(self, device: DeviceId) -> range:
+    def find_affected_device_indexes(self, device: DeviceId) -> range:
         """Returns the positions of the devices whose availability may change when ``device`` is allocated or
         released.
         """
@@ -107,7 +107,7 @@ class CandidateDevices:
         self.certain = bytearray(devices)
         """A flag per device that is 1 if the device is a confirmed candidate."""
 
-    def invalidate(self, positions: range) -> None:
+    def reset_cached_flags(self, positions: range) -> None:
         """Resets the cached flags of the devices at these positions."""
         part = slice(positions.start, positions.stop)
         self.open[part] = b"\1" * len(positions)

@@ -11,7 +11,7 @@ from kube.scheduler.devices.pools import DevicePools
 S = TypeVar("S", bound=np.generic)
 
 
-class InventoryNumbers:
+class NodeInventoryIdCache:
     """The ``Inventory.number`` of each node. After a change, only the affected nodes are recomputed."""
 
     def __init__(self, columns: NodeColumns, pools: DevicePools) -> None:
@@ -20,9 +20,9 @@ class InventoryNumbers:
         self._numbers: Ints = np.zeros(0, np.int64)
         self._position = 0
 
-    def numbers_by_node(self) -> Ints:
+    def inventory_ids_by_node(self) -> Ints:
         """Returns each node's ``Inventory.number``, which is 0 if the node's inventory is not shared."""
-        columns, log = self._columns, self._pools.changes
+        columns, log = self._columns, self._pools.node_change_log
         changed = (
             set(log.keys_changed_since(self._position)) if log.is_complete_since(self._position) else {""}
         )

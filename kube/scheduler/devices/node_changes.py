@@ -16,9 +16,9 @@ class NodeChangeTracker:
         self._pools = pools
         self._structure = -1
         self._seen: list[tuple[str, Mapping[str, str] | None]] = []
-        """The name and labels of the node at each index, as of the last ``refresh``."""
+        """The name and labels of the node at each index, as of the last ``record_changed_nodes``."""
 
-    def refresh(self) -> None:
+    def record_changed_nodes(self) -> None:
         """Records the changed nodes in the pools' change log."""
         columns, pools = self._columns, self._pools
         if self._structure == columns.structure:
@@ -31,6 +31,6 @@ class NodeChangeTracker:
         for old, new in zip_longest(before, self._seen, fillvalue=_FREE):
             if old != new:
                 if new[0]:
-                    pools.changes.record(new[0])
+                    pools.node_change_log.record_changed_key(new[0])
                 if old[0] not in columns.row_of:
                     pools.forget_node(old[0])

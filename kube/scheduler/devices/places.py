@@ -8,13 +8,13 @@ from kube.api.helpers.pods import pod_group_key
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import ResourceClaim, ResourceClaimConsumerReference
 from kube.scheduler.cache.columns import Bools, RowView
-from kube.scheduler.cache.node_selectors import match_selector
+from kube.scheduler.cache.node_selectors import match_nodes_to_selector
 from kube.scheduler.devices.readiness import BindingConditionWaiter, binding_failure_message
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.handle import FrameworkHandle
 
 
-class ClaimAvailability(Struct, frozen=True, eq=False):
-    handle: Handle
+class ClaimNodeAvailability(Struct, frozen=True, eq=False):
+    handle: FrameworkHandle
     readiness: BindingConditionWaiter
 
     def usable_node_mask(self, claim: ResourceClaim, view: RowView) -> Bools:
@@ -25,13 +25,13 @@ class ClaimAvailability(Struct, frozen=True, eq=False):
         selector = claim.status.allocation.node_selector
         if selector is None:
             return np.ones(view.size, np.bool_)
-        return match_selector(selector, view.columns)[view.rows]
+        return match_nodes_to_selector(selector, view.columns)[view.rows]
 
-    def could_be_reallocated(self, claim: ResourceClaim, pod: Pod) -> bool:
+    def could_reallocation_help_pod(self, claim: ResourceClaim, pod: Pod) -> bool:
         """Returns whether only this pod needs the claim, and its devices are unavailable on some nodes."""
         if not all(self._is_unscheduled_consumer(user, pod) for user in claim.status.reserved_for):
             return False
-        view = RowView.all_rows(self.handle.columns)
+        view = RowView.for_all_nodes(self.handle.columns)
         return not self.usable_node_mask(claim, view)[view.columns.valid[view.rows]].all()
 
     def _is_unscheduled_consumer(self, user: ResourceClaimConsumerReference, pod: Pod) -> bool:

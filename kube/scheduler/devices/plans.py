@@ -20,7 +20,7 @@ from kube.scheduler.devices.extended_resources import (
     classes_by_resource_name,
     extended_claim_owner_uid,
 )
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.handle import FrameworkHandle
 
 
 class AllocationPlan(Struct, eq=False):
@@ -33,7 +33,7 @@ class AllocationPlan(Struct, eq=False):
     """Maps containers to the requests of the extended resource claim."""
 
 
-class AllocationPlans(Struct, eq=False):
+class AllocationPlansByNode(Struct, eq=False):
     by_key: dict[int, AllocationPlan]
     key_of: Ints
     """For each node, the key of the allocation plan that applies to it."""
@@ -49,7 +49,7 @@ class AllocationPlans(Struct, eq=False):
 class AllocationPlanner:
     """Builds allocation plans from the DeviceClasses and the existing extended resource claims."""
 
-    def __init__(self, handle: Handle, answers: AllocationCache) -> None:
+    def __init__(self, handle: FrameworkHandle, answers: AllocationCache) -> None:
         self._columns = handle.columns
         self._provided = handle.device_resources
         self._classes: Lister[DeviceClass] = handle.lister(DeviceClass)
@@ -86,7 +86,7 @@ class AllocationPlanner:
         known = self._provided
         return {name: known[name] for name, amount in pod.facts.requests.items() if amount and name in known}
 
-    def build_plans(self, pod: PodInfo, waiting: list[ResourceClaim]) -> AllocationPlans:
+    def build_plans(self, pod: PodInfo, waiting: list[ResourceClaim]) -> AllocationPlansByNode:
         """Builds the pod's allocation plans. ``waiting`` holds its unallocated claims. Raises AllocationError."""
         columns, extended = self._columns, self.extended_resource_classes(pod)
         key_of = np.zeros(columns.size, np.int64)
@@ -101,6 +101,8 @@ class AllocationPlanner:
                 requests, mappings = build_device_requests(pod.pod, classes)
                 claims = [*waiting, build_placeholder_claim(pod.pod, requests)]
             plans[key] = AllocationPlan(
-                claims, self._answers.get_results(claims, partial(self._classes.get, "")), mappings
+                claims,
+                self._answers.get_or_create_node_results(claims, partial(self._classes.get, "")),
+                mappings,
             )
-        return AllocationPlans(plans, key_of)
+        return AllocationPlansByNode(plans, key_of)

@@ -2,20 +2,24 @@
 
 from collections.abc import Iterator
 
-from kube.api.helpers.device_claims import NoClaimError, claim_name, require_claim_owner
+from kube.api.helpers.device_claims import (
+    NoClaimError,
+    require_claim_owned_by_user,
+    resolve_resource_claim_name,
+)
 from kube.api.types.core_v1 import Pod
 from kube.api.types.resource_v1 import ResourceClaim
 from kube.client.cache.lister import Lister
 
 
-class PodClaims:
+class PodResourceClaimResolver:
     def __init__(self, claims: Lister[ResourceClaim]) -> None:
         self._claims = claims
 
     def iter_claims(self, pod: Pod) -> Iterator[ResourceClaim]:
         """Yields the pod's ResourceClaims. Raises NoClaimError if a claim is missing or being deleted."""
         for each in pod.spec.resource_claims:
-            name = claim_name(pod, each)
+            name = resolve_resource_claim_name(pod, each)
             if name is None:
                 continue
             claim = self._claims.get(pod.metadata.namespace, name)
@@ -24,11 +28,11 @@ class PodClaims:
             if claim.metadata.deletion_timestamp is not None:
                 raise NoClaimError(f'resourceclaim "{name}" is being deleted')
             if each.resource_claim_template_name is not None:
-                require_claim_owner(pod, claim)
+                require_claim_owned_by_user(pod, claim)
             yield claim
 
     @staticmethod
-    def affects_only_claim_users(old: ResourceClaim | None, claim: ResourceClaim) -> bool:
+    def can_unblock_only_pods_using_claim(old: ResourceClaim | None, claim: ResourceClaim) -> bool:
         """Returns whether the change to a claim can make only the pods that use this claim schedulable. That
         is the case unless the change frees devices.
         """
@@ -40,6 +44,6 @@ class PodClaims:
             own = [each.metadata.uid for each in self.iter_claims(pod)]
         except NoClaimError:
             return False
-        if not self.affects_only_claim_users(old, claim):
+        if not self.can_unblock_only_pods_using_claim(old, claim):
             return True
         return claim.metadata.uid in own and (old is None or old.status != claim.status)

@@ -19,7 +19,7 @@ from kube.scheduler.devices.inventory import (
     INCOMPLETE,
     INVALID,
     Counters,
-    Inventory,
+    NodeDeviceInventory,
     Pool,
     PooledDevice,
     PoolId,
@@ -49,9 +49,9 @@ class DevicePools:
         """The slices that several nodes can access."""
         self._slice_counts_by_node: dict[PoolId, Counter[str]] = {}
         """Counts each pool's slices by node name. Slices for several nodes are counted under the empty string."""
-        self._known: dict[str, tuple[Mapping[str, str], Inventory]] = {}
+        self._known: dict[str, tuple[Mapping[str, str], NodeDeviceInventory]] = {}
         """Caches each node's inventory, with the node labels that it was computed for."""
-        self._common: dict[tuple[_Place, ...], Inventory] = {}
+        self._common: dict[tuple[_Place, ...], NodeDeviceInventory] = {}
         """The inventories shared by nodes without local devices, keyed by the ``_Place`` values that the
         nodes match.
         """
@@ -73,18 +73,18 @@ class DevicePools:
         if before is not None:
             self._invalidate_pool(before)
             self._update_node_count(before, -1)
-            for index, key in self._indexes_holding_slice(before):
+            for index, key in self._iter_index_keys_for_slice(before):
                 del index[key][before.metadata.name]
                 if not index[key]:
                     del index[key]
         if new is not None:
             self._slices[new.metadata.name] = new
-            for index, key in self._indexes_holding_slice(new):
+            for index, key in self._iter_index_keys_for_slice(new):
                 index.setdefault(key, {})[new.metadata.name] = new
             self._update_node_count(new, 1)
             self._invalidate_pool(new)
 
-    def _indexes_holding_slice(self, obj: ResourceSlice) -> Iterable[tuple[dict[Any, _Slices], Any]]:
+    def _iter_index_keys_for_slice(self, obj: ResourceSlice) -> Iterable[tuple[dict[Any, _Slices], Any]]:
         """Yields (index, key) for each index that holds the slice."""
         spec = obj.spec
         yield self._by_pool, _pool_id(obj)
@@ -115,12 +115,12 @@ class DevicePools:
         if name:
             self._known.pop(name, None)
         else:
-            self._clear_inventories()
-        self._changes.record(name)
+            self._clear_cached_inventories()
+        self._changes.record_changed_key(name)
         if key in self._counters:
             self._unchecked.add(key)
 
-    def _clear_inventories(self) -> None:
+    def _clear_cached_inventories(self) -> None:
         self._known.clear()
         self._common.clear()
 
@@ -135,11 +135,11 @@ class DevicePools:
             if now is not None and now.fault:
                 self._faulty[key] = now
             if before is not None or key in self._faulty:
-                self._clear_inventories()
-                self._changes.record("")
+                self._clear_cached_inventories()
+                self._changes.record_changed_key("")
 
     @property
-    def changes(self) -> ChangeLog[str]:
+    def node_change_log(self) -> ChangeLog[str]:
         """The log of node names whose pools changed. An empty string means all nodes."""
         self._check_pool_validity()
         return self._changes
@@ -155,28 +155,30 @@ class DevicePools:
         homes = self._slice_counts_by_node.get(pool, ())
         return next(iter(homes)) if len(homes) == 1 else ""
 
-    def get_inventory(self, node: Node) -> Inventory:
+    def get_inventory(self, node: Node) -> NodeDeviceInventory:
         self._check_pool_validity()
         name, labels = node.metadata.name, node.metadata.labels
         known = self._known.get(name)
         if known is None or known[0] != labels:
-            places = tuple(place for place in self._shared if self._matches_node(place, node))
+            places = tuple(place for place in self._shared if self._is_reachable_from_node(place, node))
             if name in self._by_node or any(isinstance(place, str) for place in places):
-                inventory = Inventory(self._accessible_pools(places, node))
+                inventory = NodeDeviceInventory(self._pools_accessible_from_node(places, node))
             elif places in self._common:
                 inventory = self._common[places]
             else:
-                inventory = Inventory(self._accessible_pools(places, node), len(self._common) + 1)
+                inventory = NodeDeviceInventory(
+                    self._pools_accessible_from_node(places, node), len(self._common) + 1
+                )
                 self._common[places] = inventory
             known = self._known[name] = labels, inventory
         return known[1]
 
-    def _matches_node(self, place: _Place, node: Node) -> bool:
+    def _is_reachable_from_node(self, place: _Place, node: Node) -> bool:
         if isinstance(place, str):
             return any(can_access_device(node, device) for device in self._slices[place].spec.devices)
         return place is None or matches_selector(place, node)
 
-    def _accessible_pools(self, places: Iterable[_Place], node: Node) -> Iterable[Pool]:
+    def _pools_accessible_from_node(self, places: Iterable[_Place], node: Node) -> Iterable[Pool]:
         pools: dict[PoolId, list[ResourceSlice]] = {}
         own = self._by_node.get(node.metadata.name, {})
         for index in (own, *(self._shared[place] for place in places)):

@@ -11,7 +11,7 @@ from kube.apimachinery.meta.v1 import Condition
 from kube.client.cache.lister import Lister
 from kube.client.events import NORMAL
 from kube.client.keys import meta_namespace_key
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.status import SUCCESS, Code, Status
 
 _LABELS: Final = ("profile", "driver", "status")
@@ -27,7 +27,7 @@ class _BindingWait(Struct, frozen=True):
 
 
 class BindingConditionWaiter:
-    def __init__(self, handle: Handle, claims: Lister[ResourceClaim], plugin: str) -> None:
+    def __init__(self, handle: FrameworkHandle, claims: Lister[ResourceClaim], plugin: str) -> None:
         self._handle = handle
         self._claims = claims
         self._plugin = plugin
@@ -57,16 +57,16 @@ class BindingConditionWaiter:
         )
         text = f"waiting for binding conditions for device on node {node_name}"
         self._handle.record(pod, NORMAL, "BindingConditionsPending", text)
-        return self._wait_status(found)
+        return self._compute_binding_wait_status(found)
 
-    def claim_changed(self, claim: ResourceClaim) -> None:
+    def on_claim_changed(self, claim: ResourceClaim) -> None:
         """Allows or rejects the pods that are waiting for a claim that changed."""
         if claim.status.allocation is None:
             self._late.discard(claim.metadata.uid)
         for uid, wait in tuple(self._waiting.items()):
             if meta_namespace_key(claim) not in wait.keys:
                 continue
-            status, pod = self._wait_status(wait), self._handle.waiting_pods.get(uid)
+            status, pod = self._compute_binding_wait_status(wait), self._handle.waiting_pods.get(uid)
             if pod is None or status.code is Code.WAIT:
                 continue
             del self._waiting[uid]
@@ -80,11 +80,11 @@ class BindingConditionWaiter:
         seconds = self._handle.now() - wait.since
         for claim in filter(None, map(self._claims.get_by_key, wait.keys)):
             for result in _allocation_results(claim):
-                self._seconds.child(wait.profile, result.driver, status).observe(seconds)
+                self._seconds.get_or_create_series(wait.profile, result.driver, status).observe(seconds)
                 if result.binding_conditions:
-                    self._allocations.child(wait.profile, result.driver, status).inc()
+                    self._allocations.get_or_create_series(wait.profile, result.driver, status).inc()
 
-    def _wait_status(self, wait: _BindingWait) -> Status:
+    def _compute_binding_wait_status(self, wait: _BindingWait) -> Status:
         claims = [self._claims.get_by_key(key) for key in wait.keys]
         for claim in claims:
             if claim is not None and (fault := binding_failure_message(claim)):

@@ -28,9 +28,11 @@ def build_allocation_result(
     return AllocationResult(
         devices=DeviceAllocationResult(
             results=tuple(_build_device_result(each, chance) for each in devices),
-            config=tuple(_allocation_configs(claim, _selected_requests(requests, devices))),
+            config=tuple(
+                _iter_allocation_configs(claim, _list_requests_with_chosen_devices(requests, devices))
+            ),
         ),
-        node_selector=_node_selector(devices, node),
+        node_selector=_node_selector_for_devices(devices, node),
     )
 
 
@@ -51,7 +53,7 @@ def _build_device_result(chosen: ChosenDevice, chance: Random) -> DeviceRequestA
     )
 
 
-def _selected_requests(
+def _list_requests_with_chosen_devices(
     requests: Sequence[Sequence[ResolvedRequest]], devices: Sequence[ChosenDevice]
 ) -> list[ResolvedRequest]:
     """Returns the chosen alternative of each request."""
@@ -59,32 +61,32 @@ def _selected_requests(
     return [next((each for each in options if each.name in names), options[0]) for options in requests]
 
 
-def _allocation_configs(
+def _iter_allocation_configs(
     claim: ResourceClaim, requests: Sequence[ResolvedRequest]
 ) -> Iterator[DeviceAllocationConfiguration]:
     """Yields each class's configuration once, followed by the claim's configurations. A configuration that
     applies to all requests lists no request names.
     """
 
-    def omit_if_all_requests(names: tuple[str, ...]) -> tuple[str, ...]:
+    def omit_names_if_all_requests(names: tuple[str, ...]) -> tuple[str, ...]:
         return () if len(names) == len(requests) else names
 
     classes: dict[str, list[ResolvedRequest]] = {}
     for request in requests:
         classes.setdefault(request.device_class.metadata.name, []).append(request)
     for of_class in classes.values():
-        names = omit_if_all_requests(tuple(request.name for request in of_class))
+        names = omit_names_if_all_requests(tuple(request.name for request in of_class))
         for config in of_class[0].device_class.spec.config:
             yield DeviceAllocationConfiguration(source="FromClass", requests=names, opaque=config.opaque)
     for given in claim.spec.devices.config:
         names = given.requests
         if not names or any(request.name in names or request.parent in names for request in requests):
             yield DeviceAllocationConfiguration(
-                source="FromClaim", requests=omit_if_all_requests(names), opaque=given.opaque
+                source="FromClaim", requests=omit_names_if_all_requests(names), opaque=given.opaque
             )
 
 
-def _node_selector(devices: Sequence[ChosenDevice], node: str) -> NodeSelector | None:
+def _node_selector_for_devices(devices: Sequence[ChosenDevice], node: str) -> NodeSelector | None:
     """Returns a selector for the nodes that can use all the devices, or None if every node can."""
     fields: list[NodeSelectorRequirement] = []
     expressions: list[NodeSelectorRequirement] = []

@@ -4,12 +4,12 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from kube.api.types.resource_v1 import Device, DeviceAttribute, DeviceSelector
-from kube.api.validation.device_selectors import MAX_COST, cel_environment
+from kube.api.validation.device_selectors import MAX_COST, device_selector_cel_environment
 from kube.base.cache import LruCache
 from kube.cel.environment import Program
 from kube.cel.errors import CompileError, EvaluationError
 from kube.cel.library import quantity, semver
-from kube.cel.values import DefaultMap
+from kube.cel.values import MapWithDefaultValue
 from kube.scheduler.devices.inventory import PooledDevice
 
 _PROGRAMS = 256
@@ -31,7 +31,9 @@ class SelectorEvaluator:
         self._programs: LruCache[str, Program] = LruCache(_PROGRAMS)
         self._results: LruCache[tuple[str, str, str], bool] = LruCache(_RESULTS, 32 << 20)
 
-    def match(self, selectors: Sequence[DeviceSelector], pooled: PooledDevice, owner: str) -> bool:
+    def matches_all_selectors(
+        self, selectors: Sequence[DeviceSelector], pooled: PooledDevice, owner: str
+    ) -> bool:
         """Returns whether the device matches all selectors. ``owner`` names the class or claim in error
         messages. Raises SelectorError.
         """
@@ -45,7 +47,7 @@ class SelectorEvaluator:
             found = self._results.get(key)
             if found is None:
                 try:
-                    found = self._results[key] = self._evaluate(selector.cel.expression, pooled)
+                    found = self._results[key] = self._evaluate_for_device(selector.cel.expression, pooled)
                 except CompileError as error:
                     raise SelectorError(f"{owner}: selector #{number}: CEL compile error: {error}") from None
                 except EvaluationError as error:
@@ -56,11 +58,11 @@ class SelectorEvaluator:
                 return False
         return True
 
-    def _evaluate(self, expression: str, pooled: PooledDevice) -> bool:
+    def _evaluate_for_device(self, expression: str, pooled: PooledDevice) -> bool:
         """Evaluates one CEL expression for a device. Raises CompileError or EvaluationError."""
         program = self._programs.get(expression)
         if program is None:
-            program = self._programs[expression] = cel_environment().compile(expression)
+            program = self._programs[expression] = device_selector_cel_environment().compile(expression)
         value, _ = program.evaluate({"device": _device_to_cel_value(pooled.device, pooled.id[0])}, MAX_COST)
         if type(value) is not bool:
             raise EvaluationError(f"CEL result of type {type(value).__name__} could not be converted to bool")
@@ -75,23 +77,24 @@ def _device_to_cel_value(device: Device, driver: str) -> dict[str, Any]:
             {name: _attribute_to_cel_value(each) for name, each in device.attributes.items()}, driver
         ),
         "capacity": _group_by_domain(
-            {name: quantity.parse(each.value) for name, each in device.capacity.items()}, driver
+            {name: quantity.parse_quantity_value(each.value) for name, each in device.capacity.items()},
+            driver,
         ),
     }
 
 
-def _group_by_domain(values: Mapping[str, Any], driver: str) -> DefaultMap:
+def _group_by_domain(values: Mapping[str, Any], driver: str) -> MapWithDefaultValue:
     """Groups values by domain. A name without a domain belongs to the driver's domain."""
     found: dict[str, dict[str, Any]] = {}
     for name, value in values.items():
         domain, _, identifier = name.rpartition("/")
         found.setdefault(domain or driver, {})[identifier] = value
-    return DefaultMap(found, {})
+    return MapWithDefaultValue(found, {})
 
 
 def _attribute_to_cel_value(attribute: DeviceAttribute) -> Any:
     if attribute.version is not None:
-        return semver.parse(attribute.version)
+        return semver.parse_semver(attribute.version)
     return next(
         (each for each in (attribute.int, attribute.bool_, attribute.string) if each is not None), None
     )

@@ -12,7 +12,7 @@ from kube.scheduler.cache.columns import Ints, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.failures import PluginError
-from kube.scheduler.framework.interface import NodeInfo, Plugin, VectorPlugin, check_score
+from kube.scheduler.framework.interface import NodeInfo, Plugin, VectorPlugin, require_scores_in_range
 from kube.scheduler.framework.status import Status
 
 _STATUSES: Final = "statuses of "
@@ -70,5 +70,5 @@ class PerNodePluginAdapter(VectorPlugin):
     def score_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:
         score = self._plugin.score(state, pod.pod, NodeInfo(columns, row))
         if not self._normalizes:
-            check_score(self.name, score, score)
+            require_scores_in_range(self.name, score, score)
         return score

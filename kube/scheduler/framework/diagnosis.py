@@ -18,7 +18,7 @@ from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import Code, Status
 
 
-class Rejection(Struct, frozen=True):
+class NodeRejection(Struct, frozen=True):
     """The nodes that one plugin has rejected with one status."""
 
     status: Status
@@ -26,7 +26,7 @@ class Rejection(Struct, frozen=True):
 
 
 class Diagnosis(Struct):
-    rejections: list[Rejection] = field(default_factory=list)
+    rejections: list[NodeRejection] = field(default_factory=list)
     absent: Status = field(default_factory=Status)
     """The status of the nodes that a PreFilter plugin excluded."""
     unschedulable_plugins: frozenset[str] = frozenset()
@@ -63,7 +63,7 @@ class Diagnosis(Struct):
         return self.absent
 
 
-def diagnose(
+def diagnose_node_rejections(
     filters: Iterable[VectorPlugin], state: CycleState, pod: PodInfo, columns: NodeColumns, rows: Ints
 ) -> Diagnosis:
     """Finds the first plugin that rejects each node, and its reason."""
@@ -84,13 +84,13 @@ def diagnose(
 
 def _group_rejections(
     plugin: VectorPlugin, state: CycleState, pod: PodInfo, columns: NodeColumns, rows: Ints
-) -> list[Rejection]:
+) -> list[NodeRejection]:
     codes = plugin.codes_of(state, pod, RowView(columns, rows))
     statuses: dict[Status, list[Ints]] = {}
     for code in np.unique(codes).tolist():
         status = plugin.status_of(state, pod, code).said_by(plugin.name)
         statuses.setdefault(status, []).append(rows[codes == code])
-    return [Rejection(status, np.concatenate(parts)) for status, parts in statuses.items()]
+    return [NodeRejection(status, np.concatenate(parts)) for status, parts in statuses.items()]
 
 
 class FitError(Exception):

@@ -16,7 +16,7 @@ from kube.api.types.core_v1 import Node, NodeCondition, Pod
 from kube.apimachinery.meta.v1 import ObjectMeta
 
 
-class Action(Flag):
+class ActionType(Flag):
     ADD = auto()
     DELETE = auto()
     UPDATE_NODE_ALLOCATABLE = auto()
@@ -59,27 +59,27 @@ class Resource(StrEnum):
 
 
 _LABELS: Final = {
-    Action.ADD: "Add",
-    Action.DELETE: "Delete",
-    Action.UPDATE_NODE_ALLOCATABLE: "UpdateNodeAllocatable",
-    Action.UPDATE_NODE_LABEL: "UpdateNodeLabel",
-    Action.UPDATE_NODE_TAINT: "UpdateNodeTaint",
-    Action.UPDATE_NODE_CONDITION: "UpdateNodeCondition",
-    Action.UPDATE_NODE_ANNOTATION: "UpdateNodeAnnotation",
-    Action.UPDATE_NODE_DECLARED_FEATURE: "UpdateNodeDeclaredFeature",
-    Action.UPDATE_POD_LABEL: "UpdatePodLabel",
-    Action.UPDATE_POD_SCALE_DOWN: "UpdatePodScaleDown",
-    Action.UPDATE_POD_TOLERATIONS: "UpdatePodToleration",
-    Action.UPDATE_POD_GATES: "UpdatePodSchedulingGatesEliminated",
-    Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM: "UpdatePodGeneratedResourceClaim",
-    Action.UPDATE_OTHER: "Update",
+    ActionType.ADD: "Add",
+    ActionType.DELETE: "Delete",
+    ActionType.UPDATE_NODE_ALLOCATABLE: "UpdateNodeAllocatable",
+    ActionType.UPDATE_NODE_LABEL: "UpdateNodeLabel",
+    ActionType.UPDATE_NODE_TAINT: "UpdateNodeTaint",
+    ActionType.UPDATE_NODE_CONDITION: "UpdateNodeCondition",
+    ActionType.UPDATE_NODE_ANNOTATION: "UpdateNodeAnnotation",
+    ActionType.UPDATE_NODE_DECLARED_FEATURE: "UpdateNodeDeclaredFeature",
+    ActionType.UPDATE_POD_LABEL: "UpdatePodLabel",
+    ActionType.UPDATE_POD_SCALE_DOWN: "UpdatePodScaleDown",
+    ActionType.UPDATE_POD_TOLERATIONS: "UpdatePodToleration",
+    ActionType.UPDATE_POD_GATES: "UpdatePodSchedulingGatesEliminated",
+    ActionType.UPDATE_POD_GENERATED_RESOURCE_CLAIM: "UpdatePodGeneratedResourceClaim",
+    ActionType.UPDATE_OTHER: "Update",
 }
 """The names of actions in metrics."""
 
 
 class ClusterEvent(Struct, frozen=True):
     resource: str
-    action: Action
+    action: ActionType
 
     @property
     def label(self) -> str:
@@ -90,21 +90,21 @@ class ClusterEvent(Struct, frozen=True):
         return self.resource == other.resource and bool(self.action & other.action)
 
 
-NODE_ADD: Final = ClusterEvent(Resource.NODE, Action.ADD)
-NODE_DELETE: Final = ClusterEvent(Resource.NODE, Action.DELETE)
-ASSIGNED_POD_ADD: Final = ClusterEvent(Resource.ASSIGNED_POD, Action.ADD)
-ASSIGNED_POD_DELETE: Final = ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE)
+NODE_ADD: Final = ClusterEvent(Resource.NODE, ActionType.ADD)
+NODE_DELETE: Final = ClusterEvent(Resource.NODE, ActionType.DELETE)
+ASSIGNED_POD_ADD: Final = ClusterEvent(Resource.ASSIGNED_POD, ActionType.ADD)
+ASSIGNED_POD_DELETE: Final = ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE)
 ASSIGNED_POD_UPDATE: Final = ClusterEvent(
     Resource.ASSIGNED_POD,
-    Action.UPDATE_POD_LABEL
-    | Action.UPDATE_POD_SCALE_DOWN
-    | Action.UPDATE_POD_TOLERATIONS
-    | Action.UPDATE_POD_GATES
-    | Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM
-    | Action.UPDATE_OTHER,
+    ActionType.UPDATE_POD_LABEL
+    | ActionType.UPDATE_POD_SCALE_DOWN
+    | ActionType.UPDATE_POD_TOLERATIONS
+    | ActionType.UPDATE_POD_GATES
+    | ActionType.UPDATE_POD_GENERATED_RESOURCE_CLAIM
+    | ActionType.UPDATE_OTHER,
 )
 """An update of any kind to an assigned pod. The hint functions determine what changed."""
-UNSCHEDULED_POD_ADD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, Action.ADD)
+UNSCHEDULED_POD_ADD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.ADD)
 
 
 HintFunction = Callable[[Pod, Any, Any], bool]
@@ -124,31 +124,31 @@ class ClusterEventWithHint(Struct, frozen=True):
     """Whether the event can unblock a pod that this plugin's PreEnqueue has rejected."""
 
 
-_NOTHING: Final = Action(0)
+_NOTHING: Final = ActionType(0)
 
 
-def object_event(old: Any, new: Any) -> ClusterEvent:
+def cluster_event_for_object_change(old: Any, new: Any) -> ClusterEvent:
     """The event for a change of an object that is neither a node nor a pod."""
-    action = Action.ADD if old is None else Action.DELETE if new is None else Action.UPDATE_OTHER
+    action = ActionType.ADD if old is None else ActionType.DELETE if new is None else ActionType.UPDATE_OTHER
     return ClusterEvent(type(old if new is None else new).__name__, action)
 
 
-def classify_node_update(old: Node, new: Node) -> Action:
+def classify_node_update(old: Node, new: Node) -> ActionType:
     action = _NOTHING
     if old.status.allocatable != new.status.allocatable:
-        action |= Action.UPDATE_NODE_ALLOCATABLE
+        action |= ActionType.UPDATE_NODE_ALLOCATABLE
     if old.metadata.labels != new.metadata.labels:
-        action |= Action.UPDATE_NODE_LABEL
+        action |= ActionType.UPDATE_NODE_LABEL
     if old.spec.taints != new.spec.taints or (old.spec.unschedulable and not new.spec.unschedulable):
-        action |= Action.UPDATE_NODE_TAINT
+        action |= ActionType.UPDATE_NODE_TAINT
     if old.status.conditions is not new.status.conditions and (
         _condition_statuses(old.status.conditions) != _condition_statuses(new.status.conditions)
     ):
-        action |= Action.UPDATE_NODE_CONDITION
+        action |= ActionType.UPDATE_NODE_CONDITION
     if old.metadata.annotations != new.metadata.annotations:
-        action |= Action.UPDATE_NODE_ANNOTATION
+        action |= ActionType.UPDATE_NODE_ANNOTATION
     if old.status.declared_features != new.status.declared_features:
-        action |= Action.UPDATE_NODE_DECLARED_FEATURE
+        action |= ActionType.UPDATE_NODE_DECLARED_FEATURE
     return action
 
 
@@ -160,7 +160,7 @@ def is_pod_updated(old: Pod, new: Pod) -> bool:
     """Returns whether a pod update can affect scheduling. The scheduler's own status writes do not count."""
     return (
         (old.spec is not new.spec and old.spec != new.spec)
-        or _relevant_metadata(old) != _relevant_metadata(new)
+        or _metadata_without_volatile_fields(old) != _metadata_without_volatile_fields(new)
         or _has_new_claims(old, new)
     )
 
@@ -173,7 +173,7 @@ def _has_new_claims(old: Pod, new: Pod) -> bool:
     )
 
 
-def _relevant_metadata(pod: Pod) -> ObjectMeta:
+def _metadata_without_volatile_fields(pod: Pod) -> ObjectMeta:
     return replace(pod.metadata, resource_version="", generation=0, managed_fields=(), finalizers=())
 
 
@@ -181,17 +181,17 @@ def classify_pod_update(resource: Resource, old: Pod, new: Pod) -> tuple[Cluster
     """Returns the events for a pod update. An unclassified change is reported as UPDATE_OTHER."""
     found = _NOTHING
     if old.metadata.labels != new.metadata.labels:
-        found |= Action.UPDATE_POD_LABEL
+        found |= ActionType.UPDATE_POD_LABEL
     if old.spec is not new.spec:
         if old.spec.scheduling_gates and not new.spec.scheduling_gates:
-            found |= Action.UPDATE_POD_GATES
+            found |= ActionType.UPDATE_POD_GATES
         if old.spec.tolerations != new.spec.tolerations:
-            found |= Action.UPDATE_POD_TOLERATIONS
+            found |= ActionType.UPDATE_POD_TOLERATIONS
     if _has_new_claims(old, new):
-        found |= Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM
+        found |= ActionType.UPDATE_POD_GENERATED_RESOURCE_CLAIM
     if _is_scaled_down(old, new):
-        found |= Action.UPDATE_POD_SCALE_DOWN
-    return (ClusterEvent(resource, found or Action.UPDATE_OTHER),)
+        found |= ActionType.UPDATE_POD_SCALE_DOWN
+    return (ClusterEvent(resource, found or ActionType.UPDATE_OTHER),)
 
 
 def _is_scaled_down(old: Pod, new: Pod) -> bool:

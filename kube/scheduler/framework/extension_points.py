@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec import Struct, field
 
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.scheduler.framework.interface import Plugin
 
 METHODS: Final[Mapping[str, tuple[str, ...]]] = {
@@ -51,7 +51,7 @@ class ExtensionPointConfig(Struct, frozen=True):
 DEFAULT_POINT_CONFIG: Final = ExtensionPointConfig()
 
 
-def plugins_for_point(
+def plugins_for_extension_point(
     point: str, plugins: Mapping[str, Plugin], everywhere: Mapping[str, int], chosen: ExtensionPointConfig
 ) -> Iterator[Plugin]:
     """Returns the plugins for an extension point, in order. ``everywhere`` holds the profile's multiPoint
@@ -80,7 +80,9 @@ def validate_plugins(points: Mapping[str, ExtensionPointConfig], plugins: Mappin
             known = ", ".join(methods[-1] for methods in METHODS.values())
             raise ValueError(f'plugin "{name}" has no method of an extension point: {known}')
         for method in _NOT_AWAITED:
-            require_sync(f'the method {method} of plugin "{name}"', getattr(plugin, method, None))
+            require_non_async_function(
+                f'the method {method} of plugin "{name}"', getattr(plugin, method, None)
+            )
     for point, chosen in points.items():
         for name in chosen.enabled:
             is_elsewhere = point in _UPSTREAM_ONLY_POINTS.get(name, ())

@@ -17,11 +17,11 @@ def describe_plugin_error(error: Exception, plugins: Container[str]) -> str:
     if isinstance(error, PluginError):
         return str(error)
     text = f"{type(error).__name__}: {error}"
-    plugin = _failing_plugin(error, plugins)
+    plugin = _find_failing_plugin_name(error, plugins)
     return f'plugin "{plugin}" failed with: {text}' if plugin else text
 
 
-def _failing_plugin(error: Exception, plugins: Container[str]) -> str:
+def _find_failing_plugin_name(error: Exception, plugins: Container[str]) -> str:
     """The name of the plugin that raised the error, or "" if no plugin did.
 
     Plugins can call each other, so the outermost plugin in the traceback is reported.

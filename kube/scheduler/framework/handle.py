@@ -20,10 +20,10 @@ ListerOf = Callable[[type[Any]], Lister[Any]]
 
 
 async def no_op_sleep(_seconds: float) -> None:
-    """Returns immediately. This is the default ``Handle.sleep``, for a scheduler without a clock."""
+    """Returns immediately. This is the default ``FrameworkHandle.sleep``, for a scheduler without a clock."""
 
 
-class Handle(Struct, frozen=True):
+class FrameworkHandle(Struct, frozen=True):
     """The objects that a plugin may use. ``lister`` returns the informer cache for a kind, and
     ``waiting_pods`` holds the pods that are waiting for plugins, by UID.
 
@@ -53,7 +53,7 @@ class Handle(Struct, frozen=True):
     """Sleeps on the scheduler's clock. It is meant for plugins in the binding cycle."""
 
 
-PluginFactory = Callable[[Any, Handle], Any]
+PluginFactory = Callable[[Any, FrameworkHandle], Any]
 """Creates a plugin from its arguments (None if it has no arguments) and the handle."""
 
 
@@ -67,6 +67,6 @@ class LazyPluginFactory(Struct, frozen=True):
     idle: str = ""
     """The PostFilter message to report for the plugin while it is not loaded."""
 
-    def __call__(self, args: Any, handle: Handle) -> Any:  # noqa: ARG002  # none of these plugins has arguments
+    def __call__(self, args: Any, handle: FrameworkHandle) -> Any:  # noqa: ARG002  # none of these plugins has arguments
         module, _, name = self.home.partition(":")
         return getattr(import_module(module), name)(handle)

@@ -5,9 +5,9 @@ that an out-of-tree plugin needs. The vector form handles all nodes of a ``RowVi
 with ``reads_pods`` whether a node's result depends on the pods on that node.
 
 Results are cached and reused for equivalent pods. By default, a vector plugin's result must therefore depend
-only on the node and on the pod's ``PodFacts``. A plugin that reads other pod fields implements ``sign_pod``.
-A plugin that depends on pods on other nodes implements ``add_pod`` and ``remove_pod``. The results of a
-per-node plugin are reused only if it implements ``sign_pod``. Semantics:
+only on the node and on the pod's ``PodSchedulingProperties``. A plugin that reads other pod fields implements
+``sign_pod``. A plugin that depends on pods on other nodes implements ``add_pod`` and ``remove_pod``. The
+results of a per-node plugin are reused only if it implements ``sign_pod``. Semantics:
 k8s.io/kube-scheduler/framework/interface.go.
 """
 
@@ -52,11 +52,11 @@ class NodeInfo:
 
     def allocatable(self, resource: str) -> int:
         """Return the node's allocatable amount of a resource. CPU is in millicores."""
-        return self._columns.resources.live_amount_views(resource)[0][self._row]
+        return self._columns.resources.live_allocatable_and_requested(resource)[0][self._row]
 
     def requested(self, resource: str) -> int:
         """Return the total that the node's pods request of a resource. CPU is in millicores."""
-        return self._columns.resources.live_amount_views(resource)[1][self._row]
+        return self._columns.resources.live_allocatable_and_requested(resource)[1][self._row]
 
 
 class Plugin(Protocol):
@@ -84,10 +84,10 @@ class Plugin(Protocol):
 
     def sign_pod(self, pod: PodInfo) -> Any:
         """Returns a hashable signature of the pod fields that the plugin's results depend on, other than
-        those in ``PodFacts`` (KEP-5598).
+        those in ``PodSchedulingProperties`` (KEP-5598).
 
-        Pods with equal signatures share results. Return ``()`` if the results depend only on ``PodFacts``, or
-        None if this pod's results must not be reused.
+        Pods with equal signatures share results. Return ``()`` if the results depend only on
+        ``PodSchedulingProperties``, or None if this pod's results must not be reused.
         """
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status] | None:
@@ -200,7 +200,7 @@ def default_normalize_score(scores: Ints, *, reverse: bool) -> Ints:
     return 100 - scaled if reverse else scaled
 
 
-def check_score(plugin: str, lowest: int, highest: int) -> None:
+def require_scores_in_range(plugin: str, lowest: int, highest: int) -> None:
     """Raises ValueError unless the normalized scores are between 0 and 100."""
     if lowest < MIN_NODE_SCORE or highest > MAX_NODE_SCORE:
         wrong = lowest if lowest < MIN_NODE_SCORE else highest

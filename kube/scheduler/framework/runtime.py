@@ -13,14 +13,14 @@ from kube.scheduler.framework.adapters import PerNodePluginAdapter
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.extension_points import (
     DEFAULT_POINT_CONFIG,
-    plugins_for_point,
+    plugins_for_extension_point,
     validate_plugins,
 )
 from kube.scheduler.framework.failures import PluginError
-from kube.scheduler.framework.handle import Handle, LazyPluginFactory, PluginFactory
+from kube.scheduler.framework.handle import FrameworkHandle, LazyPluginFactory, PluginFactory
 from kube.scheduler.framework.interface import Plugin, VectorPlugin
 from kube.scheduler.framework.profile import Profile
-from kube.scheduler.framework.selection import Filters, Scorer
+from kube.scheduler.framework.selection import PodFilterPluginGroups, WeightedScorePlugin
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unresolvable
 from kube.scheduler.framework.waiting_pods import WaitingPod
 
@@ -37,7 +37,9 @@ class Framework:
     without a QueueSort or Bind plugin.
     """
 
-    def __init__(self, profile: Profile, registry: Mapping[str, PluginFactory], handle: Handle) -> None:
+    def __init__(
+        self, profile: Profile, registry: Mapping[str, PluginFactory], handle: FrameworkHandle
+    ) -> None:
         self.name = profile.scheduler_name
         self.percentage = profile.percentage_of_nodes_to_score
         self._profile = profile
@@ -93,24 +95,24 @@ class Framework:
         self.plugins = tuple(
             self._plugins_by_name[name] for name in self.weights if name in self._plugins_by_name
         )
-        self.pre_enqueue = self._plugins_for_point("preEnqueue")
-        self.queue_sort = self._plugins_for_point("queueSort")
-        self.pre_filter = self._plugins_for_point("preFilter")
+        self.pre_enqueue = self._plugins_for_extension_point("preEnqueue")
+        self.queue_sort = self._plugins_for_extension_point("queueSort")
+        self.pre_filter = self._plugins_for_extension_point("preFilter")
         self.extensions = tuple(plugin for plugin in self.pre_filter if hasattr(plugin, "add_pod"))
         self.filters = tuple(
-            _to_vector_plugin(plugin, "filter_all") for plugin in self._plugins_for_point("filter")
+            _to_vector_plugin(plugin, "filter_all") for plugin in self._plugins_for_extension_point("filter")
         )
-        self.post_filter = self._plugins_for_point("postFilter")
+        self.post_filter = self._plugins_for_extension_point("postFilter")
         rare = [plugin for plugins in self._lazy_plugins.values() for plugin in plugins.values()]
         self.idle_reasons = tuple(plugin.idle for plugin in rare if plugin.idle)
-        self.pre_score = self._plugins_for_point("preScore")
+        self.pre_score = self._plugins_for_extension_point("preScore")
         self.scorers = tuple(self._build_scorers())
-        self.reserve = self._plugins_for_point("reserve")
-        self.permit = self._plugins_for_point("permit")
-        self.pre_bind = self._plugins_for_point("preBind")
-        self.binders = self._plugins_for_point("bind")
-        self.post_bind = self._plugins_for_point("postBind")
-        self._filters_without: dict[frozenset[str], Filters] = {}
+        self.reserve = self._plugins_for_extension_point("reserve")
+        self.permit = self._plugins_for_extension_point("permit")
+        self.pre_bind = self._plugins_for_extension_point("preBind")
+        self.binders = self._plugins_for_extension_point("bind")
+        self.post_bind = self._plugins_for_extension_point("postBind")
+        self._filters_without: dict[frozenset[str], PodFilterPluginGroups] = {}
         self._observers = self._plugins_with_method("object_changed")
         self._signers = self._plugins_with_method("sign_pod")
         self.gangs: Any = next(iter(self._plugins_with_method("members")), None)
@@ -124,19 +126,21 @@ class Framework:
     def _plugins_with_method(self, method: str) -> tuple[Plugin, ...]:
         return tuple(plugin for plugin in self.plugins if hasattr(plugin, method))
 
-    def _plugins_for_point(self, point: str) -> tuple[Plugin, ...]:
+    def _plugins_for_extension_point(self, point: str) -> tuple[Plugin, ...]:
         profile = self._profile
         chosen = profile.points.get(point, DEFAULT_POINT_CONFIG)
-        return tuple(plugins_for_point(point, self._plugins_by_name, profile.plugins, chosen))
+        return tuple(plugins_for_extension_point(point, self._plugins_by_name, profile.plugins, chosen))
 
-    def _build_scorers(self) -> Iterator[Scorer]:
-        for plugin in self._plugins_for_point("score"):
+    def _build_scorers(self) -> Iterator[WeightedScorePlugin]:
+        for plugin in self._plugins_for_extension_point("score"):
             normalize = getattr(plugin, "normalize_score", None)
-            yield Scorer(_to_vector_plugin(plugin, "score_all"), self.weights[plugin.name] or 1, normalize)
+            yield WeightedScorePlugin(
+                _to_vector_plugin(plugin, "score_all"), self.weights[plugin.name] or 1, normalize
+            )
 
     def is_gang_member(self, pod: Pod) -> bool:
         """Returns whether the pod must be scheduled together with the other pods of its PodGroup."""
-        return self.gangs is not None and self.gangs.is_member(pod)
+        return self.gangs is not None and self.gangs.is_gang_member(pod)
 
     def pod_signature(self, pod: PodInfo) -> Any:
         """Returns a signature that is equal for pods that get the same results from all plugins, or None if
@@ -189,10 +193,12 @@ class Framework:
         state.skip_filter = frozenset(skipped)
         return names, answer, narrowing
 
-    def get_active_filters(self, skipped: frozenset[str]) -> Filters:
+    def get_active_filters(self, skipped: frozenset[str]) -> PodFilterPluginGroups:
         found = self._filters_without.get(skipped)
         if found is None:
-            found = self._filters_without[skipped] = Filters(self.filters, self.extensions, skipped)
+            found = self._filters_without[skipped] = PodFilterPluginGroups(
+                self.filters, self.extensions, skipped
+            )
         return found
 
     def run_pre_score(self, state: CycleState, pod: PodInfo) -> None:
@@ -240,7 +246,7 @@ class Framework:
                 return _attribute_to_plugin(status, "Permit", plugin), {}
         return SUCCESS, waits
 
-    def run_object_changed(self, old: Any, new: Any) -> None:
+    def notify_plugins_of_change(self, old: Any, new: Any) -> None:
         for plugin in self._observers:
             plugin.object_changed(old, new)
 

@@ -8,7 +8,7 @@ import numpy as np
 from kube.scheduler.framework.interface import VectorPlugin
 
 
-class Scorer:
+class WeightedScorePlugin:
     """A Score plugin with its weight and its normalization, if it has one."""
 
     def __init__(self, plugin: VectorPlugin, weight: int, normalize: Any) -> None:
@@ -19,7 +19,7 @@ class Scorer:
         """The weighted score of every node if all scores are 0 before normalization."""
 
 
-class Filters:
+class PodFilterPluginGroups:
     """The Filter plugins for a pod, grouped by what their results depend on."""
 
     def __init__(

@@ -28,20 +28,20 @@ class WaitingPod:
         """Records the plugin's approval. The pod continues once all plugins have allowed it."""
         self._pending.pop(plugin, None)
         if not self._pending:
-            self._finish(SUCCESS)
+            self._finish_waiting(SUCCESS)
 
     def reject(self, plugin: str, message: str) -> None:
-        self._finish(Status(Code.UNSCHEDULABLE, (message,), plugin))
+        self._finish_waiting(Status(Code.UNSCHEDULABLE, (message,), plugin))
 
     def fail(self, plugin: str, message: str) -> None:
         """Fails the wait with an error. The pod is retried after a back-off that events do not shorten."""
-        self._finish(Status(Code.ERROR, (message,), plugin))
+        self._finish_waiting(Status(Code.ERROR, (message,), plugin))
 
     def preempt(self, plugin: str) -> None:
         """Fails the wait because a higher-priority pod has preempted this pod."""
         self.fail(plugin, "waiting on permit for pod: preempted")
 
-    def _finish(self, status: Status) -> None:
+    def _finish_waiting(self, status: Status) -> None:
         done, self._done = self._done, None
         if done is not None:
             done(status)

@@ -17,19 +17,19 @@ from kube.base.on_demand import cached_property
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.cache import Cache
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.diagnosis import Diagnosis, FitError, Rejection
+from kube.scheduler.framework.diagnosis import Diagnosis, FitError, NodeRejection
 from kube.scheduler.framework.events import ClusterEventWithHint
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unresolvable, unschedulable
 from kube.scheduler.preemption.candidates import (
     NO_VICTIMS,
     POLICY_NEVER_MESSAGE,
     VICTIM_TERMINATING_MESSAGE,
-    Candidate,
+    PreemptionCandidate,
     is_preempted,
     pick_best_candidate,
     priority_of,
-    sort_by_importance,
+    sort_pods_by_importance,
     split_by_pdb_violation,
 )
 from kube.scheduler.preemption.gang import GangPreemption, GangPreemptionInput, GangPreemptionResult
@@ -68,14 +68,14 @@ class DefaultPreemptionArgs(Struct, frozen=True):
     min_candidate_nodes_absolute: int = 100
 
 
-class _CandidateCache(Struct):
+class _PreemptionCandidateCache(Struct):
     """Caches (node version, candidate or rejection status) for each node. The search for candidates starts at
     node index ``first``.
     """
 
     state: Any
     first: int
-    answers: dict[int, tuple[int, Candidate | Status]] = field(default_factory=dict)
+    answers: dict[int, tuple[int, PreemptionCandidate | Status]] = field(default_factory=dict)
 
 
 _NEVER: Final = (-1, NO_VICTIMS)
@@ -84,13 +84,15 @@ _NEVER: Final = (-1, NO_VICTIMS)
 class DefaultPreemption:
     name = "DefaultPreemption"
 
-    def __init__(self, args: DefaultPreemptionArgs | None, handle: Handle) -> None:
+    def __init__(self, args: DefaultPreemptionArgs | None, handle: FrameworkHandle) -> None:
         self._args = args or DefaultPreemptionArgs()
         self._handle = handle
         self._budgets: Lister[PodDisruptionBudget] = handle.lister(PodDisruptionBudget)
         text = "Total preemption attempts in the cluster till now."
-        self._attempts = handle.metrics.counter("scheduler_preemption_attempts_total", text).child()
-        self._known: LruCache[Any, _CandidateCache] = LruCache(_CACHE_SIZE)
+        self._attempts = handle.metrics.counter(
+            "scheduler_preemption_attempts_total", text
+        ).get_or_create_series()
+        self._known: LruCache[Any, _PreemptionCandidateCache] = LruCache(_CACHE_SIZE)
 
     def pre_enqueue(self, pod: Pod) -> Status:
         """Gates a pod while its victims are being deleted, because another attempt would choose more victims."""
@@ -151,7 +153,7 @@ class DefaultPreemption:
 
     def _find_candidates(
         self, trial: "PreemptionDryRun", rejected: Diagnosis
-    ) -> tuple[list[Candidate], Diagnosis]:
+    ) -> tuple[list[PreemptionCandidate], Diagnosis]:
         """Finds enough candidate nodes, starting at a random node, and returns them with a diagnosis of the
         rejected nodes.
         """
@@ -161,12 +163,12 @@ class DefaultPreemption:
         if not number:
             return [], why
         if not trial.has_lower_priority_pods():
-            why.rejections.append(Rejection(NO_VICTIMS, rows))
+            why.rejections.append(NodeRejection(NO_VICTIMS, rows))
             return [], why
         args = self._args
         percentage, absolute = args.min_candidate_nodes_percentage, args.min_candidate_nodes_absolute
         enough = min(max(number * percentage // 100, absolute), number)
-        found: list[Candidate] = []
+        found: list[PreemptionCandidate] = []
         columns, known = trial.cache.columns, self._get_candidate_cache(trial)
         versions, answers = columns.versions, known.answers
         offset = int(np.searchsorted(rows, known.first))
@@ -178,7 +180,7 @@ class DefaultPreemption:
                     candidate = self._select_victims_on_node(trial, row)
                     answers[row] = versions[row], candidate
                 if isinstance(candidate, Status):
-                    why.rejections.append(Rejection(candidate, np.array([row])))
+                    why.rejections.append(NodeRejection(candidate, np.array([row])))
                     continue
                 found.append(candidate)
                 is_free |= not candidate.violations
@@ -186,7 +188,7 @@ class DefaultPreemption:
                     break
         return found, why
 
-    def _get_candidate_cache(self, trial: "PreemptionDryRun") -> "_CandidateCache":
+    def _get_candidate_cache(self, trial: "PreemptionDryRun") -> "_PreemptionCandidateCache":
         """Returns the cached results for equivalent pods. They are valid until nodes or PodDisruptionBudgets change."""
         columns = trial.cache.columns
         state = columns.structure, self._budgets.resource_version, len(self._budgets)
@@ -195,12 +197,12 @@ class DefaultPreemption:
         # Cached candidates are not reused if PodGroups exist, because a node's victims then also depend on
         # group members on other nodes.
         if known is None or known.state != state or self._handle.gangs:
-            known = _CandidateCache(state, self._handle.chance.randrange(columns.size))
+            known = _PreemptionCandidateCache(state, self._handle.chance.randrange(columns.size))
             if trial.signature is not None:
                 self._known[key] = known
         return known
 
-    def _select_victims_on_node(self, trial: "PreemptionDryRun", row: int) -> Candidate | Status:
+    def _select_victims_on_node(self, trial: "PreemptionDryRun", row: int) -> PreemptionCandidate | Status:
         """Selects victims on a node by removing all lower-priority pods and then reprieving as many as
         possible, most important first.
 
@@ -220,17 +222,17 @@ class DefaultPreemption:
             status = trial.run_filters(row)
             if not status.is_success:
                 return status
-            violating, others = split_by_pdb_violation(sort_by_importance(lower), self._budgets.list())
+            violating, others = split_by_pdb_violation(sort_pods_by_importance(lower), self._budgets.list())
             violations = 0
             for pods, violates in ((violating, True), (others, False)):
                 for pod in pods:
                     trial.add_pod(row, removed.pop(pod.metadata.uid))
-                    if not trial.still_fits(row):
+                    if not trial.pod_still_fits_node(row):
                         trial.remove_pod(row, pod)
                         removed[pod.metadata.uid] = pod
                         violations += violates
-            victims = tuple(sort_by_importance(removed.values()))
-            return Candidate(trial.node_name(row), victims, violations) if victims else NO_VICTIMS
+            victims = tuple(sort_pods_by_importance(removed.values()))
+            return PreemptionCandidate(trial.node_name(row), victims, violations) if victims else NO_VICTIMS
         finally:
             for pod in removed.values():
                 trial.add_pod(row, pod)

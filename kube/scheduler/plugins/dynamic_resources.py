@@ -21,13 +21,13 @@ from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.devices.allocated import AllocatedDevices
-from kube.scheduler.devices.allocator import Allocator
+from kube.scheduler.devices.allocator import DeviceAllocator
 from kube.scheduler.devices.answers import HAS_INVALID, AllocationCache
-from kube.scheduler.devices.binding import ClaimBinder
+from kube.scheduler.devices.binding import ResourceClaimBinder
 from kube.scheduler.devices.extended_resources import is_placeholder_claim
-from kube.scheduler.devices.places import ClaimAvailability
-from kube.scheduler.devices.plans import AllocationPlan, AllocationPlanner, AllocationPlans
-from kube.scheduler.devices.pod_claims import PodClaims
+from kube.scheduler.devices.places import ClaimNodeAvailability
+from kube.scheduler.devices.plans import AllocationPlan, AllocationPlanner, AllocationPlansByNode
+from kube.scheduler.devices.pod_claims import PodResourceClaimResolver
 from kube.scheduler.devices.pools import DevicePools
 from kube.scheduler.devices.readiness import BindingConditionWaiter
 from kube.scheduler.devices.requests import AllocationError
@@ -35,9 +35,9 @@ from kube.scheduler.devices.result import build_allocation_result
 from kube.scheduler.devices.selectors import SelectorError, SelectorEvaluator
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.diagnosis import Diagnosis
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.failures import PluginError
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin, default_normalize_score
 from kube.scheduler.framework.status import SKIP, SUCCESS, Code, Status, unresolvable, unschedulable
 
@@ -57,7 +57,7 @@ class _ClaimsState(Struct, eq=False):
     """The plugin's cycle state: a pod's claims and their allocation results."""
 
     allocated: list[ResourceClaim]
-    plans: AllocationPlans
+    plans: AllocationPlansByNode
     left: ResourceClaim | None
     """An extended resource claim left over from an earlier attempt."""
     plan: AllocationPlan | None = None
@@ -79,19 +79,19 @@ class _ClaimsState(Struct, eq=False):
 class DynamicResources(VectorPlugin):
     name = "DynamicResources"
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: FrameworkHandle) -> None:
         self._handle = handle
         self._claims: Lister[ResourceClaim] = handle.lister(ResourceClaim)
         self._allocated = AllocatedDevices()
         self._pools = DevicePools(handle.lister(ResourceSlice))
-        allocator = Allocator(
+        allocator = DeviceAllocator(
             self._pools, self._allocated, SelectorEvaluator(), handle.lister(DeviceTaintRule)
         )
         self._answers = AllocationCache(handle.columns, allocator)
-        self._binder = ClaimBinder(handle)
+        self._binder = ResourceClaimBinder(handle)
         self._readiness = BindingConditionWaiter(handle, self._claims, self.name)
-        self._places = ClaimAvailability(handle, self._readiness)
-        self._pod_claims = PodClaims(self._claims)
+        self._places = ClaimNodeAvailability(handle, self._readiness)
+        self._pod_claims = PodResourceClaimResolver(self._claims)
         self._planner = AllocationPlanner(handle, self._answers)
         for claim in self._claims:
             self._on_claim_changed(None, claim)
@@ -100,13 +100,13 @@ class DynamicResources(VectorPlugin):
         self._allocated.on_claim_changed(old, new)
         self._planner.on_claim_changed(old, new)
 
-    def object_changed(self, old: Any, new: Any) -> None:
+    def on_object_changed(self, old: Any, new: Any) -> None:
         obj = old if new is None else new
         if isinstance(obj, ResourceSlice):
             self._pools.on_slice_changed(old, new)
         elif isinstance(obj, ResourceClaim):
             self._on_claim_changed(old, new)
-            self._readiness.claim_changed(obj)
+            self._readiness.on_claim_changed(obj)
         elif isinstance(obj, DeviceClass):
             self._planner.on_classes_changed()
         elif isinstance(obj, DeviceTaintRule):
@@ -201,7 +201,7 @@ class DynamicResources(VectorPlugin):
         ):
             for claim in claims.allocated:
                 is_written = claim.metadata.uid not in claims.shared
-                if is_written and self._places.could_be_reallocated(claim, pod):
+                if is_written and self._places.could_reallocation_help_pod(claim, pod):
                     self._handle.later(partial(self._binder.deallocate, claim))
                     return None, unschedulable("deallocation of ResourceClaim completed")
         return None, unschedulable("still not schedulable")
@@ -218,7 +218,7 @@ class DynamicResources(VectorPlugin):
             except NoClaimError:
                 continue
             for claim in claims:
-                if self._places.could_be_reallocated(claim, pod):
+                if self._places.could_reallocation_help_pod(claim, pod):
                     self._handle.later(partial(self._binder.deallocate, claim))
                     return None, unschedulable("ResourceClaim unreserved for PodGroup")
         return None, SUCCESS
@@ -232,7 +232,9 @@ class DynamicResources(VectorPlugin):
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:  # noqa: ARG002  # required by the interface
         claims: _ClaimsState = state.read(self.name)
-        scores = (claims.plans.plan_for_node(row).answers.score(row) for row in view.row_numbers())
+        scores = (
+            claims.plans.plan_for_node(row).answers.first_available_score(row) for row in view.row_numbers()
+        )
         return np.fromiter(scores, np.int64, view.size)
 
     def normalize_score(self, scores: Ints) -> Ints:
@@ -245,7 +247,7 @@ class DynamicResources(VectorPlugin):
         if claims is None:
             return SUCCESS
         for uid in claims.shared:
-            self._allocated.retain_in_flight(uid)
+            self._allocated.retain_in_flight_allocation(uid)
             claims.held.append(uid)
         row = self._handle.columns.row_of[node_name]
         plan = claims.plans.plan_for_node(row)
@@ -314,19 +316,21 @@ class DynamicResources(VectorPlugin):
         self._readiness.finish_wait(pod)
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        changed = Action.ADD | Action.UPDATE_OTHER
-        node = Action.ADD | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_ALLOCATABLE
+        changed = ActionType.ADD | ActionType.UPDATE_OTHER
+        node = ActionType.ADD | ActionType.UPDATE_NODE_LABEL | ActionType.UPDATE_NODE_ALLOCATABLE
         claims = ClusterEvent(Resource.RESOURCE_CLAIM, changed)
-        own = ClusterEvent(Resource.UNSCHEDULED_POD, Action.UPDATE_POD_GENERATED_RESOURCE_CLAIM)
+        own = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GENERATED_RESOURCE_CLAIM)
         devices = (
             ClusterEvent(Resource.NODE, node),
             ClusterEvent(Resource.DEVICE_CLASS, changed),
             ClusterEvent(Resource.RESOURCE_SLICE, changed),
-            ClusterEvent(DeviceTaintRule.__name__, Action.UPDATE_OTHER | Action.DELETE),
+            ClusterEvent(DeviceTaintRule.__name__, ActionType.UPDATE_OTHER | ActionType.DELETE),
         )
         return (
             ClusterEventWithHint(
-                claims, self._pod_claims.may_become_schedulable, self._pod_claims.affects_only_claim_users
+                claims,
+                self._pod_claims.may_become_schedulable,
+                self._pod_claims.can_unblock_only_pods_using_claim,
             ),
             ClusterEventWithHint(own, self._all_claims_exist),
             *(ClusterEventWithHint(event, self._all_claims_exist, helps_gated=False) for event in devices),

@@ -15,18 +15,18 @@ from kube.api.types.core_v1 import Pod
 from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.apimachinery.meta.accessor import find_condition, set_condition
 from kube.apimachinery.meta.v1 import Condition
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.cache.lister import Lister
 from kube.client.keys import meta_namespace_key
 from kube.scheduler.framework.events import (
     ASSIGNED_POD_ADD,
     UNSCHEDULED_POD_ADD,
-    Action,
+    ActionType,
     ClusterEvent,
     ClusterEventWithHint,
     Resource,
 )
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.status import SUCCESS, Status, unresolvable
 
 SCHEDULED: Final = "PodGroupInitiallyScheduled"
@@ -50,7 +50,7 @@ _NO_POD: Final[_Joined] = None, {}, 0, False
 class GangScheduling:
     name = "GangScheduling"
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: FrameworkHandle) -> None:
         self._handle = handle
         self._attempts = handle.metrics.counter(
             "scheduler_podgroup_schedule_attempts_total",
@@ -66,7 +66,7 @@ class GangScheduling:
         key = pod_group_key(pod)
         return None if self._groups is None or key is None else self._groups.get_by_key(key)
 
-    def is_member(self, pod: Pod) -> bool:
+    def is_gang_member(self, pod: Pod) -> bool:
         return self._groups is not None and pod_group_key(pod) is not None
 
     def members(self, pod: Pod) -> Mapping[str, Pod]:
@@ -101,7 +101,7 @@ class GangScheduling:
         return ""
 
     def pre_enqueue(self, pod: Pod) -> Status:
-        if not self.is_member(pod):
+        if not self.is_gang_member(pod):
             return SUCCESS
         if self.group_of(pod) is None:
             assert pod.spec.scheduling_group is not None
@@ -114,8 +114,8 @@ class GangScheduling:
     def events_to_register(self) -> Iterator[ClusterEventWithHint]:
         yield ClusterEventWithHint(UNSCHEDULED_POD_ADD, self._completes_gang)
         yield ClusterEventWithHint(ASSIGNED_POD_ADD, self._completes_gang)
-        changes = Action.ADD | Action.UPDATE_OTHER
-        yield ClusterEventWithHint(ClusterEvent(Resource.POD_GROUP, changes), self._own_group_changed)
+        changes = ActionType.ADD | ActionType.UPDATE_OTHER
+        yield ClusterEventWithHint(ClusterEvent(Resource.POD_GROUP, changes), self._group_change_may_help)
 
     def _completes_gang(self, pod: Pod, _old: Any, new: Pod) -> bool:
         """Returns whether the new pod completes the waiting pod's gang. The result is cached, because this
@@ -124,7 +124,7 @@ class GangScheduling:
         joined, members, count, is_complete = self._joined
         if new is not joined or len(members) != count:
             members = self.members(new)
-            is_complete = self.is_member(new) and self.pre_enqueue(new).is_success
+            is_complete = self.is_gang_member(new) and self.pre_enqueue(new).is_success
             self._joined = new, members, len(members), is_complete
         return is_complete and pod_group_key(new) == pod_group_key(pod)
 
@@ -132,7 +132,7 @@ class GangScheduling:
         self._joined = _NO_POD
 
     @staticmethod
-    def _own_group_changed(pod: Pod, old: PodGroup | None, new: PodGroup) -> bool:
+    def _group_change_may_help(pod: Pod, old: PodGroup | None, new: PodGroup) -> bool:
         """Returns whether the pod's own group was added or its spec changed, which may lower ``minCount``."""
         is_changed = old is None or old.spec != new.spec
         return is_changed and meta_namespace_key(new) == pod_group_key(pod)
@@ -141,7 +141,7 @@ class GangScheduling:
 
     def record_attempt(self, pod: Pod, result: str, message: str = "") -> None:
         """Count an attempt, and write the condition of the pod's group if it changes."""
-        self._attempts.child(result, pod.spec.scheduler_name).inc()
+        self._attempts.get_or_create_series(result, pod.spec.scheduler_name).inc()
         reason, status = _REASONS[result], "True" if result == "scheduled" else "False"
         group = self.group_of(pod)
         if group is None:
@@ -161,7 +161,9 @@ class GangScheduling:
         self._handle.later(partial(self._write_condition, group, condition))
 
     async def _write_condition(self, group: PodGroup, condition: Condition) -> None:
-        conditions = set_condition(group.status.conditions, condition, from_seconds(self._handle.now()))
+        conditions = set_condition(
+            group.status.conditions, condition, time_from_unix_seconds(self._handle.now())
+        )
         assert self._handle.client is not None
         await self._handle.client.update_status(
             replace(group, status=replace(group.status, conditions=conditions))

@@ -15,8 +15,8 @@ from kube.scheduler.cache.columns import Ints, NodeColumns, RowView
 from kube.scheduler.cache.derived import Floats
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import MAX_NODE_SCORE, SKIP, SUCCESS, Status, unresolvable, unschedulable
 from kube.scheduler.plugins.inter_pod_affinity_counts import AffinityCounts
@@ -30,10 +30,10 @@ _STATUSES: Final = (
 _AFFINITY_MISMATCH, _ANTI_AFFINITY_MISMATCH, _EXISTING_ANTI_AFFINITY = 1, 2, 3
 
 _ASSIGNED_POD: Final = ClusterEvent(
-    Resource.ASSIGNED_POD, Action.ADD | Action.DELETE | Action.UPDATE_POD_LABEL
+    Resource.ASSIGNED_POD, ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_POD_LABEL
 )
-_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, Action.UPDATE_POD_LABEL)
-_NODE: Final = ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL)
+_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_LABEL)
+_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
 
 
 class InterPodAffinityArgs(Struct, frozen=True):
@@ -55,7 +55,7 @@ class InterPodAffinity(VectorPlugin):
     name = "InterPodAffinity"
     reads_pods = True
 
-    def __init__(self, args: InterPodAffinityArgs | None, handle: Handle) -> None:
+    def __init__(self, args: InterPodAffinityArgs | None, handle: FrameworkHandle) -> None:
         self._args = args or InterPodAffinityArgs()
         self._columns = handle.columns
         self._terms = handle.columns.affinity
@@ -78,7 +78,12 @@ class InterPodAffinity(VectorPlugin):
         names = frozenset([each.name for each in others]) if others else ()
         if terms is None:
             return names
-        return terms.key, known.all_match_pod(terms.affinity, pod.pod), names, known.namespaces_version
+        return (
+            terms.key,
+            known.all_match_pod(terms.affinity, pod.pod),
+            names,
+            known.namespaces_resource_version,
+        )
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[frozenset[str] | None, Status]:
         terms = self._terms.get_pod_terms(pod.pod)
@@ -113,7 +118,7 @@ class InterPodAffinity(VectorPlugin):
         ):
             for domains in by_key.values():
                 codes[(domains.numbers > 0)[domains.of_row[view.rows]]] = code
-        is_first = found.is_first_of_group
+        is_first = found.is_first_self_affine_pod
         for domains in found.wanted.values():
             lacks = domains.numbers <= 0
             if is_first:
@@ -125,7 +130,7 @@ class InterPodAffinity(VectorPlugin):
 
     def filter_row(self, state: CycleState, pod: PodInfo, columns: NodeColumns, row: int) -> int:  # noqa: ARG002  # required by the interface
         found: AffinityCounts = state.read(self.name)
-        is_first = found.is_first_of_group
+        is_first = found.is_first_self_affine_pod
         for domains in found.wanted.values():
             domain = domains.of_row.item(row)
             if not domain or not (is_first or domains.numbers.item(domain) > 0):

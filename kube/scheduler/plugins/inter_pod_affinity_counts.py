@@ -7,14 +7,14 @@ from typing import Final
 import numpy as np
 
 from kube.api.types.core_v1 import Pod
-from kube.scheduler.cache.affinity_terms import Key, PodTerms, Term
+from kube.scheduler.cache.affinity_terms import Key, ParsedAffinityTerm, PodTerms
 from kube.scheduler.cache.columns import Ints, NodeColumns
 from kube.scheduler.cache.labels import LabelColumn
 
 _NEVER: Final = 1 << 40
 
 
-class DomainCounts:
+class TopologyDomainCounts:
     """A count for each domain of a topology key. Nodes without the key are in domain 0, whose count is always
     0.
 
@@ -39,7 +39,7 @@ class DomainCounts:
         after = self.numbers[domain] = before + number
         return (not before or not after) and self._column.sizes[domain] >= self._reach
 
-    def add_all(self, rows: Mapping[int, int], weight: int) -> None:
+    def add_weighted_pod_counts(self, rows: Mapping[int, int], weight: int) -> None:
         """For each node in ``rows``, which maps node indexes to pod counts, adds ``weight`` times the pod
         count to the node's domain.
         """
@@ -49,8 +49,8 @@ class DomainCounts:
         self.numbers[0] = 0
 
 
-Contribution = tuple[DomainCounts, int]
-"""The ``DomainCounts`` that an existing pod is counted in, and the weight that it adds to its domain."""
+Contribution = tuple[TopologyDomainCounts, int]
+"""The ``TopologyDomainCounts`` that an existing pod is counted in, and the weight that it adds to its domain."""
 
 
 class AffinityCounts:
@@ -61,15 +61,15 @@ class AffinityCounts:
     ) -> None:
         self._columns = columns
         self._known = known = columns.affinity
-        self.wanted: dict[str, DomainCounts] = {}
+        self.wanted: dict[str, TopologyDomainCounts] = {}
         """Counts the pods that match all required affinity terms, by topology key."""
-        self.unwanted: dict[str, DomainCounts] = {}
+        self.unwanted: dict[str, TopologyDomainCounts] = {}
         """Counts the pods that match a required anti-affinity term."""
-        self.hostile: dict[str, DomainCounts] = {}
+        self.hostile: dict[str, TopologyDomainCounts] = {}
         """Counts the existing pods whose required anti-affinity matches the pod being scheduled."""
-        self.liked: dict[str, DomainCounts] = {}
+        self.liked: dict[str, TopologyDomainCounts] = {}
         """Sums the weights of the preferred terms that match."""
-        self._of_selected: list[tuple[tuple[Term, ...], list[Contribution]]] = []
+        self._of_selected: list[tuple[tuple[ParsedAffinityTerm, ...], list[Contribution]]] = []
         """Pairs terms of the pod being scheduled with the counts to update for an existing pod that matches
         all of those terms.
         """
@@ -85,28 +85,28 @@ class AffinityCounts:
         for each in known.terms_matching_pod(pod):
             weight = 1 if each.forbids else 0 if ignores else each.term.weight or hard_weight
             if weight:
-                share = self._make_contribution(
+                share = self._domain_counts_and_weight(
                     self.hostile if each.forbids else self.liked, each.term, weight
                 )
-                share[0].add_all(each.rows, weight)
+                share[0].add_weighted_pod_counts(each.rows, weight)
                 self._of_owners.setdefault(each.name[0], []).append(share)
 
     @property
-    def is_first_of_group(self) -> bool:
+    def is_first_self_affine_pod(self) -> bool:
         """Whether the pod matches its own required affinity and no existing pod does. Such a pod may go to
         any node that has the topology keys.
         """
         return self._matches_itself and not any(each.numbers.any() for each in self.wanted.values())
 
-    def _make_contribution(
-        self, by_key: dict[str, DomainCounts], term: Term, weight: int = 1
+    def _domain_counts_and_weight(
+        self, by_key: dict[str, TopologyDomainCounts], term: ParsedAffinityTerm, weight: int = 1
     ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
-            # ``is_first_of_group`` depends on the counts of all domains, so a change to ``wanted`` affects
-            # other nodes even in a one-node domain.
+            # ``is_first_self_affine_pod`` depends on the counts of all domains, so a change to ``wanted``
+            # affects other nodes even in a one-node domain.
             reach = 1 if by_key is self.wanted else _NEVER if by_key is self.liked else 2
-            by_key[key] = DomainCounts(self._columns.labels.column(key), reach)
+            by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight
 
     def _count_pods_matching_own_terms(self, terms: PodTerms) -> None:
@@ -114,20 +114,26 @@ class AffinityCounts:
         if terms.affinity:
             by_key = {each.topology_key: each for each in terms.affinity}
             selected.append(
-                (terms.affinity, [self._make_contribution(self.wanted, each) for each in by_key.values()])
+                (
+                    terms.affinity,
+                    [self._domain_counts_and_weight(self.wanted, each) for each in by_key.values()],
+                )
             )
         selected += [
-            ((each,), [self._make_contribution(self.unwanted, each)]) for each in terms.anti_affinity
+            ((each,), [self._domain_counts_and_weight(self.unwanted, each)]) for each in terms.anti_affinity
         ]
         selected += [
-            ((each,), [self._make_contribution(self.liked, each, each.weight)]) for each in terms.preferred
+            ((each,), [self._domain_counts_and_weight(self.liked, each, each.weight)])
+            for each in terms.preferred
         ]
         for selecting, shares in selected:
             for rows in self._matching_pod_counts_by_node(selecting):
                 for domains, weight in shares:
-                    domains.add_all(rows, weight)
+                    domains.add_weighted_pod_counts(rows, weight)
 
-    def _matching_pod_counts_by_node(self, terms: tuple[Term, ...]) -> Iterable[Mapping[int, int]]:
+    def _matching_pod_counts_by_node(
+        self, terms: tuple[ParsedAffinityTerm, ...]
+    ) -> Iterable[Mapping[int, int]]:
         """Yields a mapping from node index to pod count for each group of pods that matches all of these terms."""
         first, groups = terms[0], self._columns.groups
         names = groups.namespaces if first.namespace_selector.selectable else first.namespaces

@@ -4,18 +4,18 @@ from typing import Final
 
 import numpy as np
 
-from kube.api.helpers.node_affinity import NAME_FIELD, matches_node, matches_selector
+from kube.api.helpers.node_affinity import NAME_FIELD, matches_node_selector_and_affinity, matches_selector
 from kube.api.types.core_v1 import Node, NodeSelectorTerm, Pod
 from kube.api.types.core_v1 import NodeAffinity as Affinity
 from kube.scheduler.cache.columns import AnyArray, Bools, Ints, RowView
-from kube.scheduler.cache.node_selectors import match_selector, match_term
+from kube.scheduler.cache.node_selectors import match_node_selector_term, match_nodes_to_selector
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.interface import VectorPlugin, default_normalize_score
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable
 
-_NODE: Final = ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL)
+_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)
 _NOT_ENFORCED: Final = 2
 """The rejection code for a node that the profile's ``addedAffinity`` excludes."""
 _ENFORCED: Final = unresolvable("node(s) didn't match scheduler-enforced node affinity")
@@ -51,7 +51,7 @@ class NodeAffinity(VectorPlugin):
         rejected = self._unmatched_node_mask(pod, view)
         if self._required is None:
             return rejected
-        enforced = match_selector(self._required, view.columns)[view.rows]
+        enforced = match_nodes_to_selector(self._required, view.columns)[view.rows]
         return np.where(enforced, 0 if rejected is None else rejected, _NOT_ENFORCED)
 
     codes_of = filter_all  # type: ignore[assignment]  # only called for rejected nodes
@@ -68,7 +68,7 @@ class NodeAffinity(VectorPlugin):
             matched = column.codes[: columns.size] == column.index.get(value, -1)
             fits = matched if fits is None else fits & matched
         if facts.affinity is not None:
-            matched = match_selector(facts.affinity, columns)
+            matched = match_nodes_to_selector(facts.affinity, columns)
             fits = matched if fits is None else fits & matched
         return None if fits is None else ~fits[view.rows]
 
@@ -80,7 +80,7 @@ class NodeAffinity(VectorPlugin):
         scores: Ints | None = None
         for preferred in (*pod.facts.preferred, *self._preferred):
             if preferred.weight:
-                weighed = match_term(preferred.preference, columns) * np.int64(preferred.weight)
+                weighed = match_node_selector_term(preferred.preference, columns) * np.int64(preferred.weight)
                 scores = weighed if scores is None else scores + weighed
         return None if scores is None else scores[view.rows]
 
@@ -93,7 +93,9 @@ class NodeAffinity(VectorPlugin):
     def _node_change_may_help(self, pod: Pod, old: Node | None, node: Node) -> bool:
         if self._required is not None and not matches_selector(self._required, node):
             return False
-        return matches_node(pod.spec, node) and not (old is not None and matches_node(pod.spec, old))
+        return matches_node_selector_and_affinity(pod.spec, node) and not (
+            old is not None and matches_node_selector_and_affinity(pod.spec, old)
+        )
 
 
 def _selected_node_names(term: NodeSelectorTerm) -> frozenset[str] | None:

@@ -12,20 +12,20 @@ from kube.api.helpers.restarts import has_restart_all_rule
 from kube.scheduler.cache.columns import Bools, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import unresolvable
 
 _FEATURE: Final = "RestartAllContainersOnContainerExits"
-_NODE: Final = ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_DECLARED_FEATURE)
+_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_DECLARED_FEATURE)
 
 
 class NodeDeclaredFeatures(VectorPlugin):
     name = "NodeDeclaredFeatures"
     rejection = unresolvable("node(s) didn't match Pod's required features")
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: FrameworkHandle) -> None:
         """The plugin does not use ``handle``."""
 
     def sign_pod(self, pod: PodInfo) -> bool:

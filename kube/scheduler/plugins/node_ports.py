@@ -2,7 +2,7 @@
 
 from kube.api.types.core_v1 import Pod
 from kube.scheduler.cache.columns import Bools, NodeColumns, RowView
-from kube.scheduler.cache.pod_facts import ANY_IP, HostPort, PodFacts, PodInfo
+from kube.scheduler.cache.pod_facts import ANY_IP, HostPort, PodInfo, PodSchedulingProperties
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.events import ASSIGNED_POD_DELETE, NODE_ADD, ClusterEventWithHint
 from kube.scheduler.framework.interface import VectorPlugin
@@ -37,7 +37,7 @@ class NodePorts(VectorPlugin):
 
 
 def _pod_deletion_frees_port(pod: Pod, old: Pod, _new: object) -> bool:
-    wanted, freed = PodFacts(pod).host_ports, PodFacts(old).host_ports
+    wanted, freed = PodSchedulingProperties(pod).host_ports, PodSchedulingProperties(old).host_ports
     return any(_ports_conflict(a, b) for a in wanted for b in freed)
 
 

@@ -14,15 +14,15 @@ from msgspec import Struct
 
 from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
 from kube.scheduler.cache.columns import Ints, NodeColumns, RowView
-from kube.scheduler.cache.derived import FloatResourceUsage
-from kube.scheduler.cache.pod_facts import PodFacts, PodInfo
+from kube.scheduler.cache.derived import FloatResourceColumns
+from kube.scheduler.cache.pod_facts import PodInfo, PodSchedulingProperties
 from kube.scheduler.framework.cycle_state import CycleState
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import MAX_NODE_SCORE, SKIP, SUCCESS, Status
 from kube.scheduler.plugins.resource_allocation import (
     DEFAULT_RESOURCES,
     ResourceSpec,
-    scored_resource_columns,
+    collect_scored_resource_columns,
     scored_resource_memoryviews,
 )
 
@@ -47,7 +47,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         self._native = len(self._names) > 1 and all(
             name in (CPU, MEMORY, EPHEMERAL_STORAGE) for name in self._names
         )
-        self._usage = FloatResourceUsage()
+        self._usage = FloatResourceColumns()
         self._before: Ints = np.zeros(0, np.int64)
 
     def pre_score(self, state: CycleState, pod: PodInfo) -> Status:  # noqa: ARG002  # required by the interface
@@ -58,11 +58,11 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:
         facts, columns = pod.facts, view.columns
         if self._native and columns.exact:
-            rows = self._usage.refresh(columns, [columns.resource(name) for name in self._names])
+            rows = self._usage.refresh_from_columns(columns, [columns.resource(name) for name in self._names])
             if not self._usage.lacking:
                 self._refresh_balance_without_pod(rows)
-                return self._score_fast_path(facts, view)
-        return self._score_general(state, pod, view)
+                return self._score_nodes_fast_path(facts, view)
+        return self._score_nodes_general_case(state, pod, view)
 
     def _refresh_balance_without_pod(self, rows: list[int] | None) -> None:
         """Precomputes the part of each node's score that does not depend on the pod: a constant minus the
@@ -73,7 +73,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             fractions = [
                 np.minimum(used / whole, 1.0) for used, whole in zip(usage.used, usage.whole, strict=True)
             ]
-            self._before = _HALF - _balance_scores(fractions)
+            self._before = _HALF - _compute_balance_scores(fractions)
             return
         for row in rows:
             parts = zip(usage.used, usage.whole, strict=True)
@@ -81,7 +81,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
                 [min(used.item(row) / whole.item(row), 1.0) for used, whole in parts]
             )
 
-    def _score_fast_path(self, facts: PodFacts, view: RowView) -> Ints:
+    def _score_nodes_fast_path(self, facts: PodSchedulingProperties, view: RowView) -> Ints:
         """Scores the nodes from the cached usage. Requires that every node has all scored resources, and that
         they are scored even for pods that don't request them.
         """
@@ -91,18 +91,18 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             part = self._usage.used[i][rows] + facts.requests.get(name, 0)
             part /= self._usage.whole[i][rows]
             after.append(np.minimum(part, 1.0, out=part))
-        score = _balance_scores(after)
+        score = _compute_balance_scores(after)
         score += self._before[rows]
         np.right_shift(score, 1, out=score)
         score += _HALF
         return score
 
-    def _score_general(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
+    def _score_nodes_general_case(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
         columns, rows = view.columns, view.rows
         after: list[Floats] = []
         before: list[Floats] = []
         special: npt.NDArray[np.bool_] | None = None
-        for _, whole, used, added in scored_resource_columns(
+        for _, whole, used, added in collect_scored_resource_columns(
             pod.facts, columns, self._resources, use_requested=True
         ):
             allocatable, requested = whole[rows], used[rows]
@@ -114,7 +114,7 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             fraction = requested / divisor
             before.append(np.minimum(fraction, 1.0))
             after.append(np.minimum((requested + float(added)) / divisor, 1.0) if added else before[-1])
-        scores = _HALF + (_HALF + _balance_scores(after) - _balance_scores(before)) // 2
+        scores = _HALF + (_HALF + _compute_balance_scores(after) - _compute_balance_scores(before)) // 2
         if special is not None:
             numbers = view.row_numbers()
             for index in np.flatnonzero(special).tolist():
@@ -148,7 +148,7 @@ def _balance_score(fractions: Sequence[float]) -> int:
     return int((1 - deviation) * MAX_NODE_SCORE)
 
 
-def _balance_scores(fractions: Sequence[Floats]) -> Ints:
+def _compute_balance_scores(fractions: Sequence[Floats]) -> Ints:
     """Computes ``_balance_score`` for all nodes at once, with identical rounding."""
     if len(fractions) < 2:
         return np.full(len(fractions[0]) if fractions else 1, MAX_NODE_SCORE, np.int64)

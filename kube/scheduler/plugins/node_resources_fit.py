@@ -15,17 +15,17 @@ from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.quantity import parse_quantity
 from kube.scheduler.cache.columns import EXACT_LIMIT, AnyArray, Bools, Ints, NodeColumns, RowView
-from kube.scheduler.cache.derived import FloatResourceUsage
-from kube.scheduler.cache.pod_facts import PodFacts, PodInfo, to_scheduler_units
+from kube.scheduler.cache.derived import FloatResourceColumns
+from kube.scheduler.cache.pod_facts import PodInfo, PodSchedulingProperties, to_scheduler_units
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import MAX_NODE_SCORE, Code, Status
 from kube.scheduler.plugins.resource_allocation import (
     DEFAULT_RESOURCES,
     ResourceSpec,
-    percent,
-    scored_resource_columns,
+    collect_scored_resource_columns,
+    floor_percentage,
     scored_resource_memoryviews,
 )
 
@@ -41,14 +41,14 @@ _BITS: Final = 61
 requests more resources, the codes are Python integers.
 """
 _FIRST: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
-_NODE: Final = ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_ALLOCATABLE)
-_POD_GONE: Final = ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE | Action.UPDATE_POD_SCALE_DOWN)
-_DEVICE_CLASS: Final = ClusterEvent(Resource.DEVICE_CLASS, Action.ADD | Action.UPDATE_OTHER)
+_NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_ALLOCATABLE)
+_POD_GONE: Final = ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE | ActionType.UPDATE_POD_SCALE_DOWN)
+_DEVICE_CLASS: Final = ClusterEvent(Resource.DEVICE_CLASS, ActionType.ADD | ActionType.UPDATE_OTHER)
 _REQUESTS: Final = "NodeResourcesFit requests"
 """The CycleState key under which ``filter_row`` caches the pod's requested amounts and the columns to compare
 them with.
 """
-_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, Action.UPDATE_POD_SCALE_DOWN)
+_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_SCALE_DOWN)
 
 Strategy = Literal["LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"]
 
@@ -92,11 +92,11 @@ class NodeResourcesFit(VectorPlugin):
         self._args = args or NodeResourcesFitArgs()
         self._resources = self._args.resources
         self._is_default = self._args.strategy == "LeastAllocated" and self._resources == DEFAULT_RESOURCES
-        self._usage = FloatResourceUsage()
+        self._usage = FloatResourceColumns()
 
     # Filter
 
-    def _non_ignored_requests(self, facts: PodFacts) -> Collection[tuple[str, int]]:
+    def _non_ignored_requests(self, facts: PodSchedulingProperties) -> Collection[tuple[str, int]]:
         args = self._args
         if not args.ignored_resources and not args.ignored_resource_groups:
             return facts.requests.items()
@@ -144,7 +144,7 @@ class NodeResourcesFit(VectorPlugin):
         requests = state.data.get(_REQUESTS)
         if requests is None:
             requests = [
-                (*columns.resources.live_amount_views(name), name, amount)
+                (*columns.resources.live_allocatable_and_requested(name), name, amount)
                 for name, amount in self._non_ignored_requests(pod.facts)
             ]
             state.write(_REQUESTS, requests)
@@ -168,12 +168,14 @@ class NodeResourcesFit(VectorPlugin):
         usage, columns = self._usage, view.columns
         if self._is_default and columns.exact and max(pod.facts.requests.values(), default=0) < EXACT_LIMIT:
             cpu, memory = columns.resource(CPU)[0], columns.resource(MEMORY)[0]
-            usage.refresh(columns, [(cpu, columns.non_zero_cpu), (memory, columns.non_zero_memory)])
+            usage.refresh_from_columns(
+                columns, [(cpu, columns.non_zero_cpu), (memory, columns.non_zero_memory)]
+            )
             if not usage.lacking:
                 return self._score_least_allocated_fast(pod.facts, view)
-        return self._score_general(pod.facts, view)
+        return self._score_with_general_formula(pod.facts, view)
 
-    def _score_least_allocated_fast(self, facts: PodFacts, view: RowView) -> Ints:
+    def _score_least_allocated_fast(self, facts: PodSchedulingProperties, view: RowView) -> Ints:
         """The fast path for the default strategy, used when every node has allocatable CPU and memory."""
         rows = view.rows
         total: Ints | None = None
@@ -189,13 +191,13 @@ class NodeResourcesFit(VectorPlugin):
         assert total is not None
         return np.right_shift(total, 1, out=total)
 
-    def _score_general(self, facts: PodFacts, view: RowView) -> Ints:
+    def _score_with_general_formula(self, facts: PodSchedulingProperties, view: RowView) -> Ints:
         score = np.zeros(view.size, np.int64)
         weights: Ints | None = None
         total = 0
         exact = view.columns.exact
         columns, rows = view.columns, view.rows
-        for weight, whole, used, added in scored_resource_columns(
+        for weight, whole, used, added in collect_scored_resource_columns(
             facts, columns, self._resources, use_requested=False
         ):
             allocatable, requested = whole[rows], used[rows]
@@ -219,11 +221,11 @@ class NodeResourcesFit(VectorPlugin):
         divisor = np.maximum(allocatable, 1)
         match self._args.strategy:
             case "LeastAllocated":
-                return percent(free, divisor, exact=exact)
+                return floor_percentage(free, divisor, exact=exact)
             case "MostAllocated":
-                return percent(allocatable - free, divisor, exact=exact)
+                return floor_percentage(allocatable - free, divisor, exact=exact)
             case "RequestedToCapacityRatio":
-                used = percent(allocatable - free, divisor, exact=exact)
+                used = floor_percentage(allocatable - free, divisor, exact=exact)
                 table = np.array(
                     [self._score_for_utilization(i) for i in range(MAX_UTILIZATION + 1)], np.int64
                 )
@@ -296,20 +298,21 @@ class NodeResourcesFit(VectorPlugin):
         """
         if new is None:
             return True
-        before, after = PodFacts(old).requests, PodFacts(new).requests
+        before, after = PodSchedulingProperties(old).requests, PodSchedulingProperties(new).requests
         return any(
-            before.get(name, 0) > after.get(name, 0) for name, _ in self._non_ignored_requests(PodFacts(pod))
+            before.get(name, 0) > after.get(name, 0)
+            for name, _ in self._non_ignored_requests(PodSchedulingProperties(pod))
         )
 
     def _device_class_change_may_help(self, pod: Pod, _old: Any, _new: Any) -> bool:
         """Returns whether one of the pod's resources may now be available as DRA devices."""
-        return any(name in self._devices for name in PodFacts(pod).requests)
+        return any(name in self._devices for name in PodSchedulingProperties(pod).requests)
 
     def _node_change_may_help(self, pod: Pod, old: Node | None, node: Node) -> bool:
         """Returns whether the node is large enough for the pod, and either is new or has gained allocatable
         resources that the pod needs.
         """
-        requests = self._non_ignored_requests(PodFacts(pod))
+        requests = self._non_ignored_requests(PodSchedulingProperties(pod))
         if _allocatable_amount(node, PODS) <= 0 or any(
             amount > _allocatable_amount(node, name) for name, amount in requests
         ):

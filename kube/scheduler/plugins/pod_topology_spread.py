@@ -15,12 +15,16 @@ from kube.api.types.core_v1 import Node, Pod, Taint
 from kube.scheduler.cache.columns import Bools, Ints, NodeColumns, RowView, array_max, array_min
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import MAX_NODE_SCORE, SKIP, SUCCESS, Status, unresolvable, unschedulable
 from kube.scheduler.plugins.node_affinity import NodeAffinity
-from kube.scheduler.plugins.spread_constraints import Constraint, ConstraintReader, PodTopologySpreadArgs
+from kube.scheduler.plugins.spread_constraints import (
+    ParsedSpreadConstraint,
+    PodTopologySpreadArgs,
+    SpreadConstraintResolver,
+)
 from kube.scheduler.plugins.taint_toleration import TaintToleration
 
 MISMATCH: Final = "node(s) didn't match pod topology spread constraints"
@@ -30,18 +34,23 @@ _IGNORED: Final = -1
 """The score of a node without a topology key, before normalization."""
 
 _ASSIGNED_POD: Final = ClusterEvent(
-    Resource.ASSIGNED_POD, Action.ADD | Action.DELETE | Action.UPDATE_POD_LABEL
+    Resource.ASSIGNED_POD, ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_POD_LABEL
 )
-_POD: Final = ClusterEvent(Resource.UNSCHEDULED_POD, Action.UPDATE_POD_LABEL | Action.UPDATE_POD_TOLERATIONS)
+_POD: Final = ClusterEvent(
+    Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_LABEL | ActionType.UPDATE_POD_TOLERATIONS
+)
 _NODE: Final = ClusterEvent(
-    Resource.NODE, Action.ADD | Action.DELETE | Action.UPDATE_NODE_LABEL | Action.UPDATE_NODE_TAINT
+    Resource.NODE,
+    ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_NODE_LABEL | ActionType.UPDATE_NODE_TAINT,
 )
 
 
 class SpreadCounts:
     """The number of pods in each domain for one constraint. Domain 0 holds the nodes without the topology key."""
 
-    def __init__(self, constraint: Constraint, namespace: str, columns: NodeColumns, counted: Bools) -> None:
+    def __init__(
+        self, constraint: ParsedSpreadConstraint, namespace: str, columns: NodeColumns, counted: Bools
+    ) -> None:
         """``counted`` is a mask of the nodes whose pods count toward their domain."""
         self.constraint = constraint
         self._namespace = namespace
@@ -104,9 +113,9 @@ class SpreadCounts:
         domain = self.domains.item(row)
         before = self.pods.item(domain)
         self.pods[domain] = after = before + number
-        return self.constraint.is_hard and self._update_filter_codes(domain, before, after)
+        return self.constraint.is_hard and self._update_filter_results_for_domain(domain, before, after)
 
-    def _update_filter_codes(self, domain: int, before: int, after: int) -> bool:
+    def _update_filter_results_for_domain(self, domain: int, before: int, after: int) -> bool:
         """Updates the filter results after a domain's pod count changed by one. Returns whether any node
         other than the changed node is affected.
         """
@@ -135,9 +144,9 @@ class PodTopologySpread(VectorPlugin):
     name = "PodTopologySpread"
     reads_pods = True
 
-    def __init__(self, args: PodTopologySpreadArgs | None, handle: Handle) -> None:
+    def __init__(self, args: PodTopologySpreadArgs | None, handle: FrameworkHandle) -> None:
         self._columns = handle.columns
-        self._reader = ConstraintReader(args or PodTopologySpreadArgs(), handle)
+        self._reader = SpreadConstraintResolver(args or PodTopologySpreadArgs(), handle)
         self._affinity, self._taints = NodeAffinity(), TaintToleration()
 
     def sign_pod(self, pod: PodInfo) -> Any:
@@ -148,7 +157,7 @@ class PodTopologySpread(VectorPlugin):
         if constraints is None:
             return None, SKIP
         columns = self._columns
-        everything = RowView.all_rows(columns)
+        everything = RowView.for_all_nodes(columns)
         unmatched = self._affinity.filter_all(state, pod, everything)
         intolerable = self._taints.filter_all(state, pod, everything)
         spreads: dict[bool, list[SpreadCounts]] = {True: [], False: []}
@@ -169,12 +178,12 @@ class PodTopologySpread(VectorPlugin):
         return None, SUCCESS
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        return self._update_counts(state, added, row, 1)
+        return self._update_spread_counts(state, added, row, 1)
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        return self._update_counts(state, removed, row, -1)
+        return self._update_spread_counts(state, removed, row, -1)
 
-    def _update_counts(self, state: CycleState, pod: Pod, row: int, number: int) -> bool:
+    def _update_spread_counts(self, state: CycleState, pod: Pod, row: int, number: int) -> bool:
         hard, soft, _ = state.read(self.name)
         reaches_far = False
         for spread in (*hard, *soft):
@@ -253,7 +262,7 @@ class PodTopologySpread(VectorPlugin):
             ClusterEventWithHint(_NODE, self._node_change_may_help),
         )
 
-    def _hard_constraints(self, pod: Pod) -> list[Constraint]:
+    def _hard_constraints(self, pod: Pod) -> list[ParsedSpreadConstraint]:
         constraints = self._reader.get_constraints(pod)
         return [] if constraints is None else [each for each in constraints.items if each.is_hard]
 
@@ -262,10 +271,13 @@ class PodTopologySpread(VectorPlugin):
         if any(each is not None and each.metadata.namespace != pod.metadata.namespace for each in (old, new)):
             return False
 
-        def matches(constraint: Constraint, other: Pod | None) -> bool:
+        def matches_constraint_selector(constraint: ParsedSpreadConstraint, other: Pod | None) -> bool:
             return other is not None and constraint.selector.matches(other.metadata.labels)
 
-        return any(matches(each, old) != matches(each, new) for each in self._hard_constraints(pod))
+        return any(
+            matches_constraint_selector(each, old) != matches_constraint_selector(each, new)
+            for each in self._hard_constraints(pod)
+        )
 
     def _pending_pod_update_may_help(self, pod: Pod, old: Pod, new: Pod) -> bool:
         if old.spec.tolerations != new.spec.tolerations and any(

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
-from kube.api.helpers.volumes import uses_storage
+from kube.api.helpers.volumes import uses_pvc_or_attachable_volume
 from kube.api.types.core_v1 import Pod
 from kube.scheduler.framework.handle import LazyPluginFactory, PluginFactory
 from kube.scheduler.plugins.default_binder import DefaultBinder
@@ -53,10 +53,16 @@ IN_TREE: Final[Mapping[str, PluginFactory]] = {
     "NodeAffinity": lambda args, _: NodeAffinity(args),
     "NodePorts": lambda _, __: NodePorts(),
     "NodeResourcesFit": lambda args, handle: NodeResourcesFit(args, handle.device_resources),
-    "VolumeRestrictions": LazyPluginFactory(f"{_HERE}.volumes.restrictions:VolumeRestrictions", uses_storage),
-    "NodeVolumeLimits": LazyPluginFactory(f"{_HERE}.volumes.limits:NodeVolumeLimits", uses_storage),
-    "VolumeBinding": LazyPluginFactory(f"{_HERE}.volumes.binding:VolumeBinding", uses_storage),
-    "VolumeZone": LazyPluginFactory(f"{_HERE}.volumes.zone:VolumeZone", uses_storage),
+    "VolumeRestrictions": LazyPluginFactory(
+        f"{_HERE}.volumes.restrictions:VolumeRestrictions", uses_pvc_or_attachable_volume
+    ),
+    "NodeVolumeLimits": LazyPluginFactory(
+        f"{_HERE}.volumes.limits:NodeVolumeLimits", uses_pvc_or_attachable_volume
+    ),
+    "VolumeBinding": LazyPluginFactory(
+        f"{_HERE}.volumes.binding:VolumeBinding", uses_pvc_or_attachable_volume
+    ),
+    "VolumeZone": LazyPluginFactory(f"{_HERE}.volumes.zone:VolumeZone", uses_pvc_or_attachable_volume),
     "DynamicResources": LazyPluginFactory(
         f"{_HERE}.dynamic_resources:DynamicResources", uses_devices, idle="no new claims to deallocate"
     ),

@@ -10,7 +10,7 @@ from msgspec import Struct
 
 from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
 from kube.scheduler.cache.columns import Ints, NodeColumns
-from kube.scheduler.cache.pod_facts import PodFacts
+from kube.scheduler.cache.pod_facts import PodSchedulingProperties
 from kube.scheduler.cache.resource_columns import to_fast_read_view
 
 
@@ -24,8 +24,12 @@ class ResourceSpec(Struct, frozen=True):
 DEFAULT_RESOURCES: Final = (ResourceSpec(CPU), ResourceSpec(MEMORY))
 
 
-def scored_resource_columns(
-    facts: PodFacts, columns: NodeColumns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
+def collect_scored_resource_columns(
+    facts: PodSchedulingProperties,
+    columns: NodeColumns,
+    resources: tuple[ResourceSpec, ...],
+    *,
+    use_requested: bool,
 ) -> list[tuple[int, Ints, Ints, int]]:
     """Returns (weight, allocatable column, requested column, pod's request) for each scored resource.
 
@@ -47,19 +51,23 @@ def scored_resource_columns(
 
 
 def scored_resource_memoryviews(
-    facts: PodFacts, columns: NodeColumns, resources: tuple[ResourceSpec, ...], *, use_requested: bool
+    facts: PodSchedulingProperties,
+    columns: NodeColumns,
+    resources: tuple[ResourceSpec, ...],
+    *,
+    use_requested: bool,
 ) -> list[tuple[int, memoryview, memoryview, int]]:
-    """Returns the same values as ``scored_resource_columns``, as memoryviews, which are faster for reading a
-    single node.
+    """Returns the same values as ``collect_scored_resource_columns``, as memoryviews, which are faster for
+    reading a single node.
     """
-    found = scored_resource_columns(facts, columns, resources, use_requested=use_requested)
+    found = collect_scored_resource_columns(facts, columns, resources, use_requested=use_requested)
     return [
         (weight, to_fast_read_view(whole), to_fast_read_view(used), added)
         for weight, whole, used, added in found
     ]
 
 
-def percent(part: Ints, whole: Ints, *, exact: bool) -> Ints:
+def floor_percentage(part: Ints, whole: Ints, *, exact: bool) -> Ints:
     """Returns ``part`` as a percentage of ``whole``, rounded down.
 
     ``exact`` means that all amounts are below EXACT_LIMIT. Float division then gives the same result as

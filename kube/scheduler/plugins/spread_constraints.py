@@ -12,11 +12,16 @@ from msgspec import Struct
 from kube.api.helpers.nodes import HOSTNAME_LABEL, ZONE_LABEL
 from kube.api.types.apps_v1 import ReplicaSet, StatefulSet
 from kube.api.types.core_v1 import Pod, ReplicationController, Service, TopologySpreadConstraint
-from kube.apimachinery.labels import Selector, from_label_selector, from_set, from_stored_selector
+from kube.apimachinery.labels import (
+    Selector,
+    from_label_selector,
+    parse_selector_or_match_nothing,
+    selector_from_set,
+)
 from kube.apimachinery.meta.accessor import controller_of
 from kube.base.cache import LruCache
 from kube.client.cache.lister import Lister
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.handle import FrameworkHandle
 
 DO_NOT_SCHEDULE: Final = "DoNotSchedule"
 SCHEDULE_ANYWAY: Final = "ScheduleAnyway"
@@ -42,7 +47,7 @@ class PodTopologySpreadArgs(Struct, frozen=True):
             raise ValueError("defaultConstraints: the selector is deduced for each pod")
 
 
-class Constraint(Struct, frozen=True):
+class ParsedSpreadConstraint(Struct, frozen=True):
     """A parsed spread constraint. ``matches_itself`` is true if the selector matches the pod that has the
     constraint.
     """
@@ -57,20 +62,20 @@ class Constraint(Struct, frozen=True):
     honors_taints: bool
 
 
-class Constraints(Struct, frozen=True, cache_hash=True):
+class PodSpreadConstraints(Struct, frozen=True, cache_hash=True):
     """A pod's spread constraints, usable as a cache key. If ``needs_all_keys`` is true, nodes that lack any
     topology key get no score.
     """
 
     namespace: str
-    items: tuple[Constraint, ...]
+    items: tuple[ParsedSpreadConstraint, ...]
     needs_all_keys: bool
 
 
-class ConstraintReader:
+class SpreadConstraintResolver:
     """Finds the constraints of pods. Default constraints need the selectors of Services and workloads."""
 
-    def __init__(self, args: PodTopologySpreadArgs, handle: Handle) -> None:
+    def __init__(self, args: PodTopologySpreadArgs, handle: FrameworkHandle) -> None:
         self._is_system = args.defaulting_type == "System"
         self._defaults = SYSTEM_DEFAULTS if self._is_system else args.default_constraints
         self._services: Lister[Service] = Lister()
@@ -83,10 +88,10 @@ class ConstraintReader:
                 ("apps/v1", "StatefulSet"): handle.lister(StatefulSet),
             }
         self._versions: list[str] = []
-        self._known: LruCache[Any, Constraints | None] = LruCache(_CACHE_SIZE)
+        self._known: LruCache[Any, PodSpreadConstraints | None] = LruCache(_CACHE_SIZE)
         """Cached constraints. They are valid until a Service or workload changes."""
 
-    def get_constraints(self, pod: Pod) -> Constraints | None:
+    def get_constraints(self, pod: Pod) -> PodSpreadConstraints | None:
         """Returns the pod's constraints, or None if it has no constraints. Raises SelectorError."""
         metadata, own = pod.metadata, pod.spec.topology_spread_constraints
         if not own and not metadata.labels and not metadata.owner_references:
@@ -106,16 +111,16 @@ class ConstraintReader:
             self._known[key] = self._build_constraints(pod)
         return self._known[key]
 
-    def _build_constraints(self, pod: Pod) -> Constraints | None:
+    def _build_constraints(self, pod: Pod) -> PodSpreadConstraints | None:
         namespace, own = pod.metadata.namespace, pod.spec.topology_spread_constraints
         if own:
             items = (_parse_constraint(each, from_label_selector(each.label_selector), pod) for each in own)
-            return Constraints(namespace, tuple(items), needs_all_keys=True)
+            return PodSpreadConstraints(namespace, tuple(items), needs_all_keys=True)
         selector = self._default_selector(pod)
         if not self._defaults or selector.empty:
             return None
         items = (_parse_constraint(each, selector, pod) for each in self._defaults)
-        return Constraints(namespace, tuple(items), needs_all_keys=not self._is_system)
+        return PodSpreadConstraints(namespace, tuple(items), needs_all_keys=not self._is_system)
 
     def _default_selector(self, pod: Pod) -> Selector:
         """Combines the selectors of the Services that select the pod and of the pod's controller. Returns an
@@ -131,20 +136,26 @@ class ConstraintReader:
         lister = None if owner is None else self._workloads.get((owner.api_version, owner.kind))
         workload = None if lister is None or owner is None else lister.get(metadata.namespace, owner.name)
         if workload is None:
-            return from_set(wanted)
+            return selector_from_set(wanted)
         if isinstance(workload, ReplicationController):
-            return from_set({**wanted, **workload.spec.selector})
-        return from_set(wanted).add(*from_stored_selector(workload.spec.selector).requirements)
+            return selector_from_set({**wanted, **workload.spec.selector})
+        return selector_from_set(wanted).add(
+            *parse_selector_or_match_nothing(workload.spec.selector).requirements
+        )
 
 
-def _parse_constraint(constraint: TopologySpreadConstraint, selector: Selector, pod: Pod) -> Constraint:
+def _parse_constraint(
+    constraint: TopologySpreadConstraint, selector: Selector, pod: Pod
+) -> ParsedSpreadConstraint:
     """Parses a constraint and merges its matchLabelKeys into the selector. The API server normally does this
     merge, but older pods may have been stored without it.
     """
     labels = pod.metadata.labels
     keys: Iterable[str] = constraint.match_label_keys
-    selector = selector.add(*from_set({key: labels[key] for key in keys if key in labels}).requirements)
-    return Constraint(
+    selector = selector.add(
+        *selector_from_set({key: labels[key] for key in keys if key in labels}).requirements
+    )
+    return ParsedSpreadConstraint(
         topology_key=constraint.topology_key,
         max_skew=constraint.max_skew,
         is_hard=constraint.when_unsatisfiable == DO_NOT_SCHEDULE,

@@ -11,7 +11,7 @@ from msgspec import Struct
 from kube.api.helpers.pods import DISRUPTION_TARGET
 from kube.api.types.core_v1 import Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
-from kube.apimachinery.labels import from_stored_selector, may_match
+from kube.apimachinery.labels import matches_without_validation, parse_selector_or_match_nothing
 from kube.apimachinery.meta.accessor import find_condition
 from kube.scheduler.framework.status import unresolvable
 
@@ -22,7 +22,7 @@ VICTIM_TERMINATING_MESSAGE: Final = "not eligible due to a terminating pod on th
 NO_VICTIMS: Final = unresolvable("No preemption victims found for incoming pod")
 
 
-class Candidate(Struct, frozen=True):
+class PreemptionCandidate(Struct, frozen=True):
     """A node and its victims, most important first. ``violations`` is the number of victims whose eviction
     violates a PodDisruptionBudget.
     """
@@ -41,7 +41,7 @@ def start_time_sort_key(pod: Pod) -> str:
     return pod.status.start_time or "~"
 
 
-def sort_by_importance(pods: Iterable[Pod]) -> list[Pod]:
+def sort_pods_by_importance(pods: Iterable[Pod]) -> list[Pod]:
     return sorted(pods, key=lambda pod: (-priority_of(pod), start_time_sort_key(pod)))
 
 
@@ -69,19 +69,19 @@ def _pdb_covers_pod(budget: PodDisruptionBudget, pod: Pod) -> bool:
     metadata = pod.metadata
     if budget.metadata.namespace != metadata.namespace or metadata.name in budget.status.disrupted_pods:
         return False
-    if not may_match(budget.spec.selector, metadata.labels):
+    if not matches_without_validation(budget.spec.selector, metadata.labels):
         return False
-    selector = from_stored_selector(budget.spec.selector)
+    selector = parse_selector_or_match_nothing(budget.spec.selector)
     return not selector.empty and bool(metadata.labels) and selector.matches(metadata.labels)
 
 
-def pick_best_candidate(candidates: Iterable[Candidate]) -> Candidate:
+def pick_best_candidate(candidates: Iterable[PreemptionCandidate]) -> PreemptionCandidate:
     """Picks the candidate with the fewest PodDisruptionBudget violations. Ties go to the lowest top victim
     priority, the lowest priority sum, the fewest victims, and then the youngest victims.
     """
     candidates = list(candidates)
 
-    def candidate_cost(candidate: Candidate) -> tuple[int, int, int, int]:
+    def candidate_cost(candidate: PreemptionCandidate) -> tuple[int, int, int, int]:
         priorities = [priority_of(pod) for pod in candidate.victims]
         return candidate.violations, priorities[0], sum(priorities) + len(priorities) * 2**31, len(priorities)
 

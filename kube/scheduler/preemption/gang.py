@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import Pod
 from kube.api.types.policy_v1 import PodDisruptionBudget
 from kube.scheduler.cache.cache import AssignedPod
 from kube.scheduler.cache.pod_facts import PodInfo
-from kube.scheduler.evaluation import Evaluation
+from kube.scheduler.evaluation import NodeFilterScoreResults
 from kube.scheduler.framework.status import SUCCESS, Status, unresolvable, unschedulable
 from kube.scheduler.preemption.candidates import (
     POLICY_NEVER_MESSAGE,
@@ -97,16 +97,20 @@ class GangPreemption:
         cycle = self._gang.cycle
         try:
             for unit in lower:
-                self._remove_unit(unit)
+                self._remove_victim_unit_from_cache(unit)
             placed, why = self._gang.attempt()
             for pod, result in reversed(placed):
                 cycle.unreserve(pod, result.state, result.node_name)
             if why:
                 return None, unschedulable(why)
             for pod, result in placed:
-                self._place_member(pod, result)
+                self._place_gang_member(pod, result)
             lost, _ = reprieve_units(
-                lower, self._budgets, self._restore_unit, self._remove_unit, self._members_still_fit
+                lower,
+                self._budgets,
+                self._restore_victim_unit,
+                self._remove_victim_unit_from_cache,
+                self._group_pods_still_fit,
             )
             victims = tuple(pod for unit in lost for pod in unit.pods)
             return GangPreemptionResult(
@@ -116,16 +120,16 @@ class GangPreemption:
             for member in self._members:
                 self._cache.columns.remove_pod(member.row, member.info.pod, member.info.facts)
             for unit in tuple(self._removed_units):
-                self._restore_unit(unit)
+                self._restore_victim_unit(unit)
 
     # Removing pods from the scheduler cache and restoring them
 
-    def _remove_unit(self, unit: PreemptionUnit) -> None:
+    def _remove_victim_unit_from_cache(self, unit: PreemptionUnit) -> None:
         self._removed_units[unit] = None
         for row, assigned in self._pods_with_node_indexes(unit):
             self._cache.columns.remove_pod(row, assigned.pod, assigned.facts)
 
-    def _restore_unit(self, unit: PreemptionUnit) -> None:
+    def _restore_victim_unit(self, unit: PreemptionUnit) -> None:
         del self._removed_units[unit]
         for row, assigned in self._pods_with_node_indexes(unit):
             self._cache.columns.add_pod(row, assigned.pod, assigned.facts)
@@ -136,7 +140,7 @@ class GangPreemption:
             assert assigned is not None
             yield self._cache.columns.row_of[assigned.node], assigned
 
-    def _place_member(self, pod: Pod, result: PlacementResult) -> None:
+    def _place_gang_member(self, pod: Pod, result: PlacementResult) -> None:
         cycle, cache = self._gang.cycle, self._cache
         info = PodInfo(pod, cache.facts.get_facts(pod))
         row = cache.columns.row_of[result.node_name]
@@ -145,7 +149,7 @@ class GangPreemption:
         cache.columns.add_pod(row, pod, info.facts)
         self._members.append(_PlacedMember(info, row, trial, reaches_far))
 
-    def _members_still_fit(self, unit: PreemptionUnit) -> bool:
+    def _group_pods_still_fit(self, unit: PreemptionUnit) -> bool:
         """Returns whether the group's pods still fit on their nodes after ``unit`` was added back."""
         rows = {row for row, _ in self._pods_with_node_indexes(unit)}
         return all(
@@ -157,8 +161,8 @@ class GangPreemption:
         columns.remove_pod(row, info.pod, info.facts)
         try:
             if not member.reaches_far:
-                return member.trial.still_fits(row)
+                return member.trial.pod_still_fits_node(row)
             found = self._gang.cycle.evaluate_uncached(info, frozenset({columns.names[row]}))
-            return isinstance(found, Evaluation) and bool(found.feasible.any())
+            return isinstance(found, NodeFilterScoreResults) and bool(found.feasible_node_mask.any())
         finally:
             columns.add_pod(row, info.pod, info.facts)

@@ -16,7 +16,7 @@ from kube.scheduler.cache.cache import Cache
 from kube.scheduler.framework.status import Status
 from kube.scheduler.preemption.candidates import (
     NO_VICTIMS,
-    Candidate,
+    PreemptionCandidate,
     split_by_pdb_violation,
     start_time_sort_key,
 )
@@ -30,7 +30,7 @@ class PreemptionUnit(Struct, frozen=True, eq=False):
     """Whether the pods belong to a PodGroup, whatever its disruption mode."""
 
     @property
-    def rank(self) -> tuple[int, bool, int, str]:
+    def importance_sort_key(self) -> tuple[int, bool, int, str]:
         """A sort key that puts more important units first: higher priority first, then PodGroup members
         before other pods, then larger units, then older units.
         """
@@ -87,7 +87,7 @@ def reprieve_units(
 
     ``fits`` returns whether the preemptor still fits after a unit is reprieved.
     """
-    ranked = sorted(units, key=lambda unit: unit.rank)
+    ranked = sorted(units, key=lambda unit: unit.importance_sort_key)
     violating, _ = split_by_pdb_violation([pod for unit in ranked for pod in unit.pods], budgets)
     protected = {pod.metadata.uid for pod in violating}
     lost: list[PreemptionUnit] = []
@@ -102,12 +102,12 @@ def reprieve_units(
                 remove(unit)
                 lost.append(unit)
                 violations += number
-    return sorted(lost, key=lambda unit: unit.rank), violations
+    return sorted(lost, key=lambda unit: unit.importance_sort_key), violations
 
 
 def select_victims_on_node(
     trial: PreemptionDryRun, row: int, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
-) -> Candidate | Status:
+) -> PreemptionCandidate | Status:
     """Selects victims on one node as DefaultPreemption does, but keeps the pods of each ``PreemptionUnit``
     together, because some PodGroups must be evicted as a whole.
     """
@@ -140,10 +140,10 @@ def select_victims_on_node(
         if not status.is_success:
             return status
         lost, violations = reprieve_units(
-            lower, budgets, restore_unit, remove_unit, lambda _: trial.still_fits(row)
+            lower, budgets, restore_unit, remove_unit, lambda _: trial.pod_still_fits_node(row)
         )
         victims = tuple(pod for unit in lost for pod in unit.pods)
-        return Candidate(trial.node_name(row), victims, violations) if victims else NO_VICTIMS
+        return PreemptionCandidate(trial.node_name(row), victims, violations) if victims else NO_VICTIMS
     finally:
         for unit in tuple(gone):
             restore_unit(unit)

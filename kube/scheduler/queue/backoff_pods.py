@@ -6,7 +6,7 @@ from kube.scheduler.queue.pod_heap import PodHeap
 from kube.scheduler.queue.queued_pod import QueuedPod
 
 
-class BackoffPods:
+class BackoffQueue:
     """The back-off part of the scheduling queue."""
 
     def __init__(self, pods: Mapping[str, QueuedPod], first: float, longest: float) -> None:
@@ -38,13 +38,13 @@ class BackoffPods:
     def pop_expired(self, now: float) -> Iterator[QueuedPod]:
         """Pops and yields the pods whose back-off has expired."""
         for heap in (self._rejected, self._after_error):
-            while (end := heap.first_key()) is not None and end <= now:
+            while (end := heap.peek_sort_key()) is not None and end <= now:
                 queued = heap.pop()
                 assert queued is not None
                 yield queued
 
     def next_expiry(self) -> float | None:
-        ends = (self._rejected.first_key(), self._after_error.first_key())
+        ends = (self._rejected.peek_sort_key(), self._after_error.peek_sort_key())
         return min((end for end in ends if end is not None), default=None)
 
     def tickets(self) -> Iterator[int]:

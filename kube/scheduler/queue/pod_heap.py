@@ -21,7 +21,7 @@ class PodHeap:
     def push(self, key: Any, queued: QueuedPod) -> None:
         heapq.heappush(self._entries, (key, queued.ticket, queued.pod.metadata.uid))
 
-    def first_key(self) -> Any:
+    def peek_sort_key(self) -> Any:
         """Returns the smallest key, or None if the heap is empty."""
         entries = self._entries
         while entries:

@@ -8,7 +8,7 @@ from msgspec import Struct
 from kube.api.types.core_v1 import Pod
 
 
-class QueuePart(StrEnum):
+class SubQueueName(StrEnum):
     ACTIVE = "active"
     BACKOFF = "backoff"
     UNSCHEDULABLE = "unschedulable"
@@ -16,8 +16,8 @@ class QueuePart(StrEnum):
     IN_FLIGHT = "in_flight"
 
 
-ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = QueuePart
-"""Aliases for hot paths: on Python 3.11, looking up ``QueuePart.ACTIVE`` is ten times slower."""
+ACTIVE, BACKOFF, UNSCHEDULABLE, GATED, IN_FLIGHT = SubQueueName
+"""Aliases for hot paths: on Python 3.11, looking up ``SubQueueName.ACTIVE`` is ten times slower."""
 
 
 class QueuedPod(Struct, eq=False):
@@ -51,6 +51,6 @@ class QueuedPod(Struct, eq=False):
     """The rejecting plugins that returned Pending. Their events requeue the pod without a back-off."""
     gate: str = ""
     """The PreEnqueue plugin that keeps the pod out of the active queue."""
-    place: QueuePart = IN_FLIGHT
+    place: SubQueueName = IN_FLIGHT
     ticket: int = 0
     """Identifies the pod's current heap entry. Entries with other tickets are stale."""

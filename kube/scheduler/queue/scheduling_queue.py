@@ -12,10 +12,10 @@ from itertools import count, islice
 from typing import Any, Final
 
 from kube.api.types.core_v1 import Pod
-from kube.base.cache import size_of
+from kube.base.cache import estimate_size_bytes
 from kube.scheduler.framework.events import ClusterEvent
 from kube.scheduler.framework.status import Status
-from kube.scheduler.queue.backoff_pods import BackoffPods
+from kube.scheduler.queue.backoff_pods import BackoffQueue
 from kube.scheduler.queue.hints import Hints, QueueingHints
 from kube.scheduler.queue.pod_heap import PodHeap
 from kube.scheduler.queue.queued_pod import (
@@ -25,7 +25,7 @@ from kube.scheduler.queue.queued_pod import (
     IN_FLIGHT,
     UNSCHEDULABLE,
     QueuedPod,
-    QueuePart,
+    SubQueueName,
 )
 from kube.scheduler.queue.unschedulable_pods import UnschedulablePods
 
@@ -75,7 +75,7 @@ class SchedulingQueue:
         """Active pods for which a plugin raised an error. They have their own heap, because they may have no
         sort key.
         """
-        self._backoff = BackoffPods(self._pods, initial_backoff, max_backoff)
+        self._backoff = BackoffQueue(self._pods, initial_backoff, max_backoff)
         self._unschedulable = UnschedulablePods(self.hints)
         self._tickets = count(1)
         self._events = 0
@@ -83,7 +83,7 @@ class SchedulingQueue:
         """The most recent events that arrived while a pod was in flight."""
         self._rejections = 0
         """The number of rejections since the last event."""
-        self.counts = dict.fromkeys(QueuePart, 0)
+        self.counts = dict.fromkeys(SubQueueName, 0)
         self.incoming = Counter[tuple[str, str]]()
         """Counts the pods that entered each part of the queue, by (queue, event)."""
 
@@ -123,13 +123,13 @@ class SchedulingQueue:
         if queued.place is ACTIVE and (old.spec.priority or 0) != (pod.spec.priority or 0):
             self._enqueue(queued, "UnschedulablePodUpdate")
         elif queued.place is IN_FLIGHT:
-            self.update_in_flight(pod, may_help=bool(events))
+            self.update_in_flight_pod(pod, may_help=bool(events))
         elif queued.place in _PARKED and any(
             self.hints.should_requeue(pod, queued.rejectors, event, old, pod) for event in events
         ):
             self._requeue(queued, "UnschedulablePodUpdate", now)
 
-    def update_in_flight(self, pod: Pod, *, may_help: bool) -> None:
+    def update_in_flight_pod(self, pod: Pod, *, may_help: bool) -> None:
         """Records an update to a pod that is being scheduled. If the attempt fails, the retry uses the
         updated pod. With ``may_help``, the retry does not wait for a cluster event.
         """
@@ -149,7 +149,7 @@ class SchedulingQueue:
         """Removes a pod that was deleted or assigned. Unknown pods are ignored."""
         queued = self._pods.pop(uid, None)
         if queued is not None:
-            self._move_pod(queued, None)
+            self._move_pod_to_subqueue(queued, None)
 
     # Scheduling
 
@@ -160,17 +160,17 @@ class SchedulingQueue:
         queued = self._failed.pop() or self._active.pop()
         if queued is None and self._rejections < MAX_EARLY_REJECTIONS:
             queued = self._backoff.pop_before_expiry()
-        return None if queued is None else self._start_attempt(queued)
+        return None if queued is None else self._start_scheduling_attempt(queued)
 
     def pop_by_uid(self, uid: str) -> QueuedPod | None:
         """Pops a specific pod, regardless of its position. Returns None if it is gated or already in flight."""
         queued = self._pods.get(uid)
         if queued is None or queued.place in (GATED, IN_FLIGHT) or queued.binding is not None:
             return None
-        return self._start_attempt(queued)
+        return self._start_scheduling_attempt(queued)
 
-    def _start_attempt(self, queued: QueuedPod) -> QueuedPod:
-        self._move_pod(queued, IN_FLIGHT)
+    def _start_scheduling_attempt(self, queued: QueuedPod) -> QueuedPod:
+        self._move_pod_to_subqueue(queued, IN_FLIGHT)
         queued.attempts += 1
         queued.events = self._events
         return queued
@@ -200,13 +200,13 @@ class SchedulingQueue:
             self._rejections += 1
         else:
             queued.errors += 1
-        if rejectors and not self._missed_helpful_event(queued):
-            self._move_pod(queued, UNSCHEDULABLE)
+        if rejectors and not self._missed_requeue_event_in_flight(queued):
+            self._move_pod_to_subqueue(queued, UNSCHEDULABLE)
             self._record_incoming_pod_metric(UNSCHEDULABLE, "ScheduleAttemptFailure")
         else:
             self._move_to_backoff(queued, "ScheduleAttemptFailure")
 
-    def _missed_helpful_event(self, queued: QueuedPod) -> bool:
+    def _missed_requeue_event_in_flight(self, queued: QueuedPod) -> bool:
         missed = self._events - queued.events
         if missed > len(self._recent):
             return True
@@ -232,7 +232,7 @@ class SchedulingQueue:
 
     # Moving pods between parts of the queue
 
-    def move_all(
+    def requeue_pods_for_event(
         self,
         event: ClusterEvent,
         old: Any,
@@ -244,7 +244,7 @@ class SchedulingQueue:
         """Requeues the pods that an event may help and that pass the ``only`` filter. Returns their number."""
         self._rejections = 0
         self._events += 1
-        if self.counts[IN_FLIGHT] and (old is None or size_of(old) <= _MAX_EVENT_BYTES):
+        if self.counts[IN_FLIGHT] and (old is None or estimate_size_bytes(old) <= _MAX_EVENT_BYTES):
             self._recent.append((event, old, new))
         else:
             self._recent.clear()
@@ -287,7 +287,7 @@ class SchedulingQueue:
         """Yields inconsistencies in the queue: pods that would never be scheduled, and wrong counts."""
         heaps = (self._active, self._failed, self._backoff)
         tickets = {ticket for heap in heaps for ticket in heap.tickets()}
-        counts = dict.fromkeys(QueuePart, 0)
+        counts = dict.fromkeys(SubQueueName, 0)
         for uid, queued in self._pods.items():
             counts[queued.place] += 1
             if queued.place in (ACTIVE, BACKOFF):
@@ -310,13 +310,13 @@ class SchedulingQueue:
     def _move_to_backoff(self, queued: QueuedPod, why: str) -> None:
         if self._gate_if_rejected(queued, why):
             return
-        self._move_pod(queued, BACKOFF)
+        self._move_pod_to_subqueue(queued, BACKOFF)
         self._backoff.add(queued)
         self._record_incoming_pod_metric(BACKOFF, why)
 
     def _enqueue(self, queued: QueuedPod, why: str) -> None:
         if not self._gate_if_rejected(queued, why):
-            self._activate(queued, why)
+            self._move_to_active_queue(queued, why)
 
     def _gate_if_rejected(self, queued: QueuedPod, why: str) -> bool:
         """Runs the PreEnqueue plugins. If one of them rejects the pod, marks the pod as gated and returns True."""
@@ -328,25 +328,25 @@ class SchedulingQueue:
             return False
         if status.is_success:
             return False
-        self._move_pod(queued, GATED, status.plugin)
+        self._move_pod_to_subqueue(queued, GATED, status.plugin)
         self._record_incoming_pod_metric(UNSCHEDULABLE, why)
         return True
 
-    def _activate(self, queued: QueuedPod, why: str) -> None:
+    def _move_to_active_queue(self, queued: QueuedPod, why: str) -> None:
         key = None
         if queued.error is None:
             try:
                 key = self._sort_key(queued.pod, queued.timestamp)
             except Exception as error:  # noqa: BLE001  # plugins can raise anything
                 queued.error = error
-        self._move_pod(queued, ACTIVE)
+        self._move_pod_to_subqueue(queued, ACTIVE)
         if queued.error is not None:
             self._failed.push(0, queued)
         else:
             self._active.push(key, queued)
         self._record_incoming_pod_metric(ACTIVE, why)
 
-    def _move_pod(self, queued: QueuedPod, place: QueuePart | None, gate: str = "") -> None:
+    def _move_pod_to_subqueue(self, queued: QueuedPod, place: SubQueueName | None, gate: str = "") -> None:
         self.counts[queued.place] -= 1
         if queued.place in _PARKED:
             self._unschedulable.remove(queued)

@@ -10,7 +10,7 @@ from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import Pod
 from kube.scheduler.framework.events import ClusterEvent, Resource
 from kube.scheduler.queue.hints import QueueingHints
-from kube.scheduler.queue.queued_pod import QueuedPod, QueuePart
+from kube.scheduler.queue.queued_pod import QueuedPod, SubQueueName
 
 _KINDS: Final = (Resource.PERSISTENT_VOLUME_CLAIM, Resource.RESOURCE_CLAIM)
 _Claim = tuple[str, str, str]
@@ -36,14 +36,14 @@ class UnschedulablePods:
 
     def add(self, queued: QueuedPod) -> None:
         uid = queued.pod.metadata.uid
-        self._groups.setdefault(_group_key(queued), {})[uid] = queued
-        if queued.place is QueuePart.UNSCHEDULABLE:
+        self._groups.setdefault(_unschedulable_group_key(queued), {})[uid] = queued
+        if queued.place is SubQueueName.UNSCHEDULABLE:
             self._by_age[uid] = queued
         self._users.add(queued)
 
     def remove(self, queued: QueuedPod) -> None:
         """Removes a pod. Must be called before its ``place``, ``gate`` or ``rejectors`` change."""
-        uid, key = queued.pod.metadata.uid, _group_key(queued)
+        uid, key = queued.pod.metadata.uid, _unschedulable_group_key(queued)
         group = self._groups[key]
         del group[uid]
         if not group:
@@ -86,7 +86,7 @@ class UnschedulablePods:
                     yield queued
 
 
-def _group_key(queued: QueuedPod) -> _Group:
+def _unschedulable_group_key(queued: QueuedPod) -> _Group:
     return queued.pod.spec.scheduler_name, queued.gate, queued.rejectors
 
 

@@ -4,8 +4,8 @@
 
 from enum import Enum, auto
 
-from kube.shake.core.names import InjectionPointNamer, NameNormalizer
-from kube.shake.core.plan import READ_ACTIONS, Action, Fault
+from kube.shake.core.names import FaultInjectionPointNamer, GeneratedNameNormalizer
+from kube.shake.core.plan import READ_ACTIONS, Action, PlannedFault
 from kube.shake.core.records import ObjectRef, RecordedRead, RecordedWrite
 
 
@@ -19,10 +19,10 @@ class FaultStage(Enum):
     """Watch events are being withheld from the operator."""
 
 
-class FaultInjection:
+class FaultInjectionState:
     """Tracks the fault of one run. ``fault`` is None in baseline runs, which inject nothing."""
 
-    def __init__(self, fault: Fault | None, names: NameNormalizer) -> None:
+    def __init__(self, fault: PlannedFault | None, names: GeneratedNameNormalizer) -> None:
         self.fault = fault
         self.action = None if fault is None else fault.action
         self.is_brief = fault is not None and fault.is_brief
@@ -45,19 +45,19 @@ class FaultInjection:
         """The kinds whose events are held back."""
         self.was_killed = False
         self._names = names
-        self._points = InjectionPointNamer(names)
+        self._points = FaultInjectionPointNamer(names)
 
     def action_for_write(self, write: RecordedWrite) -> Action | None:
         """Returns the fault's action if this write triggers the fault, otherwise None."""
         if (
             self.fault is None
             or self.began_at is not None
-            or self.fault.target != self._points.next_point(write)
+            or self.fault.target != self._points.next_injection_point_name(write)
         ):
             return None
         return self.action
 
-    def record_read(self, read: RecordedRead) -> Action | None:
+    def record_read_and_trigger_fault(self, read: RecordedRead) -> Action | None:
         """Records a read. If the read triggers the fault, starts the fault and returns its action."""
         self.reads[read] = None
         fault = self.fault
@@ -67,7 +67,7 @@ class FaultInjection:
         # step.
         if all(fault.target != self._names.describe_read(read, step) for step in range(read.step + 1)):
             return None
-        self.begin()
+        self.mark_started()
         return fault.action
 
     def record_write(self, write: RecordedWrite, now: float) -> None:
@@ -79,16 +79,16 @@ class FaultInjection:
         if write.changed and write.by != "operator" and write.ref == self.hidden:
             self.hidden = None
 
-    def begin(self) -> None:
+    def mark_started(self) -> None:
         if self.began_at is None:
             self.began_at = len(self.writes)
 
     def mark_killed(self) -> None:
-        self.begin()
+        self.mark_started()
         self.stage, self.was_killed = FaultStage.DOWN, True
 
-    def hold_events(self, kind: str) -> None:
-        self.begin()
+    def start_holding_watch_events(self, kind: str) -> None:
+        self.mark_started()
         self.lagging.add(kind)
         self.stage = FaultStage.HOLDING
 
@@ -98,7 +98,7 @@ class FaultInjection:
         """
         self.serves_old_lists = self.was_killed = True
 
-    def catch_up_on_conflict(self, write: RecordedWrite) -> bool:
+    def end_staleness_on_conflict(self, write: RecordedWrite) -> bool:
         """Stops serving stale data for a kind after the operator gets a conflict on that kind, because the
         operator would otherwise be stuck. Real caches also catch up one kind at a time. Kinds that the test
         writes stay stale, because an outdated spec is what triggers bugs. Returns whether the kind is no

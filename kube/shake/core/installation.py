@@ -115,7 +115,7 @@ def prepare_operator_deployment(
     )
 
 
-def api_group(obj: Json) -> str:
+def get_api_group(obj: Json) -> str:
     return str(obj["apiVersion"]).rpartition("/")[0]
 
 
@@ -125,7 +125,7 @@ def missing_add_ons(objects: Sequence[Json]) -> set[str]:
     return {*ADD_ONS} - {_get_nested_field(each, "spec", "group") for each in crds}
 
 
-def issue_certificates(
+def emulate_cert_manager(
     objects: Sequence[Json], issue: Callable[[Sequence[str]], dict[str, bytes]]
 ) -> tuple[list[Json], list[str]]:
     """Emulates cert-manager and its CA injector. Returns the TLS Secrets and a message for each missing CA.
@@ -140,7 +140,7 @@ def issue_certificates(
         if each["kind"] == "Secret"
     }
     for obj in objects:
-        if (api_group(obj), obj["kind"]) == ("cert-manager.io", "Certificate"):
+        if (get_api_group(obj), obj["kind"]) == ("cert-manager.io", "Certificate"):
             name = f"{_namespace_or_default(obj)}/{_get_nested_field(obj, 'metadata', 'name')}"
             if not (secret := _get_nested_field(obj, "spec", "secretName")):
                 raise ValueError(f"the Certificate {name} has no spec.secretName")

@@ -6,8 +6,8 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.shake.core.masks import FieldMasks, Fields, Path, format_path
-from kube.shake.core.names import NameNormalizer
+from kube.shake.core.masks import Fields, Path, VolatileFieldMasks, format_path
+from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.records import ObjectRef, RecordedRun
 from kube.why.secrets import HIDDEN, redact
 
@@ -31,17 +31,17 @@ class Difference(Struct, frozen=True):
     """The values that differ, which may vary between occurrences."""
 
     @property
-    def pattern(self) -> str:
+    def ignore_pattern(self) -> str:
         """The ``--ignore`` pattern that excludes this field, or "" if the difference is not in a field."""
         ref, _, field = self.what.partition(_DIFFERS)
         return f"{ref.partition(' ')[0]}:{field}" if field else ""
 
 
 def find_differences(
-    learned: Sequence[RecordedRun], trial: RecordedRun, masks: FieldMasks
+    learned: Sequence[RecordedRun], trial: RecordedRun, masks: VolatileFieldMasks
 ) -> list[Difference]:
     failure = [Difference(trial.failure, trial.failure_detail)] if trial.failure else []
-    states = state_differences(learned, trial, masks)
+    states = find_cluster_state_differences(learned, trial, masks)
     return [
         *find_new_rbac_denials(learned, trial),
         *failure,
@@ -56,8 +56,8 @@ def find_new_rbac_denials(learned: Sequence[RecordedRun], trial: RecordedRun) ->
     return [Difference(f"RBAC refuses to let the operator {each}") for each in sorted(new)]
 
 
-def differences_before_fault(
-    learned: Sequence[RecordedRun], trial: RecordedRun, masks: FieldMasks
+def find_differences_before_fault(
+    learned: Sequence[RecordedRun], trial: RecordedRun, masks: VolatileFieldMasks
 ) -> list[Difference]:
     """Returns the differences at checkpoints before the fault was injected, which the fault can't have caused."""
     comparable = trial.checkpoints[: min(len(run.checkpoints) for run in learned)]
@@ -65,10 +65,10 @@ def differences_before_fault(
     return [*{each.what: each for run in early for each in find_differences(learned, run, masks)}.values()]
 
 
-def differences_after_fault(
-    learned: Sequence[RecordedRun], trial: RecordedRun, masks: FieldMasks
+def find_new_differences_after_fault(
+    learned: Sequence[RecordedRun], trial: RecordedRun, masks: VolatileFieldMasks
 ) -> list[Difference]:
-    earlier = {each.what for each in differences_before_fault(learned, trial, masks)}
+    earlier = {each.what for each in find_differences_before_fault(learned, trial, masks)}
     return [each for each in find_differences(learned, trial, masks) if each.what not in earlier]
 
 
@@ -80,14 +80,17 @@ def _truncate_baseline_runs(trial: RecordedRun, learned: Sequence[RecordedRun]) 
     return [run.checkpoints[passed] for run in learned]
 
 
-def state_differences(
-    learned: Sequence[RecordedRun], trial: RecordedRun, masks: FieldMasks
+def find_cluster_state_differences(
+    learned: Sequence[RecordedRun], trial: RecordedRun, masks: VolatileFieldMasks
 ) -> list[Difference]:
     """Returns the differences in cluster state, which the operator may still fix. Missing and extra objects
     are listed before field differences.
     """
     learned = _truncate_baseline_runs(trial, learned)
-    names, untouched = NameNormalizer(learned), trial.objects.intersection(*(run.objects for run in learned))
+    names, untouched = (
+        GeneratedNameNormalizer(learned),
+        trial.objects.intersection(*(run.objects for run in learned)),
+    )
 
     def collect_state(run: RecordedRun) -> State:
         state: State = {}
@@ -118,7 +121,7 @@ def state_differences(
             histories = {
                 path for each in (*expected, found) for one in each for path in _condition_history_paths(one)
             }
-            *usual, actual = (_merge_fields(each, histories) for each in (*expected, found))
+            *usual, actual = (_merge_object_fields(each, histories) for each in (*expected, found))
             of_fields += _field_differences(ref, usual, actual, secrets)
     return of_objects + of_fields
 
@@ -132,7 +135,7 @@ def _condition_history_paths(fields: Fields) -> Iterator[Path]:
             yield path[:-2]
 
 
-def _merge_fields(objects: Sequence[Fields], left_out: Collection[Path]) -> Fields:
+def _merge_object_fields(objects: Sequence[Fields], left_out: Collection[Path]) -> Fields:
     """Merges the field values of several objects. Objects with generated names can't be paired up, so they
     are compared as a group.
     """
@@ -147,27 +150,28 @@ def _field_differences(
     branches = [{path[:end] for path in fields for end in range(len(path) + 1)} for fields in expected]
     common = set.intersection(*branches)
 
-    def nearest_common_ancestor(path: Path) -> Path:
+    def nearest_common_ancestor_path(path: Path) -> Path:
         return next((path[:end] for end in range(len(path), 0, -1) if path[:end] in common), ())
 
     # Treat the keys of a map or list as random if each baseline run has a key there that some other baseline
     # run lacks.
     random = set.intersection(
-        *({nearest_common_ancestor(path) for path in each - common} for each in branches)
+        *({nearest_common_ancestor_path(path) for path in each - common} for each in branches)
     )
     for path in sorted({*found, *expected[0]}):
         values, value = [fields.get(path, []) for fields in expected], found.get(path, [])
-        if value in values or (not any(values) and nearest_common_ancestor(path) in random):
+        if value in values or (not any(values) and nearest_common_ancestor_path(path) in random):
             continue
         if all(each == values[0] for each in values) or (all(values) and not value):
             is_secret = ref.kind == "Secret" and format_path(path).startswith(_SECRET_FIELDS)
             actual, usual = (
-                HIDDEN if is_secret and each else _format_values(each, secrets) for each in (value, values[0])
+                HIDDEN if is_secret and each else _format_values_redacted(each, secrets)
+                for each in (value, values[0])
             )
             yield Difference(f"{ref}{_DIFFERS}{format_path(path)}", f"{actual} instead of {usual}")
 
 
-def _format_values(values: Sequence[str], secrets: Collection[str]) -> str:
+def _format_values_redacted(values: Sequence[str], secrets: Collection[str]) -> str:
     text = redact(", ".join(values), secrets) or "nothing"
     return text if len(text) <= 60 else f"{text[:57]}..."
 
@@ -178,9 +182,9 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
     legitimately create an extra object and then delete it.
     """
     learned = _truncate_baseline_runs(trial, learned)
-    names = NameNormalizer(learned)
+    names = GeneratedNameNormalizer(learned)
 
-    def count_creations(run: RecordedRun) -> Counter[ObjectRef]:
+    def count_creations_per_object(run: RecordedRun) -> Counter[ObjectRef]:
         """Counts how often each object was created since the last checkpoint at which it did not exist.
         Earlier creations are skipped, because an operator with a stale cache may briefly recreate the child
         of a deleted owner.
@@ -204,14 +208,14 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
 
     usual_creations, usual_deletions = Counter[ObjectRef](), Counter[ObjectRef]()
     for run in learned:
-        usual_creations |= count_creations(run)
+        usual_creations |= count_creations_per_object(run)
         usual_deletions |= count_early_deletions(run)
     lasting = set.intersection(*({names.normalize(ref) for ref, _ in run.objects} for run in learned))
     created = {names.normalize(write.ref) for run in learned for write in run.writes if write.created}
-    recreated = (count_creations(trial) - usual_creations).keys() & lasting
+    recreated = (count_creations_per_object(trial) - usual_creations).keys() & lasting
     deleted = (count_early_deletions(trial) - usual_deletions).keys() & (lasting | created)
     for ref in sorted(recreated | deleted):
         # Endpoints are deleted with their Service but have no owner reference.
-        if not ref.is_generated and ref.kind != "Endpoints":
+        if not ref.has_generated_name and ref.kind != "Endpoints":
             what = "was deleted and created again" if ref in recreated else "was deleted by the operator"
             yield Difference(f"{ref} {what}", "without faults it is left alone")

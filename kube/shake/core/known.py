@@ -10,7 +10,7 @@ up as ``the test fails``.
 """
 
 
-def parse(content: bytes) -> KnownFindings:
+def parse_known_findings(content: bytes) -> KnownFindings:
     """Parses a known-findings file. Raises ValueError if it is malformed."""
     try:
         return msgspec.json.decode(content, type=KnownFindings)

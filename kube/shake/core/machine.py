@@ -14,7 +14,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.shake.core.injection import FaultInjection, FaultStage
+from kube.shake.core.injection import FaultInjectionState, FaultStage
 from kube.shake.core.records import OperatorTiming
 
 _TICKS_PER_QUIET_PERIOD: Final = 10
@@ -57,7 +57,7 @@ is not reported as a finding; the trial is repeated with ``Fault.is_brief`` set.
 """
 
 
-class Phase(Enum):
+class TrialPhase(Enum):
     CONNECTING = auto()
     """Waiting for the operator's first request."""
     WARMING_UP = auto()
@@ -73,7 +73,7 @@ class Phase(Enum):
     SETTLED = auto()
 
 
-class Command(Enum):
+class TrialCommand(Enum):
     WAIT = auto()
     """Sleep for ``tick_seconds``, and call ``tick``."""
     START_TEST = auto()
@@ -84,7 +84,7 @@ class Command(Enum):
     CATCH_UP = auto()
     """Deliver the events that were held back."""
     COMPARE = auto()
-    """Compare the cluster state with the baseline, and call ``record_comparison`` with the result."""
+    """Compare the cluster state with the baseline, and call ``record_baseline_comparison`` with the result."""
     CHECKPOINT = auto()
     """Record the cluster state. Then let the test's deletion proceed, unless the trial has failed."""
     FINISH = auto()
@@ -101,7 +101,7 @@ class TrialTimeouts(Struct, frozen=True, kw_only=True):
     """The usual lifetime of the object state that the ``hide`` fault conceals."""
 
 
-class Observation(Struct, frozen=True, kw_only=True):
+class TrialTickObservation(Struct, frozen=True, kw_only=True):
     """The status of the operator and the test at one tick.
 
     An ``*_ending`` field is None while the process runs, "" if it succeeded, and otherwise a description of
@@ -127,8 +127,8 @@ class RunFailedError(Exception):
 class TrialStateMachine:
     """The state machine of one run. Create it immediately after starting the operator."""
 
-    def __init__(self, limits: TrialTimeouts, injection: FaultInjection) -> None:
-        self.phase = Phase.CONNECTING
+    def __init__(self, limits: TrialTimeouts, injection: FaultInjectionState) -> None:
+        self.phase = TrialPhase.CONNECTING
         self.tick_seconds = limits.quiet / _TICKS_PER_QUIET_PERIOD
         self.has_passed = False
         """Whether the test has passed."""
@@ -165,17 +165,17 @@ class TrialStateMachine:
         if changes > self._changes:
             self._changes = changes
             self._reset_quiet_timer()
-            if self.phase is Phase.DOUBTING:
-                self.phase = Phase.SETTLING
-            is_settling = self.phase in (Phase.WARMING_UP, Phase.SETTLING)
+            if self.phase is TrialPhase.DOUBTING:
+                self.phase = TrialPhase.SETTLING
+            is_settling = self.phase in (TrialPhase.WARMING_UP, TrialPhase.SETTLING)
             if changes > _MAX_CHANGES or (is_settling and self._now >= self._deadline + self._longest_timers):
                 raise RunFailedError(UNSETTLED)
 
-    def record_comparison(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
+    def record_baseline_comparison(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
         """Records the result of a comparison with the baseline. ``timers`` is how long the cluster's own
         timers may still run, and ``period`` is the polling period measured in this run.
         """
-        self.phase = Phase.SETTLED if is_usual else Phase.DOUBTING
+        self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)
         # A period is measured from the last change, which may have come in the middle of the operator's
         # pause. A newly measured period may therefore be too short.
@@ -185,104 +185,104 @@ class TrialStateMachine:
         )
         self._longest_timers = max(self._timers, self._longest_timers)
 
-    def advance(self, seen: Observation) -> Command:
+    def advance(self, seen: TrialTickObservation) -> TrialCommand:
         """Returns the next command. Raises RunFailedError if the run has failed."""
         if self._injection.stage is not FaultStage.DOWN and seen.operator_ending is not None:
             return self._restart_after_crash(seen.operator_ending)
         if command := self._end_fault_if_due(seen) or self._advance_phase(seen):
             return command
         self._check_timeouts()
-        return Command.WAIT
+        return TrialCommand.WAIT
 
     # -- phase transitions
 
-    def _advance_phase(self, seen: Observation) -> Command | None:
+    def _advance_phase(self, seen: TrialTickObservation) -> TrialCommand | None:
         quiet = self._limits.quiet
         match self.phase:
-            case Phase.CONNECTING if seen.has_called:
-                self.phase = Phase.WARMING_UP
+            case TrialPhase.CONNECTING if seen.has_called:
+                self.phase = TrialPhase.WARMING_UP
                 self._reset_quiet_timer()
-            case Phase.WARMING_UP if self._has_been_quiet_for(quiet / 2, seen):
-                self._enter_phase(Phase.TESTING, self._test_seconds_left)
-                return Command.START_TEST
-            case Phase.TESTING if seen.is_at_checkpoint or seen.test_ending is not None:
+            case TrialPhase.WARMING_UP if self._has_been_quiet_for(quiet / 2, seen):
+                self._enter_phase(TrialPhase.TESTING, self._test_seconds_left)
+                return TrialCommand.START_TEST
+            case TrialPhase.TESTING if seen.is_at_checkpoint or seen.test_ending is not None:
                 return self._finish_testing_phase(seen)
-            case Phase.SETTLING if self._has_been_quiet_for(quiet + self._period, seen):
-                return Command.COMPARE
-            case Phase.DOUBTING if self._has_been_quiet_for(
+            case TrialPhase.SETTLING if self._has_been_quiet_for(quiet + self._period, seen):
+                return TrialCommand.COMPARE
+            case TrialPhase.DOUBTING if self._has_been_quiet_for(
                 self._timers + self._recovery_timeout + self._period, seen
             ):
                 self._checked_period = self._period
                 return self._finish_settling_phase()
-            case Phase.SETTLED:
+            case TrialPhase.SETTLED:
                 return self._finish_settling_phase()
         return None
 
-    def _enter_phase(self, phase: Phase, timeout: float) -> None:
+    def _enter_phase(self, phase: TrialPhase, timeout: float) -> None:
         self.phase, self._deadline = phase, self._now + timeout
         self._reset_quiet_timer()
 
     def _reset_quiet_timer(self) -> None:
         self._silent_since = max(self._now, self._ready_at)
 
-    def _finish_testing_phase(self, seen: Observation) -> Command | None:
+    def _finish_testing_phase(self, seen: TrialTickObservation) -> TrialCommand | None:
         if seen.test_ending and not seen.is_at_checkpoint:
             raise RunFailedError(GAVE_UP if self._has_hidden_long else TEST_FAILS, seen.test_ending)
         self._test_seconds_left = self._deadline - self._now
-        self._enter_phase(Phase.SETTLING, self._timeout)
+        self._enter_phase(TrialPhase.SETTLING, self._timeout)
         self.has_passed = not seen.is_at_checkpoint
-        return Command.STOP_TEST if self.has_passed else None
+        return TrialCommand.STOP_TEST if self.has_passed else None
 
-    def _finish_settling_phase(self) -> Command:
+    def _finish_settling_phase(self) -> TrialCommand:
         if self._injection.old_revision and not self._is_rewound:
             self._is_rewound = True
             self._injection.start_stale_reads()
-            self._enter_phase(Phase.SETTLING, self._timeout)
+            self._enter_phase(TrialPhase.SETTLING, self._timeout)
             return self._restart_operator()
         if self.has_passed:
-            return Command.FINISH
+            return TrialCommand.FINISH
         self._is_rewound = False
-        self._enter_phase(Phase.TESTING, self._test_seconds_left)
-        return Command.CHECKPOINT
+        self._enter_phase(TrialPhase.TESTING, self._test_seconds_left)
+        return TrialCommand.CHECKPOINT
 
     def _check_timeouts(self) -> None:
-        if self.phase is Phase.CONNECTING and self._now >= self._deadline:
+        if self.phase is TrialPhase.CONNECTING and self._now >= self._deadline:
             remedy = "it must use the kubeconfig that $KUBECONFIG names"
             raise RunFailedError(
                 "the operator does not connect", f"no request in {self._timeout:g} s; {remedy}"
             )
         if (
-            self.phase is Phase.TESTING
+            self.phase is TrialPhase.TESTING
             and self._quiet_seconds >= self._timeout
             and self._paused_since is None
         ):
             raise RunFailedError(_ENDLESS, f"nothing has changed for {self._timeout:.0f} s")
-        if self.phase is Phase.TESTING and self._now >= self._deadline:
+        if self.phase is TrialPhase.TESTING and self._now >= self._deadline:
             raise RunFailedError(_ENDLESS, f"it was stopped after {_TEST_TIMEOUTS * self._timeout:.0f} s")
 
     @property
     def _quiet_seconds(self) -> float:
         return self._now - self._silent_since
 
-    def _has_been_quiet_for(self, seconds: float, seen: Observation) -> bool:
+    def _has_been_quiet_for(self, seconds: float, seen: TrialTickObservation) -> bool:
         return (
             self._quiet_seconds >= seconds
             and self._injection.stage is FaultStage.NOTHING
             and self._is_operator_ready(seen)
         )
 
-    def _is_operator_ready(self, seen: Observation) -> bool:
+    def _is_operator_ready(self, seen: TrialTickObservation) -> bool:
         """Returns whether the operator has connected and opened its watches, or the wait for that has timed out."""
         return (seen.has_called and seen.has_watches) or self._quiet_seconds >= self._recovery_timeout
 
     # -- fault handling
 
-    def _restart_operator(self) -> Command:
+    def _restart_operator(self) -> TrialCommand:
         self._ready_at = self._now + self._limits.pace.start
         self._reset_quiet_timer()
-        return Command.RESTART
+        return TrialCommand.RESTART
 
-    def _restart_after_crash(self, ending: str) -> Command:
+    def _restart_after_crash(self, ending: str) -> TrialCommand:
         """Restarts an operator that exited after a fault. Such an exit is not a bug, because Kubernetes would
         restart the operator too.
         """
@@ -291,7 +291,7 @@ class TrialStateMachine:
             raise RunFailedError("the operator ends", ending or "it must keep running, in the foreground")
         return self._restart_operator()
 
-    def _end_fault_if_due(self, seen: Observation) -> Command | None:
+    def _end_fault_if_due(self, seen: TrialTickObservation) -> TrialCommand | None:
         """Ends the fault once the test, the cluster and the operator can make no more progress, or once its
         time limit has passed.
         """
@@ -308,7 +308,9 @@ class TrialStateMachine:
         longest = _MAX_PAUSE_SECONDS + period
         if injection.hidden and not injection.is_brief:
             self._has_hidden_long |= pause > longest
-            lifetimes = _MAX_HIDDEN_LIFETIMES if self.phase is Phase.TESTING else _MAX_HIDDEN_LIFETIMES_IDLE
+            lifetimes = (
+                _MAX_HIDDEN_LIFETIMES if self.phase is TrialPhase.TESTING else _MAX_HIDDEN_LIFETIMES_IDLE
+            )
             longest = max(longest, lifetimes * self._limits.lifetime + period)
         if (self._quiet_seconds < self._limits.quiet / 2 + period or injection.hidden) and pause < longest:
             return None
@@ -320,4 +322,4 @@ class TrialStateMachine:
             self._test_steps, self._lag_seconds_left = injection.test_steps, _MAX_TOTAL_LAG_SECONDS
         self._lag_seconds_left -= pause
         injection.end_fault(lags_again=injection.action == "hold" and self._lag_seconds_left > 0)
-        return self._restart_operator() if was_down else Command.CATCH_UP
+        return self._restart_operator() if was_down else TrialCommand.CATCH_UP

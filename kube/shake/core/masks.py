@@ -60,7 +60,7 @@ def format_path(path: Path) -> str:
     return "".join(path).removeprefix(".")
 
 
-class FieldMasks:
+class VolatileFieldMasks:
     """Hides the fields and values that vary between runs. ``ignored`` holds the user's patterns: ``KIND``,
     ``FIELD`` or ``KIND:FIELD``, where ``*`` is a wildcard. A field also matches its subfields. ``ranges`` are
     the CIDRs from which the cluster assigns addresses. Raises ValueError for an invalid pattern.
@@ -72,14 +72,14 @@ class FieldMasks:
         # Cache the flattened objects, because the same baseline objects are flattened for every comparison.
         self._fields_cache = LruCache[tuple[str, bytes, frozenset[str]], Fields](1024, 4 << 20)
 
-    def normalize(self, text: str, suffixes: Collection[str]) -> str:
+    def mask_text(self, text: str, suffixes: Collection[str]) -> str:
         """Replaces UIDs, timestamps and IP addresses with placeholders, and the given generated-name suffixes
         with ``*``.
         """
-        text = _VARYING.sub(self._placeholder, text)
+        text = _VARYING.sub(self._placeholder_for_match, text)
         return _SUFFIX.sub(lambda found: "*" if found[0] in suffixes else found[0], text)
 
-    def _placeholder(self, found: re.Match[str]) -> str:
+    def _placeholder_for_match(self, found: re.Match[str]) -> str:
         is_kept = found.lastgroup == "address" and not self._is_cluster_address(found[0].replace("-", "."))
         return found[0] if is_kept else f"<{found.lastgroup}>"
 
@@ -106,12 +106,12 @@ class FieldMasks:
                 return
             if isinstance(value, dict):
                 for key, item in value.items():
-                    yield from walk(item, (*path, f".{self.normalize(key, suffixes)}"))
+                    yield from walk(item, (*path, f".{self.mask_text(key, suffixes)}"))
             elif isinstance(value, list):
                 for item in value:
-                    yield from walk(item, (*path, f"[{self.normalize(_list_item_key(item), suffixes)}]"))
+                    yield from walk(item, (*path, f"[{self.mask_text(_list_item_key(item), suffixes)}]"))
             else:
-                yield path, self.normalize(msgspec.json.encode(value).decode(), suffixes)
+                yield path, self.mask_text(msgspec.json.encode(value).decode(), suffixes)
 
         found: Fields = {}
         for path, text in sorted(walk(msgspec.json.decode(encoded), ())):

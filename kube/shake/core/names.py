@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from kube.shake.core.records import ObjectRef, RecordedRead, RecordedRun, RecordedWrite
 
 
-class NameNormalizer:
+class GeneratedNameNormalizer:
     """Replaces randomly chosen object and namespace names with ``*``. It learns which names are random from
     the baseline runs.
     """
@@ -50,17 +50,17 @@ class NameNormalizer:
         return f"{read.verb} {ref}" + " (empty)" * (not read.has_found) + f" after step {step}" * (step > 0)
 
 
-class InjectionPointNamer:
+class FaultInjectionPointNamer:
     """Gives each write in a run a name that is stable across runs, called an injection point. For example,
     ``create Pod default/web-*#2`` is the second such Pod that the operator creates. Only writes that change
     an object are counted. Writes by other clients are prefixed with ``test`` or ``cluster``.
     """
 
-    def __init__(self, names: NameNormalizer) -> None:
+    def __init__(self, names: GeneratedNameNormalizer) -> None:
         self._names = names
         self._counts = Counter[tuple[str, str]]()
 
-    def next_point(self, write: RecordedWrite) -> str:
+    def next_injection_point_name(self, write: RecordedWrite) -> str:
         """Returns the injection point name that this write gets if it changes an object."""
         action = self._names.describe_write(write)
         number = self._counts[write.by, action] + 1

@@ -5,19 +5,19 @@ from collections.abc import Iterable
 from itertools import combinations
 
 from kube.shake.core.judge import Difference
-from kube.shake.core.plan import Fault
+from kube.shake.core.plan import PlannedFault
 from kube.shake.core.report import format_count
 
 
 class NoisyFieldDetector:
     def __init__(self) -> None:
-        self._faults: dict[str, set[Fault]] = {}
+        self._faults: dict[str, set[PlannedFault]] = {}
         """Maps each field's ignore pattern to the faults after which the field differed."""
         self._early: set[Difference] = set()
 
-    def add(self, fault: Fault, found: Iterable[Difference]) -> None:
+    def add(self, fault: PlannedFault, found: Iterable[Difference]) -> None:
         for each in found:
-            self._faults.setdefault(each.pattern, set()).add(fault)
+            self._faults.setdefault(each.ignore_pattern, set()).add(fault)
 
     def add_pre_fault_differences(self, found: Iterable[Difference]) -> bool:
         """Records differences seen before a fault was injected. Returns whether any of them is new."""
@@ -26,7 +26,7 @@ class NoisyFieldDetector:
         return bool(new)
 
     def suggest_ignores(self) -> list[str]:
-        places = {each.pattern: "before the fault of a trial" for each in self._early}
+        places = {each.ignore_pattern: "before the fault of a trial" for each in self._early}
         for pattern, faults in self._faults.items():
             if any(_are_faults_unrelated(*pair) for pair in combinations(faults, 2)):
                 places[pattern] = f"in {format_count(len(faults), 'trial')} with unrelated faults"
@@ -37,7 +37,7 @@ class NoisyFieldDetector:
         ]
 
 
-def _are_faults_unrelated(one: Fault, other: Fault) -> bool:
+def _are_faults_unrelated(one: PlannedFault, other: PlannedFault) -> bool:
     """Returns whether two faults are unlikely to expose the same bug. Faults are considered related if they
     target the same write or if both restart the operator.
     """

@@ -11,9 +11,9 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.shake.core.installation import Json
-from kube.shake.core.judge import Difference, find_new_rbac_denials, state_differences
-from kube.shake.core.masks import FieldMasks
-from kube.shake.core.names import NameNormalizer
+from kube.shake.core.judge import Difference, find_cluster_state_differences, find_new_rbac_denials
+from kube.shake.core.masks import VolatileFieldMasks
+from kube.shake.core.names import GeneratedNameNormalizer
 from kube.shake.core.records import ObjectRef, RecordedRun
 
 HISTORY_PATTERNS: Final = (
@@ -24,7 +24,7 @@ HISTORY_PATTERNS: Final = (
     "status.conditions[*].reason",
     "status.conditions[*].message",
 )
-"""``FieldMasks`` patterns for the objects and fields that record history by design."""
+"""``VolatileFieldMasks`` patterns for the objects and fields that record history by design."""
 AFTER_REVERT_PREFIX: Final = "after taking it back: "
 _REJECTION_KEYWORDS: Final = re.compile(
     rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
@@ -49,10 +49,10 @@ class SpecChangeRuns(Struct, frozen=True, kw_only=True):
 class HistoryIndependenceChecker:
     """Evaluates experiments. ``learned`` holds the baseline runs, and ``masks`` must include ``HISTORY_PATTERNS``."""
 
-    def __init__(self, learned: Sequence[RecordedRun], masks: FieldMasks) -> None:
+    def __init__(self, learned: Sequence[RecordedRun], masks: VolatileFieldMasks) -> None:
         self._learned = learned
         self._masks = masks
-        self._names = NameNormalizer(learned)
+        self._names = GeneratedNameNormalizer(learned)
         first, *others = learned
         self._noise = {each.what for run in others for each in self._compare_states([first], run, ())}
 
@@ -62,12 +62,14 @@ class HistoryIndependenceChecker:
         """Returns the differences common to all ``experiments``, which test the same change. The experiments
         in ``beside`` only contribute expected states.
         """
-        found = [list(self._check_experiment(each, [*experiments, *beside])) for each in experiments]
+        found = [
+            list(self._compare_changed_and_fresh_runs(each, [*experiments, *beside])) for each in experiments
+        ]
         return [
             each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
         ]
 
-    def _check_experiment(
+    def _compare_changed_and_fresh_runs(
         self, experiment: SpecChangeRuns, every: Sequence[SpecChangeRuns]
     ) -> Iterator[Difference]:
         changed, fresh = experiment.changed, experiment.fresh
@@ -107,7 +109,7 @@ class HistoryIndependenceChecker:
         # If pods fail to start even in the expected runs, a rollout stalls regardless of what the operator
         # does.
         is_stalled = any(map(_count_unready_pods, expected))
-        for each in state_differences(
+        for each in find_cluster_state_differences(
             [*map(keep_written_objects, expected)], keep_written_objects(reached), self._masks
         ):
             # An extra condition is expected, because conditions are not removed once set.
@@ -130,7 +132,7 @@ def _count_unready_pods(run: RecordedRun) -> int:
     )
 
 
-def _count_rejection_keywords(sample: ObjectRef, run: RecordedRun) -> int:
+def _count_rejection_words_in_status(sample: ObjectRef, run: RecordedRun) -> int:
     """Counts the words that signal a rejected change in the sample's status and in its Warning events."""
     texts = [
         each.get("status")
@@ -152,7 +154,7 @@ def is_change_rejected(experiment: SpecChangeRuns) -> bool:
     if not experiment.is_accepted:
         return True
     before, after = experiment.changed.checkpoints[:2]
-    return _count_rejection_keywords(experiment.sample, after) > _count_rejection_keywords(
+    return _count_rejection_words_in_status(experiment.sample, after) > _count_rejection_words_in_status(
         experiment.sample, before
     )
 
@@ -164,8 +166,8 @@ def is_change_reverted(experiment: SpecChangeRuns) -> bool:
     sample, changed = experiment.sample, experiment.changed
     return experiment.is_taken_back and (
         is_change_rejected(experiment)
-        or _count_rejection_keywords(sample, changed)
-        <= _count_rejection_keywords(sample, changed.checkpoints[1])
+        or _count_rejection_words_in_status(sample, changed)
+        <= _count_rejection_words_in_status(sample, changed.checkpoints[1])
     )
 
 
@@ -174,7 +176,7 @@ def _fails_on_fresh_object(sample: ObjectRef, changed: RecordedRun, fresh: Recor
     legitimately keep the previous state.
     """
 
-    def has_children(run: RecordedRun) -> bool:
+    def sample_has_dependents(run: RecordedRun) -> bool:
         owners = (
             owner for each in _decode_objects(run) for owner in each["metadata"].get("ownerReferences", ())
         )
@@ -185,8 +187,8 @@ def _fails_on_fresh_object(sample: ObjectRef, changed: RecordedRun, fresh: Recor
             _count_unready_pods(run),
             any(each.status in (400, 403, 422) for each in run.writes),
             any(each.get("reason") == "FailedCreate" for each in _decode_objects(run, "Event")),
-            _count_rejection_keywords(sample, run),
-            not has_children(run),
+            _count_rejection_words_in_status(sample, run),
+            not sample_has_dependents(run),
         )
 
     return any(

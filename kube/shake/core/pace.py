@@ -84,10 +84,10 @@ class OperatorTimingMeter:
         self._has_begun |= by_operator
         self._is_whole = by_operator
         if by_operator:
-            self._add_period(self._last_pause)
+            self._record_longest_period(self._last_pause)
         self._last_pause = 0.0
 
-    def _add_period(self, seconds: float) -> None:
+    def _record_longest_period(self, seconds: float) -> None:
         self.pace = OperatorTiming(start=self.pace.start, period=max(self.pace.period, seconds))
 
     def record_request(self) -> None:
@@ -111,11 +111,11 @@ class OperatorTimingMeter:
         # connection timeout.
         for earlier in self._whole_pauses[-2:]:
             if isclose(pause, earlier, rel_tol=0.2):
-                self._add_period(max(pause, earlier))
+                self._record_longest_period(max(pause, earlier))
         self._whole_pauses.append(pause)
 
 
-def pending_timer_seconds(objects: Iterable[tuple[ObjectRef, bytes]]) -> float:
+def estimate_pending_timer_seconds(objects: Iterable[tuple[ObjectRef, bytes]]) -> float:
     """Returns the seconds for which the cluster's own timers may still change these objects, or 0.
 
     The result is estimated from the objects. The cluster's actual timers would not help, because heartbeats,
@@ -169,7 +169,7 @@ def _pending_workload_delay(_metadata: Json, spec: Json, status: Json) -> float 
     return float(spec.get("minReadySeconds", 0)) if ready > available else None
 
 
-def _pending_job_delay(_metadata: Json, spec: Json, status: Json) -> float | None:
+def _job_ttl_or_retry_delay_seconds(_metadata: Json, spec: Json, status: Json) -> float | None:
     if _true_condition_types(status) & {"Complete", "Failed"}:
         seconds: float | None = spec.get("ttlSecondsAfterFinished")
         return seconds
@@ -179,7 +179,7 @@ def _pending_job_delay(_metadata: Json, spec: Json, status: Json) -> float | Non
 _BUILT_IN: Final = ("v1", "apps/v1", "batch/v1")
 _DELAYS: Final = {
     "Pod": _pending_pod_delay,
-    "Job": _pending_job_delay,
+    "Job": _job_ttl_or_retry_delay_seconds,
     **dict.fromkeys(
         ("ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet"), _pending_workload_delay
     ),

@@ -10,8 +10,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.apimachinery.config_files import suggest_name
-from kube.shake.core.masks import FieldMasks
-from kube.shake.core.names import InjectionPointNamer, NameNormalizer
+from kube.shake.core.masks import VolatileFieldMasks
+from kube.shake.core.names import FaultInjectionPointNamer, GeneratedNameNormalizer
 from kube.shake.core.records import RecordedRun, RecordedWrite
 
 Action = Literal[
@@ -45,13 +45,13 @@ _FAULT_DESCRIPTIONS: Final[dict[Action, str]] = {
 }
 
 
-class Fault(Struct, frozen=True):
+class PlannedFault(Struct, frozen=True):
     """A fault to inject. The meaning of ``target`` depends on the action:
     - ``hold``: a kind
-    - ``READ_ACTIONS``: a read (see ``NameNormalizer.describe_read``)
+    - ``READ_ACTIONS``: a read (see ``GeneratedNameNormalizer.describe_read``)
     - ``rbac``: a permission
     - ``change``: a ``Change``
-    - any other action: a write (see ``InjectionPointNamer``)
+    - any other action: a write (see ``FaultInjectionPointNamer``)
     """
 
     action: Action
@@ -78,14 +78,16 @@ class Fault(Struct, frozen=True):
         return f"the {'read' if self.action in READ_ACTIONS else 'write'} did not come"
 
 
-class Plan(Struct, frozen=True):
-    faults: tuple[Fault, ...]
+class FaultTrialPlan(Struct, frozen=True):
+    faults: tuple[PlannedFault, ...]
     """Sorted so that the faults most likely to expose a bug come first."""
     left_out: dict[str, int]
     """Maps each reason for skipping trials to the number of trials skipped."""
 
 
-def plan_faults(runs: Sequence[RecordedRun], names: NameNormalizer, masks: FieldMasks) -> Plan:
+def plan_faults(
+    runs: Sequence[RecordedRun], names: GeneratedNameNormalizer, masks: VolatileFieldMasks
+) -> FaultTrialPlan:
     """Plans faults at the requests that occur in all of the given runs."""
     candidates = [list(_iter_candidate_faults(run, names, masks)) for run in runs]
     ranks = [{fault: rank for fault, rank in each if isinstance(rank, int)} for each in candidates]
@@ -95,18 +97,20 @@ def plan_faults(runs: Sequence[RecordedRun], names: NameNormalizer, masks: Field
     # Among faults of equal rank, try those at the first occurrence of a write before those at its
     # repetitions.
     faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
-    return Plan(tuple(faults), dict(+left_out))
+    return FaultTrialPlan(tuple(faults), dict(+left_out))
 
 
-def max_state_lifetime(runs: Sequence[RecordedRun], names: NameNormalizer, point: str) -> float:
+def max_seconds_until_next_write(
+    runs: Sequence[RecordedRun], names: GeneratedNameNormalizer, point: str
+) -> float:
     """Returns the longest time, in seconds, between this write and the next write to the same object by the
     test or the cluster.
     """
     longest = 0.0
     for run in runs:
-        points, begun = InjectionPointNamer(names), None
+        points, begun = FaultInjectionPointNamer(names), None
         for write, time in zip(run.writes, run.times, strict=True):
-            if write.changed and begun is None and points.next_point(write) == point:
+            if write.changed and begun is None and points.next_injection_point_name(write) == point:
                 begun = write.ref, time
             elif write.changed and begun is not None and write.ref == begun[0] and write.by != "operator":
                 longest = max(longest, time - begun[1])
@@ -122,7 +126,9 @@ def validate_fault_pattern(pattern: str) -> None:
         raise ValueError(f"there is no fault {action!r}: {suggest_name(action, actions, 'faults')}")
 
 
-def select_trials(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> Plan:
+def filter_and_shard_plan(
+    whole: FaultTrialPlan, only: Sequence[str], shard: tuple[int, int]
+) -> FaultTrialPlan:
     """Filters the plan by the ``only`` patterns and by ``shard``, a (1-based index, shard count) pair. Raises
     ValueError if a pattern matches no trial.
     """
@@ -135,21 +141,21 @@ def select_trials(whole: Plan, only: Sequence[str], shard: tuple[int, int]) -> P
     # Shard by name rather than position, because each shard builds its own plan and the order may differ.
     own = [each for each in matching if crc32(str(each).encode()) % shard[1] == shard[0] - 1]
     counts = {"by --only": len(names) - len(matching), "for other shards": len(matching) - len(own)}
-    return Plan(tuple(own), dict(Counter(whole.left_out) + Counter(counts)))
+    return FaultTrialPlan(tuple(own), dict(Counter(whole.left_out) + Counter(counts)))
 
 
 def _iter_candidate_faults(
-    run: RecordedRun, names: NameNormalizer, masks: FieldMasks
-) -> Iterator[tuple[Fault, int | str]]:
+    run: RecordedRun, names: GeneratedNameNormalizer, masks: VolatileFieldMasks
+) -> Iterator[tuple[PlannedFault, int | str]]:
     """Yields each possible fault with either its rank (0 is the highest priority) or the reason to skip it."""
     for kind in sorted(run.watches):
         is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
-        yield Fault("hold", kind), 1 if is_changed else "at watches that get no events"
-    yield from _iter_faults_for_reads(run, names)
-    points, writes = InjectionPointNamer(names), [write for write in run.writes if write.changed]
+        yield PlannedFault("hold", kind), 1 if is_changed else "at watches that get no events"
+    yield from _iter_read_failure_faults(run, names)
+    points, writes = FaultInjectionPointNamer(names), [write for write in run.writes if write.changed]
     position = 0
     for write in run.writes:
-        point = points.next_point(write)
+        point = points.next_injection_point_name(write)
         points.record_write(write)
         if write.changed:
             if write.by == "operator":
@@ -157,9 +163,9 @@ def _iter_candidate_faults(
                     run, point, write, writes[:position], writes[position + 1 :]
                 )
             elif write.ref.kind in run.watches:
-                yield Fault("hide", point), _rank_hide_fault(write, writes[position + 1 :])
+                yield PlannedFault("hide", point), _rank_hidden_state_fault(write, writes[position + 1 :])
                 if write.by == "test" and write.is_deletion:
-                    yield Fault("kill", point), 0
+                    yield PlannedFault("kill", point), 0
             position += 1
         elif write.by == "operator":
             reason = (
@@ -168,10 +174,12 @@ def _iter_candidate_faults(
                 else "writes that change nothing"
             )
             for action in _applicable_fault_actions(write):
-                yield Fault(action, point), f"at {reason}"
+                yield PlannedFault(action, point), f"at {reason}"
 
 
-def _iter_faults_for_reads(run: RecordedRun, names: NameNormalizer) -> Iterator[tuple[Fault, int]]:
+def _iter_read_failure_faults(
+    run: RecordedRun, names: GeneratedNameNormalizer
+) -> Iterator[tuple[PlannedFault, int]]:
     """Yields the faults that fail a read, with their ranks. Reads that find an object are tried first,
     because an operator that mistakes the error for "not found" does harm there. Those reads get one fault per
     test step, because updates and deletions run different operator code.
@@ -182,7 +190,7 @@ def _iter_faults_for_reads(run: RecordedRun, names: NameNormalizer) -> Iterator[
             ranks[names.describe_read(read)] = 2 if read.has_found else 4
         elif read.has_found:
             ranks.setdefault(names.describe_read(read, read.step), 3)
-    return ((Fault(action, target), rank) for target, rank in ranks.items() for action in READ_ACTIONS)
+    return ((PlannedFault(action, target), rank) for target, rank in ranks.items() for action in READ_ACTIONS)
 
 
 def _applicable_fault_actions(write: RecordedWrite) -> tuple[Action, ...]:
@@ -199,23 +207,23 @@ def _iter_faults_for_operator_write(
     write: RecordedWrite,
     before: Sequence[RecordedWrite],
     after: Sequence[RecordedWrite],
-) -> Iterator[tuple[Fault, int | str]]:
+) -> Iterator[tuple[PlannedFault, int | str]]:
     previous = next((each.by for each in reversed(before) if each.by != "cluster"), None)
     following = next((each.by for each in after if each.by != "cluster"), None)
     ranks = {
         "kill": 0 if following == "operator" else 1,  # the operator is in the middle of a sequence of writes
-        "lose-answer": 0 if write.ref.is_generated else 2 if write.created or write.is_deletion else 3,
+        "lose-answer": 0 if write.ref.has_generated_name else 2 if write.created or write.is_deletion else 3,
     }
     for action in _applicable_fault_actions(write):
-        yield Fault(action, point), ranks.get(action, 3)
+        yield PlannedFault(action, point), ranks.get(action, 3)
     # Stale data is harmful if it makes the operator create or delete objects, or if it has a spec that the
     # test has since changed.
     if write.is_deletion or write.created or previous == "test":
         rank = 0 if write.is_deletion else 2
-        yield Fault("stale", point), rank if run.accepts_stale_lists else NO_OLD_STATES
+        yield PlannedFault("stale", point), rank if run.accepts_stale_lists else NO_OLD_STATES
 
 
-def _rank_hide_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
+def _rank_hidden_state_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
     """Returns the rank of a ``hide`` fault at this write, or the reason to skip the fault. An object state
     can be hidden only if a client other than the operator replaces it.
     """

@@ -20,7 +20,7 @@ class ObjectRef(Struct, frozen=True, order=True):
         return f"{self.kind} {'/'.join(filter(None, (self.namespace, self.name)))}".rstrip()
 
     @property
-    def is_generated(self) -> bool:
+    def has_generated_name(self) -> bool:
         return "*" in self.name or self.name == "pvc-<uid>"
 
 

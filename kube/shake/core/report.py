@@ -84,7 +84,7 @@ class ShakeResult(Struct, kw_only=True, rename="camel"):
     """The verdict of each planned trial."""
 
 
-def add_outcome(result: ShakeResult, outcome: Outcome) -> None:
+def record_trial_outcome(result: ShakeResult, outcome: Outcome) -> None:
     result.outcomes.append(outcome)
     result.trials += outcome.verdict != "not run"
     if outcome.verdict == "not reached":
@@ -105,7 +105,7 @@ def format_writes_around_fault(run: RecordedRun) -> list[str]:
     the fault.
     """
 
-    def format_writes(writes: Sequence[RecordedWrite]) -> list[str]:
+    def format_operator_writes(writes: Sequence[RecordedWrite]) -> list[str]:
         shown = (each for each in writes if each.by != "cluster" and (each.changed or not each.is_ok))
         # Collapse retries that fail in the same way into one line.
         return [
@@ -113,8 +113,11 @@ def format_writes_around_fault(run: RecordedRun) -> list[str]:
         ]
 
     if run.fault_at is None:  # a trial without an injected fault
-        return format_writes(run.writes)[-_WRITES_BEFORE_FAULT - _WRITES_AFTER_FAULT :]
-    before, after = format_writes(run.writes[: run.fault_at]), format_writes(run.writes[run.fault_at :])
+        return format_operator_writes(run.writes)[-_WRITES_BEFORE_FAULT - _WRITES_AFTER_FAULT :]
+    before, after = (
+        format_operator_writes(run.writes[: run.fault_at]),
+        format_operator_writes(run.writes[run.fault_at :]),
+    )
     return [*before[-_WRITES_BEFORE_FAULT:], "-- the fault --", *_truncate_lines(after, _WRITES_AFTER_FAULT)]
 
 

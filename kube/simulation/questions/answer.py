@@ -14,7 +14,7 @@ ends after its last step.
 """
 
 
-class Answer(Struct, frozen=True, kw_only=True):
+class SimulationAnswer(Struct, frozen=True, kw_only=True):
     outcome: Outcome
     summary: str
     headings: tuple[str, ...] = ()

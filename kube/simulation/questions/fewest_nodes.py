@@ -10,7 +10,7 @@ from kube.api.helpers.resources import Amounts, add_amounts, pod_requests, to_am
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.quantity import NANO
-from kube.simulation.questions.answer import Answer, ScenarioRunner
+from kube.simulation.questions.answer import ScenarioRunner, SimulationAnswer
 from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.reporting.words import format_number, pluralize
 
@@ -19,7 +19,7 @@ _TIMEOUT: Final = 300
 """Timeout in seconds for replacing the pods of a drained node."""
 
 
-def find_fewest_nodes(nodes: Sequence[Node], pods: Sequence[Pod], run: ScenarioRunner) -> Answer:
+def find_fewest_nodes(nodes: Sequence[Node], pods: Sequence[Pod], run: ScenarioRunner) -> SimulationAnswer:
     """Greedily removes each node whose pods can be rescheduled. The resulting node count is sufficient, but a
     different packing may need fewer nodes.
     """
@@ -35,7 +35,7 @@ def find_fewest_nodes(nodes: Sequence[Node], pods: Sequence[Pod], run: ScenarioR
     if homeless:
         waiting = pluralize(sum(each.waiting for each in homeless), "pod")
         summary = f"The nodes do not hold all pods: {waiting} found no node. {left:,} of {len(nodes):,} hold the others."
-    bound, resource = _min_node_count(nodes, pods)
+    bound, resource = _node_count_lower_bound(nodes, pods)
     reasons = [each.reason for each in homeless if each.reason]
     reasons += [f"Not ready again in the end: {format_name_list(harmed)}."] if harmed else []
     reasons += [] if whole.completed else ["The time ran out before every node had been tried."]
@@ -50,7 +50,7 @@ def find_fewest_nodes(nodes: Sequence[Node], pods: Sequence[Pod], run: ScenarioR
         else []
     )
     reasons += [f"{each.node} stays: {each.obstacle}" for each in turns if not each.completed]
-    return Answer(
+    return SimulationAnswer(
         outcome="fails" if homeless else "holds" if whole.completed and not harmed else "unchecked",
         summary=summary,
         headings=("kind of node", "now", "needed"),
@@ -68,7 +68,7 @@ def _instance_type(node: Node) -> str:
     return node.metadata.labels.get(_INSTANCE_TYPE) or f"{capacity.get('cpu')} cpu, {capacity.get('memory')}"
 
 
-def _min_node_count(nodes: Sequence[Node], pods: Sequence[Pod]) -> tuple[int, str]:
+def _node_count_lower_bound(nodes: Sequence[Node], pods: Sequence[Pod]) -> tuple[int, str]:
     """Returns a lower bound on the node count, and the resource that determines the bound. The bound is how
     many nodes, largest first, are needed to cover the total requests for that resource.
 

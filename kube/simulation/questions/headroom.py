@@ -7,14 +7,14 @@ from typing import Any, Final
 
 from kube.api.helpers.pods import is_pod_terminal
 from kube.api.helpers.resources import Amounts, add_amounts, pod_requests, to_amounts
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.apps_v1 import Deployment, StatefulSet
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.quantity import NANO
-from kube.simulation.questions.answer import Answer, ScenarioRunner
+from kube.simulation.questions.answer import ScenarioRunner, SimulationAnswer
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.measuring.availability import STARTUP_REASONS, is_long_running_workload
-from kube.simulation.scenario.names import find_by_reference, object_reference
+from kube.simulation.scenario.names import find_object_by_reference, object_reference
 from kube.simulation.scenario.reporting.verdict import parse_insufficient_resources
 from kube.simulation.scenario.reporting.words import format_number, pluralize
 
@@ -29,7 +29,7 @@ the simulation.
 
 def compute_headroom(
     origin: SourceCluster, run: ScenarioRunner, name: str, scheduler: Mapping[str, Any]
-) -> Answer:
+) -> SimulationAnswer:
     """``scheduler`` is the cluster's KubeSchedulerConfiguration, or empty. Raises LookupError if no workload
     has this name.
     """
@@ -38,11 +38,12 @@ def compute_headroom(
         for obj in origin.stored.values()
         if is_long_running_workload(obj) and hasattr(obj.spec, "replicas")
     ]
-    workload = find_by_reference(name, scalable, builtin_table(), "scalable workload")
+    workload = find_object_by_reference(name, scalable, build_builtin_resource_table(), "scalable workload")
     name, before = object_reference(workload), workload.spec.replicas
     step = {"at": 0, "scale": name, "replicas": before + _max_extra_replicas(origin, workload) + 1}
     result = run(
-        "fit", {"duration": _DURATION_SECONDS, "scheduler": _without_preemption(scheduler), "steps": [step]}
+        "fit",
+        {"duration": _DURATION_SECONDS, "scheduler": _config_without_preemption(scheduler), "steps": [step]},
     )
     (found,) = (each for each in result.availability if each.name == name)
     causes = found.gaps[-1].causes if found.gaps and found.gaps[-1].end is None else ()
@@ -55,7 +56,7 @@ def compute_headroom(
     fit = f"{pluralize(more, 'more replica')} of {name} fit{'s' if more == 1 else ''}"
     is_known = bool(limits) and not has_claims
     what = ", ".join(dict.fromkeys(word for each in limits for word in _exhausted_resources(each.text)))
-    return Answer(
+    return SimulationAnswer(
         outcome="unchecked" if not is_known else "holds" if more else "fails",
         summary=f"{fit}." if is_known else f"At least {fit}, but the limit was not found.",
         headings=("workload", "replicas", "more fit", "runs out first"),
@@ -96,7 +97,7 @@ def _max_extra_replicas(origin: SourceCluster, workload: Deployment) -> int:
     return min(total, _MAX_EXTRA_REPLICAS)
 
 
-def _without_preemption(given: Mapping[str, Any]) -> dict[str, Any]:
+def _config_without_preemption(given: Mapping[str, Any]) -> dict[str, Any]:
     """Returns the scheduler configuration with preemption disabled, because a replica that displaces another
     pod does not count as fitting.
     """

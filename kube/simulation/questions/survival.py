@@ -7,8 +7,8 @@ from typing import Final, NamedTuple
 from kube.api.helpers.nodes import ZONE_LABEL
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.meta.accessor import controller_of
-from kube.simulation.questions.answer import Answer, ScenarioRunner
-from kube.simulation.scenario.inputs.omissions import format_note
+from kube.simulation.questions.answer import ScenarioRunner, SimulationAnswer
+from kube.simulation.scenario.inputs.omissions import format_note_if_any_names
 from kube.simulation.scenario.inputs.values import ReadyThreshold
 from kube.simulation.scenario.measuring.availability import is_long_running_workload
 from kube.simulation.scenario.names import format_name_list, object_reference
@@ -37,9 +37,9 @@ class _WorkloadImpact(NamedTuple):
     cause: str
 
 
-def check_survival(
+def check_workloads_survive_outages(
     nodes: Sequence[Node], pods: Sequence[Pod], run: ScenarioRunner, needed: ReadyThreshold
-) -> Answer:
+) -> SimulationAnswer:
     """A workload survives if it keeps at least the ``needed`` ready replicas at all times."""
     drains = run("drain-each-node", {"steps": [{"at": 0, "drain": "*", "each": "uncordon"}]})
     judged, unchecked = _select_checkable_workloads(drains, pods, needed)
@@ -57,7 +57,9 @@ def check_survival(
             "failures": [{"zone": zone, "at": _FAILURE_AT}],
         }
         effects += _zone_loss_impacts(zone, run(f"lose-zone-{zone}", fields), needed)
-    effects = [each for each in (*effects, *_drain_impacts(drains, needed)) if each.workload in judged]
+    effects = [
+        each for each in (*effects, *_iter_drain_workload_impacts(drains, needed)) if each.workload in judged
+    ]
     reduced = [
         f"{each.workload} ({each.action} {each.place})"
         for each in effects
@@ -72,16 +74,16 @@ def check_survival(
     grouped: dict[tuple[str, str], list[_WorkloadImpact]] = defaultdict(list)
     for harm in sorted(harms, key=lambda each: (each.is_replaced, each.workload)):
         grouped[harm.workload, harm.action].append(harm)
-    return Answer(
+    return SimulationAnswer(
         outcome="fails" if harms else "unchecked" if unchecked else "holds",
-        summary=_format_summary(
+        summary=_format_survival_summary(
             harms, len(judged), len(zones), len(drains.steps) - 1, is_complete=not unchecked
         ),
         headings=("workload", "fails at", "fewest ready", "replaced"),
-        rows=tuple(map(_format_table_row, grouped.values())),
+        rows=tuple(map(_format_harm_table_row, grouped.values())),
         reasons=(
             *(f"Not checked: {each}" for each in unchecked),
-            *format_note("These survive, but their lost replicas are not replaced", reduced),
+            *format_note_if_any_names("These survive, but their lost replicas are not replaced", reduced),
             *(f"{each.workload}, {each.action} {each.place}: {each.cause}" for each, *_ in grouped.values()),
         ),
         notes=drains.notes,
@@ -104,8 +106,8 @@ def _select_checkable_workloads(
         if not needed.is_met(each.initial, min(1, each.initial / each.desired))
     ]
     unchecked = [
-        *format_note("No operator runs that would replace these pods", operated),
-        *format_note("These workloads have too few ready replicas even now", broken),
+        *format_note_if_any_names("No operator runs that would replace these pods", operated),
+        *format_note_if_any_names("These workloads have too few ready replicas even now", broken),
         *([] if workloads else ["The cluster has no workloads."]),
     ]
     return {each.name for each in workloads} - {*operated, *broken}, unchecked
@@ -123,7 +125,7 @@ def _zone_loss_impacts(zone: str, result: Result, needed: ReadyThreshold) -> Ite
             )
 
 
-def _drain_impacts(result: Result, needed: ReadyThreshold) -> Iterator[_WorkloadImpact]:
+def _iter_drain_workload_impacts(result: Result, needed: ReadyThreshold) -> Iterator[_WorkloadImpact]:
     for step in result.steps:
         for each in step.impacts:
             survives, fewest = (
@@ -135,12 +137,12 @@ def _drain_impacts(result: Result, needed: ReadyThreshold) -> Iterator[_Workload
             )
 
 
-def _format_table_row(harms: Sequence[_WorkloadImpact]) -> tuple[str, ...]:
+def _format_harm_table_row(harms: Sequence[_WorkloadImpact]) -> tuple[str, ...]:
     first, places = harms[0], format_name_list([each.place for each in harms])
     return first.workload, f"{first.action} {places}", first.fewest, "yes" if first.is_replaced else "no"
 
 
-def _format_summary(
+def _format_survival_summary(
     harms: Sequence[_WorkloadImpact], workloads: int, zones: int, nodes: int, *, is_complete: bool
 ) -> str:
     tried = (

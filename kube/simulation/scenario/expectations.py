@@ -5,7 +5,7 @@ from typing import Final, Literal
 
 from msgspec.structs import replace
 
-from kube.simulation.scenario.inputs.definition import Expectation
+from kube.simulation.scenario.inputs.definition import ScenarioResultLimits
 from kube.simulation.scenario.names import format_name_list
 from kube.simulation.scenario.reporting.words import (
     format_duration,
@@ -26,7 +26,7 @@ def overall_outcome(outcomes: Iterable[Outcome]) -> Outcome:
 
 
 def check_expectations(
-    expectations: Sequence[Expectation], names: Sequence[str], result: Result
+    expectations: Sequence[ScenarioResultLimits], names: Sequence[str], result: Result
 ) -> Iterator[ExpectationResult]:
     """Yields the result of each check of each expectation. ``names`` holds the workload that each expectation
     applies to, named as in ``result``.
@@ -48,7 +48,7 @@ def check_expectations(
 
 
 def _check_replica_expectations(
-    expectation: Expectation, concerned: Sequence[Availability]
+    expectation: ScenarioResultLimits, concerned: Sequence[Availability]
 ) -> Iterator[ExpectationResult]:
     def check_limit(
         limit: str,
@@ -87,11 +87,11 @@ def _check_replica_expectations(
             lambda each: (
                 each.downtime <= downtime
                 and (downtime > 0 or each.lowest > 0)
-                and not _has_no_ready_replicas(each)
+                and not _wants_replicas_but_none_ready(each)
             ),
             lambda each: each.downtime,
             lambda each: (
-                f"was without service for {format_duration(0) if each.lowest else format_duration_or_moment(each.downtime)}{' and still is' if _has_no_ready_replicas(each) else ''}"
+                f"was without service for {format_duration(0) if each.lowest else format_duration_or_moment(each.downtime)}{' and still is' if _wants_replicas_but_none_ready(each) else ''}"
             ),
         )
     if (recovery := expectation.max_recovery) is not None:
@@ -105,11 +105,13 @@ def _check_replica_expectations(
         )
 
 
-def _has_no_ready_replicas(each: Availability) -> bool:
+def _wants_replicas_but_none_ready(each: Availability) -> bool:
     return each.desired > 0 and not each.ready
 
 
-def _check_cluster_expectations(expectation: Expectation, result: Result) -> Iterator[ExpectationResult]:
+def _check_cluster_expectations(
+    expectation: ScenarioResultLimits, result: Result
+) -> Iterator[ExpectationResult]:
     if (most := expectation.max_cost) is not None:
         what = f"maxCost {most:g}"
         if result.cost is None:

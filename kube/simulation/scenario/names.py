@@ -18,7 +18,7 @@ def format_reference(namespace: str, kind: str, name: str) -> str:
     return ("" if namespace in ("", "default") else f"{namespace}/") + f"{kind.lower()}/{name}"
 
 
-def find_by_reference(
+def find_object_by_reference(
     text: str, objects: Iterable[Any], table: ResourceTable, what: str, others: Iterable[str] = ()
 ) -> Any:
     """Returns the object that the reference ``text`` names. The kind may be any alias that kubectl accepts,
@@ -39,10 +39,10 @@ def find_by_reference(
         raise LookupError(f"{text} is ambiguous: write one of {format_name_list(found)}")
     if found:
         return known[found[0]]
-    raise LookupError(f"there is no {what} {text}: {suggest_name(wanted, [*known, *others])}")
+    raise LookupError(f"there is no {what} {text}: {did_you_mean_hint(wanted, [*known, *others])}")
 
 
-def suggest_name(text: str, names: Sequence[str]) -> str:
+def did_you_mean_hint(text: str, names: Sequence[str]) -> str:
     """Returns a "did you mean" hint for an unknown name. Compares only as many trailing path segments as
     ``text`` has.
     """

@@ -13,11 +13,15 @@ from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.client.cache.informer import SharedInformer
-from kube.client.cache.list_watch import Selection
+from kube.client.cache.list_watch import ListWatchScope
 from kube.client.cache.lister import Lister
-from kube.simulation.scenario.measuring.availability import CONTROLLERS, ReplicaStats
-from kube.simulation.scenario.measuring.collector import MIN_UNREADY_SECONDS, container_start_error, pod_stage
-from kube.simulation.scenario.measuring.measurements import Measurements
+from kube.simulation.scenario.measuring.availability import CONTROLLERS, WorkloadAvailabilityStats
+from kube.simulation.scenario.measuring.collector import (
+    MIN_UNREADY_SECONDS,
+    classify_pod_stage,
+    container_start_error,
+)
+from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.why.answer import why
 from kube.why.workloads import explain_workload
 
@@ -27,7 +31,7 @@ _MAX_DIAGNOSED_PODS: Final = 3
 
 class ClusterObserver:
     def __init__(
-        self, cluster: Cluster, measured: Measurements, now: Callable[[], float], tasks: TaskOwner
+        self, cluster: Cluster, measured: ScenarioMeasurements, now: Callable[[], float], tasks: TaskOwner
     ) -> None:
         """``now`` returns the seconds since the start of the scenario."""
         self._cluster = cluster
@@ -49,7 +53,7 @@ class ClusterObserver:
         pods: Lister[Pod] = await self._start_informer(Pod, measured.on_pod_change)
         measured.collector.has_begun = True
         measured.tracker.record_initial_state(self._cluster.system.clock.now())
-        self._tasks.start(self._explain_gaps(), name="causes")
+        self._tasks.start(self._diagnose_availability_gaps(), name="causes")
         return pods
 
     async def _start_informer(
@@ -58,7 +62,7 @@ class ClusterObserver:
         cluster = self._cluster
         informer: SharedInformer[Any] = SharedInformer(
             cluster.loopback.admin_transport(),
-            Selection(cluster.reader.resource(kind)),
+            ListWatchScope(cluster.reader.resource(kind)),
             clock=cluster.system.clock,
             chance=SeededRandom(0),
         )
@@ -76,7 +80,7 @@ class ClusterObserver:
         await informer.wait_synced()
         return informer.lister
 
-    async def _explain_gaps(self) -> None:
+    async def _diagnose_availability_gaps(self) -> None:
         """Diagnoses open gaps after a short delay, because most gaps close on their own within that time."""
         unexplained = self._measured.tracker.unexplained
         while True:
@@ -86,11 +90,11 @@ class ClusterObserver:
             for replicas in list(unexplained):
                 if replicas.gap is None or self._now() - replicas.gap.begin >= MIN_UNREADY_SECONDS / 2:
                     del unexplained[replicas]
-                    await self.explain_gap(replicas)
+                    await self.record_availability_gap_causes(replicas)
             if unexplained:
                 self._has_gaps.set()
 
-    async def explain_gap(self, replicas: ReplicaStats) -> None:
+    async def record_availability_gap_causes(self, replicas: WorkloadAvailabilityStats) -> None:
         """Adds the current causes to the workload's open gap, if any."""
         gap, client, now = replicas.gap, self._cluster.reader, self._cluster.system.clock.now()
         if gap is None:
@@ -100,17 +104,17 @@ class ClusterObserver:
         # Include terminating pods, because a StatefulSet does not create a replacement until the old pod is
         # deleted.
         pods = list(replicas.unready.values()) if replicas.kind != "Deployment" and is_incomplete else staying
-        for pod in list({(pod_stage(pod), container_start_error(pod)): pod for pod in pods}.values())[
-            :_MAX_DIAGNOSED_PODS
-        ]:
+        for pod in list(
+            {(classify_pod_stage(pod), container_start_error(pod)): pod for pod in pods}.values()
+        )[:_MAX_DIAGNOSED_PODS]:
             with suppress(ApiError):  # the pod has just been deleted
                 name = f"pod/{pod.metadata.name}"
                 answer = await why(client, name, namespace=replicas.namespace, now=now, decide=False)
-                gap.add_causes(answer.pod.findings if answer.pod else ())
+                gap.add_gap_causes(answer.pod.findings if answer.pod else ())
         if is_incomplete and replicas.kind != "Pod":
             with suppress(ApiError):
                 name = replicas.name.rpartition("/")[2]
                 found, _ = await explain_workload(
                     client, client.resource(replicas.kind), name, replicas.namespace, now
                 )
-                gap.add_causes(found.findings)
+                gap.add_gap_causes(found.findings)

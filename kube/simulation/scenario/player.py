@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
 from kube.actors.cluster.config import default_node_config
-from kube.actors.node.failures import NodeFailures
+from kube.actors.node.failures import NodeFailureInjector
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.scheduling_v1 import PriorityClass
@@ -20,22 +20,22 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
 from kube.base.tasks import TaskOwner
 from kube.client.kinds import resource_for_kind
-from kube.cri.simulated.distributions import sample_value
+from kube.cri.simulated.distributions import draw_if_distribution
 from kube.kubelet.simulated.node_failures import FailureKind, NodeFailure
 from kube.simulation.scenario.inputs.arrivals import generate_arrivals
-from kube.simulation.scenario.inputs.definition import Workload
+from kube.simulation.scenario.inputs.definition import ScenarioWorkload
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.inputs.manifests import copy_objects_for_arrival, priority_class_name
-from kube.simulation.scenario.inputs.shared_load import container_usage, total_usage_at
-from kube.simulation.scenario.measuring.measurements import Measurements
+from kube.simulation.scenario.inputs.shared_load import compute_container_cpu_usage, total_usage_at
+from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.names import object_reference
-from kube.simulation.scenario.steps import FIELD_MANAGER, StepRunner
+from kube.simulation.scenario.steps import FIELD_MANAGER, AdminActionRunner
 from kube.why.evidence import Finding
 
 _INVALID: Final = (400, 422)
 
 
-class _ReportingNodeFailures(NodeFailures):
+class _ReportingNodeFailureInjector(NodeFailureInjector):
     """Injects node failures, and reports a power loss to the measurements without waiting for the API to show
     it. Clients of the node's pods would notice the loss immediately.
     """
@@ -44,13 +44,13 @@ class _ReportingNodeFailures(NodeFailures):
         super().__init__(cluster.system, cluster.nodes)
         self._report = report
 
-    async def begin(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:
+    async def begin_failure(self, name: str, kind: FailureKind, delay: float = 1.0) -> None:
         if kind == "power":
             self._report(name, Finding("NodeOff", f"Its node {name} has lost power."))
-        await super().begin(name, kind, delay)
+        await super().begin_failure(name, kind, delay)
 
-    async def end(self, name: str, kind: FailureKind) -> None:
-        await super().end(name, kind)
+    async def end_failure(self, name: str, kind: FailureKind) -> None:
+        await super().end_failure(name, kind)
         if kind == "power" and self._nodes[name].ref is not None:
             self._report(name, None)
 
@@ -63,7 +63,7 @@ class ScenarioPlayer:
         cluster: Cluster,
         loaded: LoadedScenario,
         chance: SeededRandom,
-        measured: Measurements,
+        measured: ScenarioMeasurements,
         now: Callable[[], float],
     ) -> None:
         self._records = measured.collector.workloads
@@ -74,12 +74,12 @@ class ScenarioPlayer:
         self._chance = chance
         self._now = now
         self._tasks = TaskOwner("scenario")
-        self._failures = _ReportingNodeFailures(
+        self._failures = _ReportingNodeFailureInjector(
             cluster, lambda name, loss: self._tracker.set_node_loss(now(), name, loss)
         )
         self._start_time: float | None = None
 
-    async def prepare(self) -> None:
+    async def create_prerequisites(self) -> None:
         """Creates the PriorityClasses and CRDs that the workloads need, and validates the other objects with
         dry runs. Raises ConfigFileError.
         """
@@ -121,7 +121,7 @@ class ScenarioPlayer:
         try:
             yield
         except LookupError as error:  # the object's CRD is not established, or a later step applies it
-            raise self._loaded.field_error(place, str(error)) from None
+            raise self._loaded.build_field_error(place, str(error)) from None
         except ApiError as error:
             if error.code in _INVALID:
                 inner = (
@@ -129,16 +129,18 @@ class ScenarioPlayer:
                     if isinstance(manifest, dict) and error.causes
                     else ()
                 )
-                raise self._loaded.field_error((*place, *inner), error.message) from None
+                raise self._loaded.build_field_error((*place, *inner), error.message) from None
 
-    def start(self, steps: StepRunner) -> None:
+    def start(self, steps: AdminActionRunner) -> None:
         """Starts the scenario clock, the workloads, the failures and the steps."""
         scenario = self._loaded.scenario
         self._start_time = asyncio.get_running_loop().time()
         for workload in scenario.workloads:
-            self._tasks.start(self._run_workload(workload), name=workload.name)
+            self._tasks.start(self._run_scenario_workload(workload), name=workload.name)
         for node in self._cluster.nodes.values():
-            self._failures.schedule(node, self._loaded.resolve_node_failures(node.config), self._chance)
+            self._failures.schedule_for_node(
+                node, self._loaded.resolve_node_failures(node.config), self._chance
+            )
         if scenario.steps:
             self._tasks.start(self._run_steps(steps), name="steps")
         if self._loaded.loads:
@@ -149,10 +151,12 @@ class ScenarioPlayer:
         if old is None and new is not None and self._start_time is not None:
             node = self._cluster.nodes.get(new.metadata.name)
             plans = [
-                later for each in self._loaded.scenario.failures if (later := _remaining_failure(each, now))
+                later
+                for each in self._loaded.scenario.failures
+                if (later := _rebase_failure_to_now(each, now))
             ]
             if node is not None:
-                self._failures.schedule(node, plans, self._chance)
+                self._failures.schedule_for_node(node, plans, self._chance)
 
     def _get_container_usage(self, pod: Pod, _: Node, container: str) -> dict[str, float]:
         name, ready = self._tracker.get_workload_readiness(pod)
@@ -160,12 +164,12 @@ class ScenarioPlayer:
         if series is None:
             return {}
         return {
-            "cpu": container_usage(pod, container, total_usage_at(series, self._now()) / ready)
+            "cpu": compute_container_cpu_usage(pod, container, total_usage_at(series, self._now()) / ready)
             if ready
             else 0.0
         }
 
-    async def _run_steps(self, steps: StepRunner) -> None:
+    async def _run_steps(self, steps: AdminActionRunner) -> None:
         """Executes the steps in time order, with ties in file order. Drains run in the background and don't
         delay later steps.
         """
@@ -189,7 +193,7 @@ class ScenarioPlayer:
         if delay > 0:
             await asyncio.sleep(delay)
 
-    async def _run_workload(self, workload: Workload) -> None:
+    async def _run_scenario_workload(self, workload: ScenarioWorkload) -> None:
         loaded, chance = self._loaded, self._chance.fork(f"workload {workload.name}")
         objects, number = tuple(filterfalse(_is_crd, loaded.objects[workload.name])), 0
         tasks = loaded.tasks.get(workload.name, ())
@@ -205,7 +209,7 @@ class ScenarioPlayer:
                 await self._create_objects(workload, made, chance)
 
     async def _create_objects(
-        self, workload: Workload, objects: tuple[Any, ...], chance: SeededRandom
+        self, workload: ScenarioWorkload, objects: tuple[Any, ...], chance: SeededRandom
     ) -> None:
         created = []
         for obj in objects:
@@ -215,10 +219,10 @@ class ScenarioPlayer:
                 self._records[workload.name].record_rejection(error.message)
         if workload.lifetime is not None and created:
             asyncio.get_running_loop().call_later(
-                sample_value(workload.lifetime, chance), self._start_deletion, created
+                draw_if_distribution(workload.lifetime, chance), self._start_deleting_objects, created
             )
 
-    def _start_deletion(self, objects: list[Any]) -> None:
+    def _start_deleting_objects(self, objects: list[Any]) -> None:
         if not self._tasks.closed:
             self._tasks.start(self._delete_all(objects), name="deletion")
 
@@ -244,7 +248,7 @@ def _is_crd(obj: Any) -> bool:
     return isinstance(obj, CustomResourceDefinition)
 
 
-def _remaining_failure(plan: NodeFailure, now: float) -> NodeFailure | None:
+def _rebase_failure_to_now(plan: NodeFailure, now: float) -> NodeFailure | None:
     """Returns the failure with its times made relative to ``now``, or None if it has already finished."""
     if plan.every is not None or not isinstance(plan.at, float):
         return plan

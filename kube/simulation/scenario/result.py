@@ -11,16 +11,20 @@ from msgspec.structs import replace
 from kube.api.helpers.pods import POD_SCHEDULED, is_pod_active
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.accessor import find_condition
-from kube.simulation.scenario.measuring.availability import STARTUP_REASONS, GapRecord, ReplicaStats
+from kube.simulation.scenario.measuring.availability import (
+    STARTUP_REASONS,
+    GapRecord,
+    WorkloadAvailabilityStats,
+)
 from kube.simulation.scenario.measuring.collector import (
     WORKLOAD_LABEL,
     NodeRecord,
     PodStage,
-    WorkloadRecord,
+    WorkloadPodStats,
     container_start_error,
     is_unschedulable,
 )
-from kube.simulation.scenario.measuring.measurements import Measurements
+from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.measuring.periods import DurationHistogram, PeriodGauge, count_started_periods
 
 MAX_ROWS: Final = 90
@@ -188,7 +192,7 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     """The number of desired replicas in each period."""
 
     @classmethod
-    def from_stats(cls, replicas: ReplicaStats, now: float) -> "Availability":
+    def from_stats(cls, replicas: WorkloadAvailabilityStats, now: float) -> "Availability":
         replicas.finish(now)
         return cls(
             name=replicas.name,
@@ -211,7 +215,7 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
                     ready=gap.ready,
                     desired=gap.desired,
                     downtime=round(gap.downtime, 3),
-                    causes=gap_causes(gap),
+                    causes=list_availability_gap_causes(gap),
                 )
                 for gap in replicas.gaps
             ),
@@ -220,7 +224,7 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
         )
 
 
-def gap_causes(gap: GapRecord) -> tuple[Cause, ...]:
+def list_availability_gap_causes(gap: GapRecord) -> tuple[Cause, ...]:
     """Returns the gap's causes. Normal pod startup is listed only if no other cause is known."""
     found = [Cause(reason, text if text.endswith(".") else f"{text}.") for reason, text in gap.causes.items()]
     usual = STARTUP_REASONS if gap.end is not None else {"MissingPods"}
@@ -339,8 +343,8 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     """Notes on what the simulation does not model for this scenario."""
 
 
-def build_result(
-    measured: Measurements,
+def build_scenario_result(
+    measured: ScenarioMeasurements,
     now: float,
     pods: Iterable[Pod],
     **facts: Any,
@@ -415,7 +419,7 @@ def build_result(
         ),
         node_counts={name: _round_values(level.period_means(now)) for name, level in fleet.groups.items()},
         node_hours=round(fleet.node_hours(now), 4),
-        cost=None if (cost := fleet.cost(now)) is None else round(cost, 4),
+        cost=None if (cost := fleet.total_cost(now)) is None else round(cost, 4),
         unpriced=len(fleet.unpriced),
         **facts,
     )
@@ -447,7 +451,7 @@ def _round_values(values: Iterable[float]) -> tuple[float, ...]:
 
 
 def _build_workload_result(
-    name: str, record: WorkloadRecord, waiting: int, reasons: Counter[tuple[str, str]]
+    name: str, record: WorkloadPodStats, waiting: int, reasons: Counter[tuple[str, str]]
 ) -> WorkloadResult:
     own = [(count, message) for (owner, message), count in reasons.items() if owner == name]
     return WorkloadResult(

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from kube.actors.cluster.cluster import Cluster
 from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
 from kube.api.types.core_v1 import Node
-from kube.base.callbacks import require_sync
+from kube.base.callbacks import require_non_async_function
 from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
 from kube.base.tasks import TaskOwner
@@ -23,18 +23,18 @@ from kube.kubelet.simulated.node_groups import find_node_group
 from kube.simulation.loop import VirtualTimeLoop
 from kube.simulation.scenario.expectations import check_expectations
 from kube.simulation.scenario.inputs.definition import Scenario
-from kube.simulation.scenario.inputs.files import LoadedScenario, load
+from kube.simulation.scenario.inputs.files import LoadedScenario, load_scenario
 from kube.simulation.scenario.inputs.manifests import has_pods
 from kube.simulation.scenario.inputs.omissions import calls_external_server, describe_omissions
 from kube.simulation.scenario.measuring.availability import AvailabilityTracker
 from kube.simulation.scenario.measuring.collector import PodStage, StatsCollector
 from kube.simulation.scenario.measuring.fleet import NodeCostTracker
-from kube.simulation.scenario.measuring.measurements import Measurements
+from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.measuring.pod_log import PodTimeline
 from kube.simulation.scenario.observer import ClusterObserver
 from kube.simulation.scenario.player import ScenarioPlayer
-from kube.simulation.scenario.result import OTHER, Outage, Result, build_result
-from kube.simulation.scenario.steps import StepRunner
+from kube.simulation.scenario.result import OTHER, Outage, Result, build_scenario_result
+from kube.simulation.scenario.steps import AdminActionRunner
 from kube.simulation.scenario.virtual_cluster import (
     DISABLED_CONTROLLERS,
     VirtualCluster,
@@ -78,8 +78,8 @@ def simulate(
     With ``interruptible``, Ctrl-C ends the run early instead of raising KeyboardInterrupt. If an event loop
     is already running, call this function from another thread. Raises ConfigFileError.
     """
-    require_sync("progress", progress)
-    loaded = scenario if isinstance(scenario, LoadedScenario) else load(scenario)
+    require_non_async_function("progress", progress)
+    loaded = scenario if isinstance(scenario, LoadedScenario) else load_scenario(scenario)
     return run_in_virtual_time(ScenarioRun(loaded, seed, progress, interruptible=interruptible))
 
 
@@ -122,7 +122,9 @@ class ScenarioRun:
         collector = StatsCollector(loaded.scenario.duration, workloads)
         tasks = {each.name for each in loaded.scenario.workloads if each.arrivals is not None}
         fleet = NodeCostTracker(collector.length, self._node_group_and_price)
-        self._measured = Measurements(collector, AvailabilityTracker(collector.length, tasks), fleet, log)
+        self._measured = ScenarioMeasurements(
+            collector, AvailabilityTracker(collector.length, tasks), fleet, log
+        )
         self._ends_with_steps = ends_with_steps
         self._start_time = inf
 
@@ -141,7 +143,7 @@ class ScenarioRun:
         is_virtual = isinstance(asyncio.get_running_loop(), VirtualTimeLoop)
         if is_virtual:
             if self.loaded.has_extenders:
-                raise self.loaded.field_error(
+                raise self.loaded.build_field_error(
                     ("scheduler",), "its extenders can be reached only in real time"
                 )
             self.loaded = self.loaded.without_objects(
@@ -156,7 +158,7 @@ class ScenarioRun:
                     await self._connect(cluster)
                 return await self._play_scenario(cluster, tasks, "virtual" if is_virtual else "real")
         except SnapshotError as error:
-            raise self.loaded.field_error(("from",), str(error)) from None
+            raise self.loaded.build_field_error(("from",), str(error)) from None
 
     def _create_cluster(self, *, is_virtual: bool) -> Cluster:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
@@ -185,11 +187,16 @@ class ScenarioRun:
         player = ScenarioPlayer(
             cluster, loaded, SeededRandom(self.seed).fork("scenario"), measured, lambda: self.now
         )
-        await player.prepare()
+        await player.create_prerequisites()
         observer = ClusterObserver(cluster, measured, lambda: self.now, tasks)
         pods = await observer.start(player.on_node_change)
-        steps = StepRunner(
-            cluster, loaded, measured, pods=pods, now=lambda: self.now, explain=observer.explain_gap
+        steps = AdminActionRunner(
+            cluster,
+            loaded,
+            measured,
+            pods=pods,
+            now=lambda: self.now,
+            explain=observer.record_availability_gap_causes,
         )
         self._start_time = asyncio.get_running_loop().time()
         player.start(steps)
@@ -205,11 +212,11 @@ class ScenarioRun:
         finally:
             await player.aclose()
         for replicas in list(measured.tracker.workloads.values()):
-            await observer.explain_gap(replicas)
+            await observer.record_availability_gap_causes(replicas)
         if tasks.failure is not None:
             raise tasks.failure
         schedulers = loaded.profiles if self._connect is None else None
-        result = build_result(
+        result = build_scenario_result(
             measured,
             max(end, self.now),
             pods.list(),
@@ -230,7 +237,7 @@ class ScenarioRun:
             result, expectations=tuple(check_expectations(scenario.expect, loaded.expected, result))
         )
 
-    async def _wait_until_finished(self, scenario: Scenario, steps: StepRunner) -> None:
+    async def _wait_until_finished(self, scenario: Scenario, steps: AdminActionRunner) -> None:
         """Waits for the scenario to end, and reports progress meanwhile."""
         collector = self._measured.collector
         parts = ceil(scenario.duration / _STEP_POLL_SECONDS) if self._ends_with_steps else PROGRESS_REPORTS

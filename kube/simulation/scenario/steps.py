@@ -13,16 +13,16 @@ from kube.api.helpers.pods import is_mirror_pod, is_pod_terminal
 from kube.api.types.core_v1 import Node, Pod
 from kube.api.types.policy_v1 import Eviction, PodDisruptionBudget
 from kube.apimachinery.errors import ApiError, NotFoundError
-from kube.apimachinery.labels import from_stored_selector
+from kube.apimachinery.labels import parse_selector_or_match_nothing
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.lister import Lister
-from kube.simulation.scenario.inputs.definition import Step
+from kube.simulation.scenario.inputs.definition import AdminAction
 from kube.simulation.scenario.inputs.files import LoadedScenario
-from kube.simulation.scenario.measuring.availability import Losses, ReplicaStats
-from kube.simulation.scenario.measuring.measurements import Measurements
+from kube.simulation.scenario.measuring.availability import Losses, WorkloadAvailabilityStats
+from kube.simulation.scenario.measuring.measurements import ScenarioMeasurements
 from kube.simulation.scenario.names import format_name_list, object_reference
-from kube.simulation.scenario.result import DrainImpact, StepResult, gap_causes
+from kube.simulation.scenario.result import DrainImpact, StepResult, list_availability_gap_causes
 
 FIELD_MANAGER: Final = "kube-simulate"
 _EVICTION_RETRY_SECONDS: Final = 5.0
@@ -34,18 +34,18 @@ _REPLACING_CONTROLLERS: Final = ("Job", "ReplicaSet", "ReplicationController", "
 """The controller kinds that replace an evicted pod."""
 
 
-class StepRunner:
+class AdminActionRunner:
     """Executes steps. ``results`` has an entry for each started step, and one per node for steps that set ``each``."""
 
     def __init__(
         self,
         cluster: Cluster,
         loaded: LoadedScenario,
-        measured: Measurements,
+        measured: ScenarioMeasurements,
         *,
         pods: Lister[Pod],
         now: Callable[[], float],
-        explain: Callable[[ReplicaStats], Awaitable[None]],
+        explain: Callable[[WorkloadAvailabilityStats], Awaitable[None]],
     ) -> None:
         self.results: list[StepResult] = []
         self.unfinished = len(loaded.scenario.steps)
@@ -57,25 +57,27 @@ class StepRunner:
         self._now = now
         self._explain = explain
 
-    async def run(self, index: int, step: Step) -> None:
+    async def run(self, index: int, step: AdminAction) -> None:
         """Executes one step. If the cluster rejects it, the step is marked incomplete and the scenario continues."""
-        entry = self._add_result(step.description)
+        entry = self._add_step_result(step.description)
         try:
-            completed = await self._execute_step(index, step, entry)
+            completed = await self._execute_scenario_step(index, step, entry)
         except (ApiError, LookupError) as error:
             completed = False
-            self._update_result(entry, obstacle=error.message if isinstance(error, ApiError) else str(error))
-        self._update_result(entry, end=self._now(), completed=completed)
+            self._update_step_result(
+                entry, obstacle=error.message if isinstance(error, ApiError) else str(error)
+            )
+        self._update_step_result(entry, end=self._now(), completed=completed)
         self.unfinished -= 1
 
-    def _add_result(self, what: str, node: str = "") -> int:
+    def _add_step_result(self, what: str, node: str = "") -> int:
         self.results.append(StepResult(begin=round(self._now(), 3), what=what, node=node))
         return len(self.results) - 1
 
-    def _update_result(self, entry: int, **changes: object) -> None:
+    def _update_step_result(self, entry: int, **changes: object) -> None:
         self.results[entry] = replace(self.results[entry], **changes)
 
-    async def _execute_step(self, index: int, step: Step, entry: int) -> bool:
+    async def _execute_scenario_step(self, index: int, step: AdminAction, entry: int) -> bool:
         client = self._cluster.client
         if step.apply is not None:
             await client.apply(
@@ -135,14 +137,14 @@ class StepRunner:
             await asyncio.sleep(_EVICTION_RETRY_SECONDS)
         waited_for = self.results[entry].obstacle
         while leaving := [pod for pod in leaving if self._pod_exists(pod)]:
-            self._update_result(
+            self._update_step_result(
                 entry,
                 obstacle=f"These pods do not terminate: {format_name_list([*map(object_reference, leaving)])}",
             )
             if self._now() >= deadline:
                 return False
             await asyncio.sleep(_POLL)
-        self._update_result(entry, obstacle=waited_for)
+        self._update_step_result(entry, obstacle=waited_for)
         return True
 
     def _pod_exists(self, pod: Pod) -> bool:
@@ -165,7 +167,7 @@ class StepRunner:
                 if error.causes
                 else f"{error.message} {await self._describe_pdbs(pod)}"
             )
-            self._update_result(
+            self._update_step_result(
                 entry,
                 obstacle=f"{object_reference(pod)} can't be evicted: {why}".strip(),
                 blocker=self._measured.tracker.get_workload_readiness(pod)[0],
@@ -180,22 +182,24 @@ class StepRunner:
         budgets = await self._client.list(PodDisruptionBudget, namespace=pod.metadata.namespace)
         labels = pod.metadata.labels
         names = [
-            each.metadata.name for each in budgets if from_stored_selector(each.spec.selector).matches(labels)
+            each.metadata.name
+            for each in budgets
+            if parse_selector_or_match_nothing(each.spec.selector).matches(labels)
         ]
         return f"Its PodDisruptionBudgets are {format_name_list(names)}." if names else ""
 
     # Node-by-node drains
 
-    async def _drain_one_by_one(self, nodes: Sequence[Node], step: Step) -> bool:
+    async def _drain_one_by_one(self, nodes: Sequence[Node], step: AdminAction) -> bool:
         """Drains the nodes one at a time. Returns False if a drain fails with ``each: uncordon``. With
         ``each: remove``, a node that can't be removed is not a failure.
         """
         removes, completed = step.each == "remove", True
         for node in sorted(nodes, key=self._removal_sort_key) if removes else nodes:
             name = node.metadata.name
-            entry = self._add_result(f"{'remove' if removes else 'drain'} {name}", name)
+            entry = self._add_step_result(f"{'remove' if removes else 'drain'} {name}", name)
             is_done = await self._drain_single_node(node, entry, step.timeout or _TIMEOUT, removes=removes)
-            self._update_result(entry, end=self._now(), completed=is_done)
+            self._update_step_result(entry, end=self._now(), completed=is_done)
             completed &= is_done or removes
         return completed
 
@@ -209,17 +213,19 @@ class StepRunner:
         name, windows = node.metadata.name, self._measured.tracker.windows
         if removes and (
             bound := [
-                object_reference(pod) for pod in await self._list_pods_on_node(name) if _is_irreplaceable(pod)
+                object_reference(pod)
+                for pod in await self._list_pods_on_node(name)
+                if _would_not_be_recreated(pod)
             ]
         ):
-            self._update_result(entry, obstacle=f"No controller would replace {format_name_list(bound)}")
+            self._update_step_result(entry, obstacle=f"No controller would replace {format_name_list(bound)}")
             return False
         losses = windows[entry] = {}
         waiting, deadline = len(self._measured.collector.waiting), self._now() + timeout
         is_drained = await self._drain([name], entry, deadline)
         is_recovered = await self._wait_for_recovery(losses, waiting, deadline)
         impacts = [await self._measure_impact(replicas, losses) for replicas in list(losses)]
-        self._update_result(entry, impacts=tuple(each for each in impacts if each.fewest < each.desired))
+        self._update_step_result(entry, impacts=tuple(each for each in impacts if each.fewest < each.desired))
         if removes and is_drained and is_recovered:
             await self._remove_node(name)
         else:
@@ -227,7 +233,7 @@ class StepRunner:
             # they are the underlying cause.
             if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
-                self._update_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))
+                self._update_step_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))
             await self._cordon(name, unschedulable=node.spec.unschedulable)
             await self._wait_for_recovery(losses, waiting, self._now() + timeout)
         del windows[entry]
@@ -239,26 +245,28 @@ class StepRunner:
         """
         while True:
             # Don't wait for pods without a controller, because they are never recreated.
-            is_short = any(not _has_recovered(each, losses) for each in losses if each.kind != "Pod")
+            is_short = any(
+                not _has_regained_ready_replicas(each, losses) for each in losses if each.kind != "Pod"
+            )
             if not is_short and len(self._measured.collector.waiting) <= waiting:
-                return all(_has_recovered(each, losses) for each in losses)
+                return all(_has_regained_ready_replicas(each, losses) for each in losses)
             if self._now() >= deadline:
                 return False
             await asyncio.sleep(_POLL)
 
-    async def _measure_impact(self, replicas: ReplicaStats, losses: Losses) -> DrainImpact:
+    async def _measure_impact(self, replicas: WorkloadAvailabilityStats, losses: Losses) -> DrainImpact:
         await self._explain(replicas)
         loss = losses[replicas]
         return DrainImpact(
             name=replicas.name,
             desired=replicas.desired,
             fewest=loss.fewest,
-            recovered=_has_recovered(replicas, losses),
-            cause=" ".join(each.text for each in gap_causes(loss.gap)),
+            recovered=_has_regained_ready_replicas(replicas, losses),
+            cause=" ".join(each.text for each in list_availability_gap_causes(loss.gap)),
         )
 
 
-def _has_recovered(replicas: ReplicaStats, losses: Losses) -> bool:
+def _has_regained_ready_replicas(replicas: WorkloadAvailabilityStats, losses: Losses) -> bool:
     return replicas.ready >= min(losses[replicas].before, replicas.desired)
 
 
@@ -267,7 +275,7 @@ def _is_evicted_by_drain(pod: Pod) -> bool:
     return not is_mirror_pod(pod) and (owner is None or owner.kind != "DaemonSet")
 
 
-def _is_irreplaceable(pod: Pod) -> bool:
+def _would_not_be_recreated(pod: Pod) -> bool:
     """Returns whether nothing would recreate the pod if its node were removed. This includes static control
     plane pods.
     """

@@ -11,7 +11,7 @@ from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.authentication_v1 import UserInfo
 from kube.client.event_broadcaster import EventsDisabledError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
-from kube.kubelet.config import KubeletConfig, SteadyNodeConfig
+from kube.kubelet.config import KubeletConfig, NeverFailingNodeConfig
 from kube.kubelet.node.status import LEASE_NAMESPACE
 from kube.simulation.scenario.inputs.files import LoadedScenario
 from kube.simulation.scenario.inputs.omissions import KWOK
@@ -75,15 +75,15 @@ def virtual_kubelet_configs(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
     Objects from a cluster dump are assumed not to interfere, because heartbeats worked with them in the
     original cluster.
     """
-    is_observed = any(map(_may_notice_heartbeats, loaded.created_objects()))
+    is_observed = any(map(_needs_node_heartbeats, loaded.created_objects()))
     for node in loaded.initial_kubelet_configs():
         if is_observed or any(failure.node for failure in loaded.resolve_node_failures(node)):
             yield node
         else:
-            yield SteadyNodeConfig(**asdict(node))
+            yield NeverFailingNodeConfig(**asdict(node))
 
 
-def _may_notice_heartbeats(obj: Any) -> bool:
+def _needs_node_heartbeats(obj: Any) -> bool:
     if isinstance(obj, CustomObject | CustomResourceDefinition):
         return obj.api_version.startswith(KWOK)
     return (

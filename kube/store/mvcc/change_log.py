@@ -13,7 +13,7 @@ _BLOCK = 1024
 _mod_revision: Callable[[KeyValue], int] = attrgetter("mod_revision")
 
 
-def _last_revision(part: Sequence[KeyValue]) -> int:
+def _last_mod_revision(part: Sequence[KeyValue]) -> int:
     return part[-1].mod_revision
 
 
@@ -42,7 +42,7 @@ class FrozenChangeLog(Collection[KeyValue]):
 
 class ChangeLog:
     """An append-only log of changes. Positions are counted from the first change ever made, so
-    ``drop_before`` doesn't shift them.
+    ``drop_changes_before`` doesn't shift them.
     """
 
     def __init__(self, changes: Iterable[KeyValue] = ()) -> None:
@@ -66,7 +66,7 @@ class ChangeLog:
 
     def position_of_revision(self, revision: int) -> int:
         """Returns the position of the first change at or after ``revision``."""
-        which = bisect_left(self._parts, revision, key=_last_revision)
+        which = bisect_left(self._parts, revision, key=_last_mod_revision)
         if which < len(self._parts):
             return self._offsets[which] + bisect_left(self._parts[which], revision, key=_mod_revision)
         return self._tail_offset + bisect_left(self.tail, revision, key=_mod_revision)
@@ -84,7 +84,7 @@ class ChangeLog:
             yield from block
             first += len(block)
 
-    def drop_before(self, position: int) -> None:
+    def drop_changes_before(self, position: int) -> None:
         whole = 0
         while whole < len(self._parts) and self._offsets[whole] + len(self._parts[whole]) <= position:
             whole += 1
@@ -97,7 +97,7 @@ class ChangeLog:
             del self.tail[: position - self._tail_offset]
             self._tail_offset = position
 
-    def freeze(self) -> FrozenChangeLog:
+    def immutable_view(self) -> FrozenChangeLog:
         """Returns an immutable view of all current changes."""
         if self.tail:
             self._parts.append(tuple(self.tail))

@@ -31,7 +31,7 @@ def _hash_version(kv: KeyValue) -> int:
     return (body + 0x9E3779B9) * (body ^ 0x85EBCA6B)
 
 
-class KeySpaceHash:
+class IncrementalKeySpaceHasher:
     """Incrementally hashes all versions readable between the compact revision and ``revision``, including the
     tombstones in that range.
 
@@ -110,7 +110,7 @@ class KeySpaceHash:
 
 def hash_kv(kv: KVStore, revision: int = 0) -> HashKV:
     """Computes the whole hash in one call. Raises CompactedError or FutureRevisionError."""
-    making = KeySpaceHash(kv, revision)
+    making = IncrementalKeySpaceHasher(kv, revision)
     while (made := making.step()) is None:
         pass
     return made

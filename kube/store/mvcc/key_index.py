@@ -72,11 +72,11 @@ class KeyIndex:
     def _locate_range(self, key: bytes, range_end: bytes) -> tuple[tuple[int, int], tuple[int, int]]:
         if self._dirty or self.stale:
             self._merge_dirty_keys()
-        first = self._locate(key)
-        last = (len(self._chunks), 0) if range_end == ALL_KEYS_END else self._locate(range_end)
+        first = self._find_chunk_and_offset(key)
+        last = (len(self._chunks), 0) if range_end == ALL_KEYS_END else self._find_chunk_and_offset(range_end)
         return first, max(first, last)
 
-    def _locate(self, key: bytes) -> tuple[int, int]:
+    def _find_chunk_and_offset(self, key: bytes) -> tuple[int, int]:
         """Returns the (chunk, offset) position of the first key that is greater than or equal to ``key``."""
         chunk = self._find_chunk(key)
         if not self._chunks:
@@ -95,7 +95,7 @@ class KeyIndex:
     def _merge_dirty_keys(self) -> None:
         dirty = self._dirty
         if self.stale or len(dirty) > self._size // 8 + 64:
-            self._rebuild_all()
+            self._rebuild_all_chunks()
         else:
             present = self._present
             for key in dirty:
@@ -106,7 +106,7 @@ class KeyIndex:
         dirty.clear()
         self._size = len(self._present)
 
-    def _rebuild_all(self) -> None:
+    def _rebuild_all_chunks(self) -> None:
         """Rebuilds the whole index. This is fast, because the keys that were already indexed are still in
         sorted order.
         """

@@ -383,7 +383,7 @@ class KVStore:
             changed.update(dict.fromkeys(map(_key, some)))
             yield _PRUNE_BATCH_KEYS // _CHANGES_PER_KEY
         for changed_key in changed:
-            self._prune_key(changed_key, floor)
+            self._prune_key_revisions(changed_key, floor)
             yield 1
         bases: list[KeyValue] = []
         live, get_at = self.live, self.get_at
@@ -403,9 +403,9 @@ class KVStore:
             yield _PRUNE_BATCH_KEYS // _KEYS_PER_CHANGE + compressed * _CHANGES_PER_COMPRESSION
         self.bases = tuple(bases)
         self.base_revision = floor
-        changes.drop_before(changes.position_of_revision(floor))
+        changes.drop_changes_before(changes.position_of_revision(floor))
 
-    def _prune_key(self, key: bytes, floor: int) -> None:
+    def _prune_key_revisions(self, key: bytes, floor: int) -> None:
         """Drops the key's versions that are older than its newest version at or below ``floor``."""
         older = self.older.get(key)
         current = self.live.get(key)
@@ -436,7 +436,11 @@ class KVStore:
     def snapshot(self) -> KVSnapshot:
         """Returns a snapshot of all readable data. The data is shared, not copied."""
         return KVSnapshot(
-            self.revision, self.compact_revision, self.base_revision, self.bases, self.changes.freeze()
+            self.revision,
+            self.compact_revision,
+            self.base_revision,
+            self.bases,
+            self.changes.immutable_view(),
         )
 
     @classmethod

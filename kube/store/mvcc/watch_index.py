@@ -42,7 +42,7 @@ class WatchIndex(Generic[T]):
         return bool(self._keys or self._prefixes or self._ranges)
 
     def add(self, key: bytes, range_end: bytes, item: T) -> None:
-        prefix = _as_prefix(key, range_end)
+        prefix = _key_range_to_prefix(key, range_end)
         if not range_end:
             self._keys.setdefault(key, {})[item] = None
         elif prefix is None:
@@ -51,11 +51,11 @@ class WatchIndex(Generic[T]):
             self._get_or_create_node(prefix).items[item] = None
 
     def remove(self, key: bytes, range_end: bytes, item: T) -> None:
-        prefix = _as_prefix(key, range_end)
+        prefix = _key_range_to_prefix(key, range_end)
         if not range_end:
-            _discard_item(self._keys, key, item)
+            _discard_from_keyed_set(self._keys, key, item)
         elif prefix is None:
-            _discard_item(self._ranges, (key, range_end), item)
+            _discard_from_keyed_set(self._ranges, (key, range_end), item)
         else:
             node = self._get_or_create_node(prefix)
             del node.items[item]
@@ -70,7 +70,7 @@ class WatchIndex(Generic[T]):
         if key not in self._keys and not self._ranges and node is not None and node.parent is None:
             return node.items  # fast path for the common case
         found = list(self._keys.get(key, ()))
-        _collect_prefix_items(found, node)
+        _collect_items_of_ancestors(found, node)
         for (start, end), items in self._ranges.items():
             if start <= key and (key < end or end == ALL_KEYS_END):
                 found.extend(items)
@@ -110,7 +110,7 @@ class WatchIndex(Generic[T]):
             at += 1
 
 
-def _collect_prefix_items(found: list[T], node: _PrefixNode[T] | None) -> None:
+def _collect_items_of_ancestors(found: list[T], node: _PrefixNode[T] | None) -> None:
     chain: list[_PrefixNode[T]] = []
     while node is not None:
         chain.append(node)
@@ -122,14 +122,14 @@ def _collect_prefix_items(found: list[T], node: _PrefixNode[T] | None) -> None:
 K = TypeVar("K")
 
 
-def _discard_item(items: dict[K, dict[T, None]], key: K, item: T) -> None:
+def _discard_from_keyed_set(items: dict[K, dict[T, None]], key: K, item: T) -> None:
     of_key = items[key]
     del of_key[item]
     if not of_key:
         del items[key]
 
 
-def _as_prefix(key: bytes, range_end: bytes) -> bytes | None:
+def _key_range_to_prefix(key: bytes, range_end: bytes) -> bytes | None:
     """Returns the prefix that the range is equivalent to, or None. The range of all keys has the empty prefix."""
     if key == ALL_KEYS_END and range_end == ALL_KEYS_END:
         return b""

@@ -102,7 +102,8 @@ class WatchableStore:
         *,
         patient: bool = False,
     ) -> RangeWatcher:
-        """Creates a watch. To start delivery, call ``catch_up`` repeatedly until it returns False.
+        """Creates a watch. To start delivery, call ``deliver_missed_events`` repeatedly until it returns
+        False.
 
         With ``patient``, the watch may receive a change slightly later if many watches share its range.
         """
@@ -111,7 +112,7 @@ class WatchableStore:
             key, range_end, start_revision or self.kv.revision + 1, unwanted, sink, patient=patient
         )
 
-    def catch_up(self, watch: RangeWatcher, limit: int) -> bool:
+    def deliver_missed_events(self, watch: RangeWatcher, limit: int) -> bool:
         """Delivers up to ``limit`` historical changes, exceeding the limit only to complete a revision.
         Returns whether more history remains.
 
@@ -122,7 +123,7 @@ class WatchableStore:
         events, through = self._read_history(watch, self.kv.changes_from(watch.next_revision), limit)
         return self._deliver_history(watch, tuple(events), through)
 
-    def catch_up_all(self, watches: Iterable[RangeWatcher]) -> None:
+    def catch_up_unsynced_watches(self, watches: Iterable[RangeWatcher]) -> None:
         """Fully catches up all of the watches, reading the history only once."""
         lacking: dict[_MissingRange, list[RangeWatcher]] = {}
         for watch in watches:
@@ -166,15 +167,15 @@ class WatchableStore:
         if not watch.active or watch.group is not None:
             return False
         # Flush first, or this watch would get the pending events twice: from history and from its group.
-        self.flush()
+        self.deliver_collected_events()
         kv = self.kv
         if watch.next_revision < kv.compact_revision:
             error = CompactedError(watch.next_revision, kv.compact_revision)
             watch.active = False
-            self._deliver(watch, WatchBatch((), watch.next_revision - 1, error))
+            self._deliver_batch(watch, WatchBatch((), watch.next_revision - 1, error))
             return False
         if watch.next_revision > kv.revision:
-            self._join_group(watch)
+            self._add_to_watch_group(watch)
             return False
         return True
 
@@ -182,12 +183,12 @@ class WatchableStore:
         """Delivers historical events to the watch. Returns whether more history remains."""
         watch.next_revision = through + 1
         if events:
-            self._deliver(watch, WatchBatch(events, through))
+            self._deliver_batch(watch, WatchBatch(events, through))
         if not watch.active:
             return False
         if through < self.kv.revision:
             return True
-        self._join_group(watch)
+        self._add_to_watch_group(watch)
         return False
 
     def _read_history(
@@ -239,16 +240,16 @@ class WatchableStore:
             return
         group = watch.group
         if group is None:
-            self._deliver(watch, WatchBatch((), watch.next_revision - 1))
+            self._deliver_batch(watch, WatchBatch((), watch.next_revision - 1))
             return
         if group.batch is not None:
             self._deliver_unseen_events(watch, group.batch)
         if group.pending:
             self._deliver_unseen_events(watch, WatchBatch(tuple(group.pending), self.kv.revision))
         if watch.active:
-            self._deliver(watch, WatchBatch((), self.kv.revision))
+            self._deliver_batch(watch, WatchBatch((), self.kv.revision))
 
-    def _join_group(self, watch: RangeWatcher) -> None:
+    def _add_to_watch_group(self, watch: RangeWatcher) -> None:
         kv = self.kv
         floor = watch.next_revision if watch.next_revision > kv.revision + 1 else 0
         name = (watch.key, watch.range_end, watch.unwanted, floor, watch.patient)
@@ -277,7 +278,7 @@ class WatchableStore:
 
     # ---- dispatch
 
-    def collect_events(self, notes: Mapping[bytes, object] | None = None) -> None:
+    def queue_journal_as_watch_events(self, notes: Mapping[bytes, object] | None = None) -> None:
         """Converts the changes of an applied request into pending events for the matching groups.
 
         ``notes`` maps keys to the objects that the writer passes to in-process watches.
@@ -298,7 +299,7 @@ class WatchableStore:
         journal.clear()
         self._through = self.kv.revision
 
-    def flush(self) -> None:
+    def deliver_collected_events(self) -> None:
         """Delivers the collected events as one batch per watch. Call this after applying a batch of requests.
 
         Delivery to large groups is left to ``serve_deferred_watches`` if their watches allow that
@@ -316,8 +317,8 @@ class WatchableStore:
                     (watch,) = group.watches
                     self._deliver_unseen_events(watch, WatchBatch(tuple(events), self.kv.revision))
                 else:
-                    self._start_group_delivery(group)
-                    self._continue_group_delivery(group, len(group.unserved))
+                    self._batch_pending_group_events(group)
+                    self._deliver_batch_to_watch_group(group, len(group.unserved))
 
     def serve_deferred_watches(self, limit: int) -> bool:
         """Serves up to ``limit`` watches from the deferred large groups. Returns whether more are waiting."""
@@ -327,20 +328,20 @@ class WatchableStore:
                 if not group.pending:
                     del self.crowds[group]
                     continue
-                self._start_group_delivery(group)
-            limit -= self._continue_group_delivery(group, limit)
+                self._batch_pending_group_events(group)
+            limit -= self._deliver_batch_to_watch_group(group, limit)
             if group.batch is None and group in self.crowds:
                 del self.crowds[group]
                 if group.pending:
                     self.crowds[group] = None
         return bool(self.crowds)
 
-    def _start_group_delivery(self, group: _WatchGroup) -> None:
+    def _batch_pending_group_events(self, group: _WatchGroup) -> None:
         events, group.pending = group.pending, []
         group.batch = WatchBatch(tuple(events), self.kv.revision)
         group.unserved = list(reversed(group.watches))
 
-    def _continue_group_delivery(self, group: _WatchGroup, limit: int) -> int:
+    def _deliver_batch_to_watch_group(self, group: _WatchGroup, limit: int) -> int:
         """Returns the number of watches that were served."""
         batch, unserved = group.batch, group.unserved
         assert batch is not None
@@ -364,9 +365,9 @@ class WatchableStore:
                 return
             batch = WatchBatch(events, batch.revision)
         watch.next_revision = batch.revision + 1
-        self._deliver(watch, batch)
+        self._deliver_batch(watch, batch)
 
-    def _deliver(self, watch: RangeWatcher, batch: WatchBatch) -> None:
+    def _deliver_batch(self, watch: RangeWatcher, batch: WatchBatch) -> None:
         try:
             watch.sink(batch)
         except Exception as error:  # noqa: BLE001  # a failing sink must close only its own watch

@@ -72,7 +72,7 @@ class Raft(RaftState):
         if self.role is Role.LEADER:
             self.heartbeat_elapsed += 1
             if self.config.thrifty:
-                replication.send_held_back_entries(self)
+                replication.broadcast_deferred_entries(self)
             if self.election_elapsed >= self.config.election_ticks:
                 self.election_elapsed = 0
                 if self.config.check_quorum and not election.check_quorum_active(self):
@@ -84,7 +84,7 @@ class Raft(RaftState):
                     self.transferee = NO_NODE
             if self.heartbeat_elapsed >= self.config.heartbeat_ticks:
                 self.heartbeat_elapsed = 0
-                reads.broadcast_heartbeat(self, self.reads.last_round)
+                reads.broadcast_heartbeat(self, self.reads.last_heartbeat_round)
         elif self.urged:
             self.urged = False
             election.campaign(self, transfer=True)
@@ -178,7 +178,7 @@ class Raft(RaftState):
         if progress is not None and progress.state is ProgressState.REPLICATE:
             progress.become_probe()
             if self.config.thrifty:
-                replication.send_held_back_entries(self, but=peer)
+                replication.broadcast_deferred_entries(self, but=peer)
 
     def report_snapshot(self, peer: int, *, delivered: bool) -> None:
         progress = self.progress.get(peer)

@@ -34,7 +34,7 @@ class ReadIndexQueue:
         return len(self._pending)
 
     @property
-    def last_round(self) -> int:
+    def last_heartbeat_round(self) -> int:
         """The number of the newest unconfirmed heartbeat round, or 0. Periodic heartbeats carry this number too."""
         return self._pending[-1].round if self._pending else 0
 

@@ -50,7 +50,7 @@ def start_deferred_reads(raft: RaftState) -> None:
 def recheck_pending_reads(raft: RaftState) -> None:
     """Rechecks the pending reads after the voters change, since they may now have a quorum."""
     if len(raft.reads):
-        acknowledge_reads(raft, raft.id, raft.reads.last_round)
+        acknowledge_reads(raft, raft.id, raft.reads.last_heartbeat_round)
 
 
 def acknowledge_reads(raft: RaftState, member: int, round_: int) -> None:

@@ -65,7 +65,7 @@ def send_pending_appends(raft: RaftState, to: int, progress: Progress) -> None:
         pass
 
 
-def send_held_back_entries(raft: RaftState, but: int = NO_NODE) -> None:
+def broadcast_deferred_entries(raft: RaftState, but: int = NO_NODE) -> None:
     """Sends the entries held back in ``thrifty`` mode to all peers except ``but``."""
     last = raft.log.last_index
     for member, progress in raft.peers:

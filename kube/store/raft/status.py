@@ -57,11 +57,11 @@ def get_status(raft: RaftState) -> Status:
         raft.log.last_index,
         raft.conf,
         raft.transferee,
-        tuple(_progress_status(raft, member, progress) for member, progress in raft.progress.items()),
+        tuple(_build_progress_status(raft, member, progress) for member, progress in raft.progress.items()),
     )
 
 
-def _progress_status(raft: RaftState, member: int, progress: Progress) -> ProgressStatus:
+def _build_progress_status(raft: RaftState, member: int, progress: Progress) -> ProgressStatus:
     own = member == raft.id
     return ProgressStatus(
         member,

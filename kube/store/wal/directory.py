@@ -19,9 +19,9 @@ from kube.store import codec
 from kube.store.codec import CodecError
 from kube.store.errors import CorruptError
 from kube.store.raft.messages import Snapshot
-from kube.store.wal.disk import LOCK, DataDirectoryError, Disk, OsDisk
-from kube.store.wal.segment import Identity
-from kube.store.wal.storage import InternPool, StorageOptions, WalStorage, first_snapshot
+from kube.store.wal.disk import LOCK, DataDirectoryError, OsDisk, WalDisk
+from kube.store.wal.segment import WalIdentity
+from kube.store.wal.storage import InternPool, StorageOptions, WalStorage, build_bootstrap_snapshot
 from kube.store.wal.syncer import Syncer, ThreadSyncer
 
 STORE_FILE = "store.json"
@@ -29,7 +29,7 @@ STORE_FILE_TMP = f"{STORE_FILE}.tmp"
 _log = get_logger(__name__)
 
 
-class StoreFile(msgspec.Struct, frozen=True):
+class StoreMetadataFile(msgspec.Struct, frozen=True):
     """The contents of ``store.json``.
 
     - ``members``: the sorted member IDs.
@@ -48,7 +48,7 @@ class StoreFile(msgspec.Struct, frozen=True):
     format: int = codec.FORMAT
     crc: int = 0
 
-    def with_crc(self) -> "StoreFile":
+    def with_crc(self) -> "StoreMetadataFile":
         """Returns a copy with the correct CRC."""
         bare = msgspec.structs.replace(self, crc=0)
         return msgspec.structs.replace(self, crc=zlib.crc32(msgspec.json.encode(bare)))
@@ -80,14 +80,14 @@ class StoreDirectory:
         self._shared = shared
         self._on_close = on_close
 
-    def would_starve_followers(self, pending: int) -> bool:
+    def would_exhaust_follower_disk(self, pending: int) -> bool:
         """Returns whether writing ``pending`` bytes on the leader could use up the disk space that the
         followers need. If it did, the followers could not store any more entries, so even deletions could not
         be committed.
         """
         if not self._shared:
             return False
-        if any(storage.full for storage in self.storages.values()):
+        if any(storage.is_disk_full for storage in self.storages.values()):
             return True
         allocation = next(iter(self.storages.values())).options.wal.allocation
         if pending < allocation // 4:  # each member has already preallocated enough space for this
@@ -108,7 +108,7 @@ class StoreDirectory:
             self._on_close()
 
 
-def member_path(path: Path, member: int) -> Path:
+def member_directory_path(path: Path, member: int) -> Path:
     return path / f"member-{member:x}"
 
 
@@ -120,10 +120,14 @@ def open_store(
     Raises DataDirectoryError, whose message explains the problem to the user.
     """
 
-    def open_or_create_members(disk: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
+    def open_or_create_members(
+        disk: WalDisk, stored: StoreMetadataFile | None
+    ) -> tuple[dict[int, WalStorage], int]:
         if stored is None or not stored.complete:
             voters = tuple(range(1, replicas + 1))
-            return create_members(disk, path, voters, first_snapshot(voters), rng=rng, options=options)
+            return create_members(
+                disk, path, voters, build_bootstrap_snapshot(voters), rng=rng, options=options
+            )
         if stored.standalone:
             raise DataDirectoryError(
                 f"{path} contains one member of a store of several processes: start it with kube store member"
@@ -136,12 +140,12 @@ def open_store(
             )
         return _open_members(path, stored, rng, options), stored.cluster_id
 
-    return _lock_and_open(path, open_or_create_members)
+    return _lock_and_open_store_directory(path, open_or_create_members)
 
 
-def open_member(
+def open_member_directory(
     path: Path,
-    identity: Identity,
+    identity: WalIdentity,
     initial: Snapshot,
     rng: random.Random,
     options: StorageOptions | None = None,
@@ -152,7 +156,9 @@ def open_member(
     Raises DataDirectoryError if the directory can't be used.
     """
 
-    def open_or_create_member(disk: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
+    def open_or_create_member(
+        disk: WalDisk, stored: StoreMetadataFile | None
+    ) -> tuple[dict[int, WalStorage], int]:
         member = identity.member_id
         if stored is None or not stored.complete:
             return create_members(
@@ -173,13 +179,15 @@ def open_member(
             )
         return _open_members(path, stored, rng, options), stored.cluster_id
 
-    return _lock_and_open(path, open_or_create_member)
+    return _lock_and_open_store_directory(path, open_or_create_member)
 
 
 def open_member_for_reading(path: Path, member: int, rng: random.Random) -> StoreDirectory:
     """Opens a single member of any store in order to read its data. This call blocks. Raises DataDirectoryError."""
 
-    def open_existing_member(_: Disk, stored: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
+    def open_existing_member(
+        _: WalDisk, stored: StoreMetadataFile | None
+    ) -> tuple[dict[int, WalStorage], int]:
         if stored is None or not stored.complete:
             raise DataDirectoryError(f"{path} contains no store")
         if member not in stored.members:
@@ -188,7 +196,7 @@ def open_member_for_reading(path: Path, member: int, rng: random.Random) -> Stor
         one = msgspec.structs.replace(stored, members=(member,))
         return _open_members(path, one, rng, None), stored.cluster_id
 
-    return _lock_and_open(path, open_existing_member)
+    return _lock_and_open_store_directory(path, open_existing_member)
 
 
 def restore_store(
@@ -200,13 +208,15 @@ def restore_store(
     restore leaves no usable store and can be repeated. Raises DataDirectoryError.
     """
 
-    def create_restored_members(disk: Disk, _: StoreFile | None) -> tuple[dict[int, WalStorage], int]:
+    def create_restored_members(
+        disk: WalDisk, _: StoreMetadataFile | None
+    ) -> tuple[dict[int, WalStorage], int]:
         return create_members(disk, path, members, snapshot, rng=rng, cluster_id=cluster_id, restoring=True)
 
     with _as_data_directory_error(path):
         if not _can_restore_to(path):
             raise DataDirectoryError(f"{path} is not empty: name a directory that does not exist yet")
-    _lock_and_open(path, create_restored_members, restores=True).close()
+    _lock_and_open_store_directory(path, create_restored_members, restores=True).close()
 
 
 def _can_restore_to(path: Path) -> bool:
@@ -220,7 +230,7 @@ def _can_restore_to(path: Path) -> bool:
     return stored is not None and stored.restoring and not stored.complete
 
 
-def read_store_info(path: Path) -> StoreFile | None:
+def read_store_info(path: Path) -> StoreMetadataFile | None:
     """Returns the ``store.json`` of the store in ``path``, or None if there is no complete store. Raises
     DataDirectoryError.
     """
@@ -231,10 +241,12 @@ def read_store_info(path: Path) -> StoreFile | None:
         return stored if stored is not None and stored.complete else None
 
 
-_Members = Callable[[Disk, StoreFile | None], tuple[dict[int, WalStorage], int]]
+_Members = Callable[[WalDisk, StoreMetadataFile | None], tuple[dict[int, WalStorage], int]]
 
 
-def _lock_and_open(path: Path, members: _Members, *, restores: bool = False) -> StoreDirectory:
+def _lock_and_open_store_directory(
+    path: Path, members: _Members, *, restores: bool = False
+) -> StoreDirectory:
     with _as_data_directory_error(path):
         if (path / "member" / "wal").is_dir():
             raise DataDirectoryError(
@@ -282,14 +294,14 @@ def _as_data_directory_error(path: Path) -> Iterator[None]:
 
 
 def _open_members(
-    path: Path, stored: StoreFile, rng: random.Random, options: StorageOptions | None
+    path: Path, stored: StoreMetadataFile, rng: random.Random, options: StorageOptions | None
 ) -> dict[int, WalStorage]:
     sharing = InternPool() if len(stored.members) > 1 else None
     storages: dict[int, WalStorage] = {}
     try:
         for member in stored.members:
-            identity = Identity(stored.cluster_id, member)
-            directory = member_path(path, member)
+            identity = WalIdentity(stored.cluster_id, member)
+            directory = member_directory_path(path, member)
             _log.info("opening", directory=str(directory))
             storages[member] = WalStorage.open(OsDisk(directory), identity, rng, options, sharing)
     except BaseException:
@@ -300,7 +312,7 @@ def _open_members(
 
 
 def create_members(
-    disk: Disk,
+    disk: WalDisk,
     path: Path,
     members: tuple[int, ...],
     snapshot: Snapshot,
@@ -316,7 +328,7 @@ def create_members(
     DataDirectoryError or OSError.
     """
     _remove_incomplete_store(disk, path)
-    stored = StoreFile(
+    stored = StoreMetadataFile(
         cluster_id or rng.getrandbits(64) or 1,
         members,
         complete=False,
@@ -328,7 +340,11 @@ def create_members(
     try:
         for member in members:
             storages[member] = WalStorage.create(
-                OsDisk(member_path(path, member)), Identity(stored.cluster_id, member), rng, snapshot, options
+                OsDisk(member_directory_path(path, member)),
+                WalIdentity(stored.cluster_id, member),
+                rng,
+                snapshot,
+                options,
             )
         _write_store_file(disk, msgspec.structs.replace(stored, complete=True))
     except BaseException:
@@ -338,7 +354,7 @@ def create_members(
     return storages, stored.cluster_id
 
 
-def _remove_incomplete_store(disk: Disk, path: Path) -> None:
+def _remove_incomplete_store(disk: WalDisk, path: Path) -> None:
     """Removes the files of an interrupted creation. Raises DataDirectoryError if members exist without a store file."""
     directories = sorted(path.glob("member-*"))
     if directories and read_store_file(disk) is None:
@@ -348,13 +364,13 @@ def _remove_incomplete_store(disk: Disk, path: Path) -> None:
             entry.unlink()
 
 
-def read_store_file(disk: Disk) -> StoreFile | None:
+def read_store_file(disk: WalDisk) -> StoreMetadataFile | None:
     """Returns None if there is no store file. Raises DataDirectoryError if it is corrupt or has a newer format."""
     if STORE_FILE not in disk.list():
         return None
     file = disk.open(STORE_FILE)
     try:
-        stored = msgspec.json.decode(file.read(0, file.size()), type=StoreFile)
+        stored = msgspec.json.decode(file.read(0, file.size()), type=StoreMetadataFile)
     except msgspec.DecodeError as error:
         raise DataDirectoryError(
             f"the data directory can't be trusted: {disk.path}/{STORE_FILE}: {error}"
@@ -371,7 +387,7 @@ def read_store_file(disk: Disk) -> StoreFile | None:
     return stored
 
 
-def _write_store_file(disk: Disk, stored: StoreFile) -> None:
+def _write_store_file(disk: WalDisk, stored: StoreMetadataFile) -> None:
     file = disk.create(STORE_FILE_TMP)
     file.append(msgspec.json.encode(stored.with_crc()))
     file.sync()

@@ -31,7 +31,7 @@ class DirectoryLockedError(DataDirectoryError):
         self.pid = pid
 
 
-class File(Protocol):
+class WalFile(Protocol):
     """An open file. Offsets and sizes are in bytes."""
 
     @property
@@ -71,7 +71,7 @@ class File(Protocol):
     def close(self) -> None: ...
 
 
-class Disk(Protocol):
+class WalDisk(Protocol):
     """A flat directory of files. File names contain no path separators."""
 
     @property
@@ -83,11 +83,11 @@ class Disk(Protocol):
         """Returns the sorted names of all files."""
         ...
 
-    def open(self, name: str) -> File:
+    def open(self, name: str) -> WalFile:
         """Opens an existing file for reading and writing. Raises FileNotFoundError."""
         ...
 
-    def create(self, name: str) -> File:
+    def create(self, name: str) -> WalFile:
         """Creates an empty file, replacing any file with that name."""
         ...
 

@@ -15,14 +15,14 @@ from msgspec import Struct
 
 from kube.base.logging import get_logger
 from kube.store.raft.messages import Entry, HardState, Snapshot
-from kube.store.wal.disk import Disk, File
+from kube.store.wal.disk import WalDisk, WalFile
 from kube.store.wal.record import FRAME_BYTES, encode_frame
 from kube.store.wal.segment import (
     MARK_BYTES,
     SYNCED,
-    Batch,
-    Header,
-    Identity,
+    SegmentHeader,
+    WalIdentity,
+    WalWriteBatch,
     encode_batch,
     encode_header,
     encode_sync_mark,
@@ -50,11 +50,11 @@ class WalOptions(Struct, frozen=True, kw_only=True):
     reserve: int = 256 << 10
 
 
-class WalContext(Struct, frozen=True):
+class WalSettings(Struct, frozen=True):
     """The disk, identity and options of a log. ``rng`` generates each segment's salt."""
 
-    disk: Disk
-    identity: Identity
+    disk: WalDisk
+    identity: WalIdentity
     rng: random.Random
     options: WalOptions = WalOptions()
 
@@ -81,7 +81,9 @@ class _NoSpaceError(Exception):
 class Wal:
     """The write-ahead log. ``full`` is true if the last attempt to allocate disk space failed."""
 
-    def __init__(self, site: WalContext, segments: list[Segment], file: File, *, end: int, salt: int) -> None:
+    def __init__(
+        self, site: WalSettings, segments: list[Segment], file: WalFile, *, end: int, salt: int
+    ) -> None:
         """Opens the log for appending at offset ``end`` of the last segment. Everything before that must
         already be synced.
         """
@@ -101,7 +103,7 @@ class Wal:
         self._mark = _open_sync_mark_file(site.disk)
 
     @classmethod
-    def create(cls, site: WalContext, segment: Segment, hard_state: HardState) -> "Wal":
+    def create(cls, site: WalSettings, segment: Segment, hard_state: HardState) -> "Wal":
         """Creates a log that starts with ``segment``. This call blocks."""
         file, end, salt = _create_segment(site, segment, hard_state)
         return cls(site, [segment], file, end=end, salt=salt)
@@ -125,7 +127,7 @@ class Wal:
         if self.failed is not None:
             raise LogFailedError(str(self.failed))
         mark = None if snapshot is None else to_snapshot_mark(snapshot)
-        batch = Batch(hard_state.term, hard_state.vote, hard_state.commit, list(entries), mark)
+        batch = WalWriteBatch(hard_state.term, hard_state.vote, hard_state.commit, list(entries), mark)
         framed = encode_frame(encode_batch(batch), offset=self._end, synced=self._synced, salt=self._salt)
         self._buffer.append(framed)
         self._end += len(framed)
@@ -146,8 +148,8 @@ class Wal:
             return True
         if self.failed is not None:
             raise LogFailedError(str(self.failed))
-        if self._allocate(max(needed, self._allocated) + options.allocation) or (
-            ahead > self._allocated and self._allocate(ahead)
+        if self._try_preallocate_segment(max(needed, self._allocated) + options.allocation) or (
+            ahead > self._allocated and self._try_preallocate_segment(ahead)
         ):
             if self.full:
                 self.full = False
@@ -155,9 +157,9 @@ class Wal:
             return True
         # There is no headroom, but a delete request may still fit. Try to allocate just the needed space,
         # because a restart or a segment rotation releases preallocated space.
-        return needed <= self._allocated or self._allocate(needed)
+        return needed <= self._allocated or self._try_preallocate_segment(needed)
 
-    def _allocate(self, size: int) -> bool:
+    def _try_preallocate_segment(self, size: int) -> bool:
         try:
             self._file.allocate(size)
         except OSError as error:
@@ -190,7 +192,7 @@ class Wal:
         data = b"".join(self._buffer)
         try:
             if data:
-                self._write(data)
+                self._write_to_segment(data)
                 self._file.sync()
                 self._synced = self._end
                 self._write_sync_mark()
@@ -202,7 +204,7 @@ class Wal:
             self.failed = error
             raise
 
-    def _write(self, data: bytes) -> None:
+    def _write_to_segment(self, data: bytes) -> None:
         try:
             self._file.write(self._end - len(data), data)
         except OSError as error:
@@ -271,7 +273,7 @@ class Wal:
         self._file.close()
 
 
-def _open_sync_mark_file(disk: Disk) -> File:
+def _open_sync_mark_file(disk: WalDisk) -> WalFile:
     """Opens the sync mark file. It is created at its final size, so that writing to it never needs more space."""
     if SYNCED in disk.list():
         return disk.open(SYNCED)
@@ -280,11 +282,13 @@ def _open_sync_mark_file(disk: Disk) -> File:
     return file
 
 
-def _create_segment(site: WalContext, segment: Segment, hard_state: HardState) -> tuple[File, int, int]:
+def _create_segment(site: WalSettings, segment: Segment, hard_state: HardState) -> tuple[WalFile, int, int]:
     """Creates a segment. Returns its file, the offset of its first record, and its salt. This call blocks."""
     disk = site.disk
     salt = site.rng.getrandbits(32)
-    header = encode_header(Header(site.identity, segment.sequence, segment.first_index, salt, hard_state))
+    header = encode_header(
+        SegmentHeader(site.identity, segment.sequence, segment.first_index, salt, hard_state)
+    )
     framed = encode_frame(header, offset=0, synced=0, salt=0)
     passing = f"{segment.name}.tmp"
     file = disk.create(passing)

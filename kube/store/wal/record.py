@@ -35,7 +35,7 @@ class DamagedFileError(CorruptError):
         self.offset = offset
 
 
-class Record(Struct, frozen=True):
+class WalRecord(Struct, frozen=True):
     """``end`` is the offset after the record."""
 
     offset: int
@@ -55,7 +55,7 @@ def _head_crc(length: int, synced: int, *, offset: int, salt: int) -> int:
     return zlib.crc32(_FRAME.pack(MAGIC, length, synced, 0), seed)
 
 
-def read_record_at(data: memoryview, offset: int, salt: int) -> tuple[Record, int] | None:
+def read_record_at(data: memoryview, offset: int, salt: int) -> tuple[WalRecord, int] | None:
     """Returns the record at ``offset`` and the synced byte count from its frame, or None if the record is not
     intact.
     """
@@ -66,7 +66,7 @@ def read_record_at(data: memoryview, offset: int, salt: int) -> tuple[Record, in
     if length < 0 or not is_valid_record(head, payload, offset=offset, salt=salt):
         return None
     synced: int = _FRAME.unpack(head)[2]
-    return Record(offset, start + length, payload), synced
+    return WalRecord(offset, start + length, payload), synced
 
 
 def is_valid_record(head: bytes | memoryview, payload: bytes | memoryview, *, offset: int, salt: int) -> bool:
@@ -86,7 +86,7 @@ def payload_length(head: bytes | memoryview) -> int:
     return length
 
 
-def iter_records(data: memoryview, offset: int, salt: int) -> Iterator[Record]:
+def iter_records(data: memoryview, offset: int, salt: int) -> Iterator[WalRecord]:
     """Yields the consecutive intact records starting at ``offset``."""
     while (found := read_record_at(data, offset, salt)) is not None:
         yield found[0]

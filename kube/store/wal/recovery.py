@@ -12,14 +12,14 @@ from msgspec import Struct
 from kube.base.logging import get_logger
 from kube.store.errors import CorruptError
 from kube.store.raft.messages import NO_NODE, Entry, HardState, Snapshot
-from kube.store.wal.disk import Disk
-from kube.store.wal.log import Segment, Wal, WalContext
+from kube.store.wal.disk import WalDisk
+from kube.store.wal.log import Segment, Wal, WalSettings
 from kube.store.wal.record import DamagedFileError, count_torn_tail_bytes, iter_records, read_record_at
 from kube.store.wal.segment import (
     SYNCED,
-    Header,
-    Identity,
-    SyncedMark,
+    SegmentHeader,
+    SyncedOffsetMarker,
+    WalIdentity,
     decode_batch,
     decode_header,
     decode_sync_mark,
@@ -54,13 +54,13 @@ class RecoveredLog(Struct):
 class _LoadedSegment(Struct, frozen=True):
     """The last segment as read from disk. ``end`` is the offset after its last intact record."""
 
-    header: Header
+    header: SegmentHeader
     data: memoryview
     end: int
 
 
-def recover(
-    site: WalContext, *, known: SharedKeyValues | None = None, intern: Intern | None = None
+def recover_wal_and_snapshot(
+    site: WalSettings, *, known: SharedKeyValues | None = None, intern: Intern | None = None
 ) -> tuple[Snapshot, RecoveredLog, Wal]:
     """Reads the member's snapshot and the log after it, and opens the log for writing. This call blocks.
 
@@ -87,7 +87,7 @@ def recover(
     for at in range(first, len(segments)):
         sealed = at < len(segments) - 1
         last = _replay_segment(site, segments[at], tail, intern)
-        _check_segment_tail(f"{disk.path}/{segments[at].name}", last, mark, sealed=sealed)
+        _check_segment_tail_integrity(f"{disk.path}/{segments[at].name}", last, mark, sealed=sealed)
         _log.info("read", segment=at - first + 1, of=len(segments) - first, entries=len(tail.entries))
     assert last is not None
     if tail.start == snapshot.index:
@@ -97,7 +97,7 @@ def recover(
     return snapshot, tail, wal
 
 
-def _list_segments(disk: Disk) -> list[Segment]:
+def _list_segments(disk: WalDisk) -> list[Segment]:
     found = sorted(parsed for parsed in map(parse_segment_name, disk.list()) if parsed is not None)
     if not found:
         raise CorruptError(f"{disk.path}: the write-ahead log is missing")
@@ -109,7 +109,7 @@ def _list_segments(disk: Disk) -> list[Segment]:
 
 
 def _load_newest_snapshot(
-    site: WalContext, segments: list[Segment], known: SharedKeyValues | None
+    site: WalSettings, segments: list[Segment], known: SharedKeyValues | None
 ) -> Snapshot:
     """Returns the newest intact snapshot from which the log continues without a gap."""
     disk = site.disk
@@ -123,7 +123,7 @@ def _load_newest_snapshot(
             failure = failure or error
             _log.warning("a snapshot is damaged, trying an older one", reason=error.detail)
             continue
-        check_identity(disk.path, site.identity, found)
+        check_member_identity(disk.path, site.identity, found)
         return snapshot
     raise failure or CorruptError(
         f"{disk.path}: the log begins at entry {segments[0].first_index}, but no snapshot contains the "
@@ -131,7 +131,7 @@ def _load_newest_snapshot(
     )
 
 
-def check_identity(path: str, wanted: Identity, found: Identity) -> None:
+def check_member_identity(path: str, wanted: WalIdentity, found: WalIdentity) -> None:
     """Raises CorruptError if the files belong to another store or member, or have a newer format."""
     if found.format > wanted.format:
         raise CorruptError(
@@ -146,7 +146,7 @@ def check_identity(path: str, wanted: Identity, found: Identity) -> None:
         )
 
 
-def _read_sync_mark(disk: Disk) -> SyncedMark | None:
+def _read_sync_mark(disk: WalDisk) -> SyncedOffsetMarker | None:
     if SYNCED not in disk.list():
         return None
     file = disk.open(SYNCED)
@@ -157,7 +157,7 @@ def _read_sync_mark(disk: Disk) -> SyncedMark | None:
 
 
 def _replay_segment(
-    site: WalContext, segment: Segment, tail: RecoveredLog, intern: Intern | None
+    site: WalSettings, segment: Segment, tail: RecoveredLog, intern: Intern | None
 ) -> _LoadedSegment:
     name = f"{site.disk.path}/{segment.name}"
     file = site.disk.open(segment.name)
@@ -169,7 +169,7 @@ def _replay_segment(
     if first is None:
         raise DamagedFileError(name, 0, "the header of the segment is damaged")
     header = decode_header(name, first[0].payload)
-    check_identity(site.disk.path, site.identity, header.identity)
+    check_member_identity(site.disk.path, site.identity, header.identity)
     if (header.sequence, header.first_index) != (segment.sequence, segment.first_index):
         raise DamagedFileError(
             name, 0, f"its header names segment {header.sequence}, which begins at entry {header.first_index}"
@@ -183,7 +183,9 @@ def _replay_segment(
     return _LoadedSegment(header, data, end)
 
 
-def _check_segment_tail(name: str, segment: _LoadedSegment, mark: SyncedMark | None, *, sealed: bool) -> None:
+def _check_segment_tail_integrity(
+    name: str, segment: _LoadedSegment, mark: SyncedOffsetMarker | None, *, sealed: bool
+) -> None:
     synced = mark.offset if mark is not None and mark.sequence == segment.header.sequence else 0
     torn = count_torn_tail_bytes(
         name, segment.data, segment.end, synced=synced, salt=segment.header.salt, sealed=sealed
@@ -236,7 +238,7 @@ def _reconcile_with_snapshot(snapshot: Snapshot, tail: RecoveredLog) -> None:
     tail.hard_state = HardState(term, vote, max(state.commit, snapshot.index))
 
 
-def _check_log_consistency(disk: Disk, snapshot: Snapshot, tail: RecoveredLog) -> None:
+def _check_log_consistency(disk: WalDisk, snapshot: Snapshot, tail: RecoveredLog) -> None:
     if tail.start != snapshot.index:
         raise CorruptError(
             f"{disk.path}: the log continues from a snapshot of entry {tail.start}, but the newest intact "
@@ -249,7 +251,7 @@ def _check_log_consistency(disk: Disk, snapshot: Snapshot, tail: RecoveredLog) -
         )
 
 
-def _rewrite_last_segment(site: WalContext, segments: list[Segment], last: _LoadedSegment) -> Wal:
+def _rewrite_last_segment(site: WalSettings, segments: list[Segment], last: _LoadedSegment) -> Wal:
     """Rewrites the last segment's intact bytes in place and syncs them.
 
     Writing in place is safe if it is interrupted by a crash, and needs no extra disk space.

@@ -13,7 +13,7 @@ from kube.store.wal.record import DamagedFileError
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.wal")
 
 
-class Identity(msgspec.Struct, frozen=True):
+class WalIdentity(msgspec.Struct, frozen=True):
     """Identifies the store and member that a log belongs to. ``format`` is the format version of all files in
     the directory.
     """
@@ -23,21 +23,21 @@ class Identity(msgspec.Struct, frozen=True):
     format: int = codec.FORMAT
 
 
-class Header(msgspec.Struct, frozen=True):
+class SegmentHeader(msgspec.Struct, frozen=True):
     """A segment's first record.
 
     ``sequence`` is the segment's number. ``first_index`` and ``hard_state`` are the next entry index and the
     hard state at the time the segment was created. ``salt`` is mixed into the CRC of all later records.
     """
 
-    identity: Identity
+    identity: WalIdentity
     sequence: int
     first_index: int
     salt: int
     hard_state: HardState = HardState()
 
 
-class SnapshotMark(msgspec.Struct, frozen=True, array_like=True):
+class SnapshotMarkerRecord(msgspec.Struct, frozen=True, array_like=True):
     """Marks that a snapshot replaced the whole log and was on disk before this record. The log continues
     after that snapshot.
     """
@@ -47,7 +47,7 @@ class SnapshotMark(msgspec.Struct, frozen=True, array_like=True):
     conf: ConfState = ConfState()
 
 
-class Batch(msgspec.Struct, frozen=True, array_like=True):
+class WalWriteBatch(msgspec.Struct, frozen=True, array_like=True):
     """The data persisted for one Ready. The hard state is always included, and ``snapshot`` is replayed
     before ``entries``.
     """
@@ -56,7 +56,7 @@ class Batch(msgspec.Struct, frozen=True, array_like=True):
     vote: int
     commit: int
     entries: list[Entry]
-    snapshot: SnapshotMark | None = None
+    snapshot: SnapshotMarkerRecord | None = None
 
     @property
     def hard_state(self) -> HardState:
@@ -68,11 +68,11 @@ class _StoredBatch(msgspec.Struct, frozen=True, array_like=True):
     vote: int
     commit: int
     entries: list[StoredEntry]
-    snapshot: SnapshotMark | None = None
+    snapshot: SnapshotMarkerRecord | None = None
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode_header = msgspec.msgpack.Decoder(Header).decode
+_decode_header = msgspec.msgpack.Decoder(SegmentHeader).decode
 _decode_batch = msgspec.msgpack.Decoder(_StoredBatch).decode
 
 
@@ -86,11 +86,11 @@ def parse_segment_name(name: str) -> tuple[int, int] | None:
     return None if match is None else (int(match[1], 16), int(match[2], 16))
 
 
-def encode_header(header: Header) -> bytes:
+def encode_header(header: SegmentHeader) -> bytes:
     return _encode(header)
 
 
-def decode_header(file: str, payload: memoryview) -> Header:
+def decode_header(file: str, payload: memoryview) -> SegmentHeader:
     """Raises DamagedFileError if the header can't be decoded."""
     try:
         return _decode_header(payload)
@@ -98,7 +98,7 @@ def decode_header(file: str, payload: memoryview) -> Header:
         raise DamagedFileError(file, 0, f"its header can't be read: {error}") from None
 
 
-def encode_batch(batch: Batch) -> bytes:
+def encode_batch(batch: WalWriteBatch) -> bytes:
     """Raises CodecError if an entry's payload can't be encoded."""
     try:
         return _encode(batch)
@@ -106,7 +106,7 @@ def encode_batch(batch: Batch) -> bytes:
         raise codec.CodecError(f"a log entry has invalid data: {error}") from None
 
 
-def decode_batch(file: str, offset: int, payload: memoryview) -> Batch:
+def decode_batch(file: str, offset: int, payload: memoryview) -> WalWriteBatch:
     """Raises DamagedFileError if the record can't be decoded. Since its CRC is valid, that means another
     program wrote it.
     """
@@ -115,18 +115,18 @@ def decode_batch(file: str, offset: int, payload: memoryview) -> Batch:
     except (msgspec.DecodeError, RecursionError) as error:
         raise DamagedFileError(file, offset, f"a record can't be read: {error}") from None
     entries = codec.to_raft_entries(stored.entries)
-    return Batch(stored.term, stored.vote, stored.commit, entries, stored.snapshot)
+    return WalWriteBatch(stored.term, stored.vote, stored.commit, entries, stored.snapshot)
 
 
-def to_snapshot_mark(snapshot: Snapshot) -> SnapshotMark:
-    return SnapshotMark(snapshot.index, snapshot.term, snapshot.conf)
+def to_snapshot_mark(snapshot: Snapshot) -> SnapshotMarkerRecord:
+    return SnapshotMarkerRecord(snapshot.index, snapshot.term, snapshot.conf)
 
 
 # ---- the sync mark
 # ------------------------------------------------------------------------------------------
 
 
-class SyncedMark(msgspec.Struct, frozen=True, array_like=True):
+class SyncedOffsetMarker(msgspec.Struct, frozen=True, array_like=True):
     """Records that the first ``offset`` bytes of segment ``sequence`` have been synced.
 
     The mark is written after every sync of the log, but is itself synced only on close. After a crash, the
@@ -147,8 +147,8 @@ def encode_sync_mark(sequence: int, offset: int) -> bytes:
     return body + zlib.crc32(body).to_bytes(8, "little")
 
 
-def decode_sync_mark(data: bytes) -> SyncedMark | None:
+def decode_sync_mark(data: bytes) -> SyncedOffsetMarker | None:
     body = data[:16]
     if len(data) < MARK_BYTES or zlib.crc32(body).to_bytes(8, "little") != data[16:MARK_BYTES]:
         return None
-    return SyncedMark(int.from_bytes(body[:8], "little"), int.from_bytes(body[8:], "little"))
+    return SyncedOffsetMarker(int.from_bytes(body[:8], "little"), int.from_bytes(body[8:], "little"))

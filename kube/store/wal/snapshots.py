@@ -13,9 +13,9 @@ from kube.base.logging import get_logger
 from kube.store.codec import SnapshotDecoder
 from kube.store.kv import KeyValue
 from kube.store.raft.messages import Snapshot
-from kube.store.wal.disk import Disk, File
+from kube.store.wal.disk import WalDisk, WalFile
 from kube.store.wal.record import FRAME_BYTES, DamagedFileError, encode_frame, is_valid_record, payload_length
-from kube.store.wal.segment import Identity
+from kube.store.wal.segment import WalIdentity
 
 SNAPSHOTS_TO_KEEP = 2
 """The number of snapshots kept on disk: the newest and one fallback."""
@@ -25,7 +25,7 @@ delay the syncs of the log.
 """
 _NAME = re.compile(r"([0-9a-f]{16})-([0-9a-f]{16})\.snap")
 _encode = msgspec.msgpack.Encoder().encode
-_decode_identity = msgspec.msgpack.Decoder(Identity).decode
+_decode_identity = msgspec.msgpack.Decoder(WalIdentity).decode
 _log = get_logger(__name__)
 
 SharedKeyValues = dict[tuple[bytes, int], KeyValue]
@@ -51,7 +51,7 @@ def parse_snapshot_name(name: str) -> tuple[int, int] | None:
     return None if match is None else (int(match[1], 16), int(match[2], 16))
 
 
-def encode_snapshot_records(identity: Identity, pieces: Iterator[bytes]) -> Iterator[bytes]:
+def encode_snapshot_records(identity: WalIdentity, pieces: Iterator[bytes]) -> Iterator[bytes]:
     """Yields the framed records of a snapshot file."""
     offset = count = 0
     framed = encode_frame(_encode(identity), offset=0, synced=0, salt=0)
@@ -97,7 +97,7 @@ def _decode_chunk_count(payload: bytes) -> int:
 
 def decode_snapshot_records(
     name: str, payloads: Iterator[bytes], known: SharedKeyValues | None = None
-) -> tuple[Identity, Snapshot]:
+) -> tuple[WalIdentity, Snapshot]:
     """Raises DamagedFileError if the snapshot can't be decoded, or CodecError if it has a newer format."""
     decoder = SnapshotDecoder(known)
     try:
@@ -116,10 +116,10 @@ def decode_snapshot_records(
 class SnapshotWriter:
     """Writes a snapshot to disk. All methods block. An OSError leaves the earlier snapshots intact."""
 
-    def __init__(self, disk: Disk, index: int, term: int) -> None:
+    def __init__(self, disk: WalDisk, index: int, term: int) -> None:
         self._disk = disk
         self._name = snapshot_name(index, term)
-        self._file: File | None = disk.create(f"{self._name}.tmp")
+        self._file: WalFile | None = disk.create(f"{self._name}.tmp")
         self._unsynced = 0
 
     def write(self, framed: bytes) -> None:
@@ -147,15 +147,15 @@ class SnapshotWriter:
             self._disk.remove(f"{self._name}.tmp")
 
 
-def list_snapshots(disk: Disk) -> list[tuple[int, int]]:
+def list_snapshots(disk: WalDisk) -> list[tuple[int, int]]:
     """Returns the (index, term) of each snapshot on disk, newest first."""
     found = [parse_snapshot_name(name) for name in disk.list()]
     return sorted((each for each in found if each is not None), reverse=True)
 
 
 def load_snapshot(
-    disk: Disk, index: int, term: int, known: SharedKeyValues | None = None
-) -> tuple[Identity, Snapshot]:
+    disk: WalDisk, index: int, term: int, known: SharedKeyValues | None = None
+) -> tuple[WalIdentity, Snapshot]:
     """Loads a snapshot file. Raises DamagedFileError, CodecError or OSError."""
     name = snapshot_name(index, term)
     place = f"{disk.path}/{name}"
@@ -169,7 +169,7 @@ def load_snapshot(
     return identity, snapshot
 
 
-def snapshot_file_size(disk: Disk, index: int, term: int) -> int:
+def snapshot_file_size(disk: WalDisk, index: int, term: int) -> int:
     """Returns the size in bytes of a snapshot file."""
     file = disk.open(snapshot_name(index, term))
     try:
@@ -178,7 +178,7 @@ def snapshot_file_size(disk: Disk, index: int, term: int) -> int:
         file.close()
 
 
-def remove_old_snapshots(disk: Disk, count: int = SNAPSHOTS_TO_KEEP) -> None:
+def remove_old_snapshots(disk: WalDisk, count: int = SNAPSHOTS_TO_KEEP) -> None:
     """Removes all but the newest ``count`` snapshots."""
     old = list_snapshots(disk)[count:]
     for index, term in old:

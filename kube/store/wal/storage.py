@@ -20,9 +20,9 @@ from kube.store import codec
 from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
 from kube.store.raft.storage import MemoryStorage
 from kube.store.wal import recovery
-from kube.store.wal.disk import Disk
-from kube.store.wal.log import NO_SPACE, TRANSIENT_ERRNOS, Segment, Wal, WalContext, WalOptions
-from kube.store.wal.segment import Identity
+from kube.store.wal.disk import WalDisk
+from kube.store.wal.log import NO_SPACE, TRANSIENT_ERRNOS, Segment, Wal, WalOptions, WalSettings
+from kube.store.wal.segment import WalIdentity
 from kube.store.wal.snapshots import (
     SNAPSHOTS_TO_KEEP,
     SharedKeyValues,
@@ -76,8 +76,8 @@ class WalStorage(MemoryStorage):
 
     def __init__(
         self,
-        disk: Disk,
-        identity: Identity,
+        disk: WalDisk,
+        identity: WalIdentity,
         options: StorageOptions,
         *,
         snapshot: Snapshot,
@@ -112,8 +112,8 @@ class WalStorage(MemoryStorage):
     @classmethod
     def create(
         cls,
-        disk: Disk,
-        identity: Identity,
+        disk: WalDisk,
+        identity: WalIdentity,
         rng: random.Random,
         snapshot: Snapshot,
         options: StorageOptions | None = None,
@@ -131,7 +131,7 @@ class WalStorage(MemoryStorage):
                 raise FileExistsError(f"{disk.path} already contains a member")
             hard_state = HardState(snapshot.term, 0, snapshot.index)
             _write_snapshot(disk, identity, snapshot, options.piece_bytes)
-            site = WalContext(disk, identity, rng, options.wal)
+            site = WalSettings(disk, identity, rng, options.wal)
             wal = Wal.create(site, Segment(0, snapshot.index + 1), hard_state)
         except BaseException:
             disk.close()
@@ -142,21 +142,21 @@ class WalStorage(MemoryStorage):
     @classmethod
     def open(
         cls,
-        disk: Disk,
-        identity: Identity,
+        disk: WalDisk,
+        identity: WalIdentity,
         rng: random.Random,
         options: StorageOptions | None = None,
         sharing: InternPool | None = None,
     ) -> "WalStorage":
         """Opens an existing member's storage. This call blocks. Raises DirectoryLockedError or any error of
-        ``recover``.
+        ``recover_wal_and_snapshot``.
         """
         options = options or StorageOptions()
         disk.lock()
         try:
-            site = WalContext(disk, identity, rng, options.wal)
+            site = WalSettings(disk, identity, rng, options.wal)
             known, intern = (None, None) if sharing is None else (sharing.key_values, sharing.intern)
-            snapshot, tail, wal = recovery.recover(site, known=known, intern=intern)
+            snapshot, tail, wal = recovery.recover_wal_and_snapshot(site, known=known, intern=intern)
         except BaseException:
             disk.close()
             raise
@@ -178,7 +178,7 @@ class WalStorage(MemoryStorage):
     # ---- writes
 
     @property
-    def unsynced(self) -> bool:
+    def has_unsynced_writes(self) -> bool:
         return self._wal.has_unflushed_records or self._incoming is not None
 
     @property
@@ -186,11 +186,11 @@ class WalStorage(MemoryStorage):
         return self.disk.path
 
     @property
-    def full(self) -> bool:
+    def is_disk_full(self) -> bool:
         """Whether the last attempt to allocate disk space failed."""
         return self._wal.full
 
-    def has_room(self, size: int) -> bool:
+    def has_disk_space_for(self, size: int) -> bool:
         return self._wal.has_room(size)
 
     def save(self, hard_state: HardState | None, entries: list[Entry], *, must_sync: bool) -> None:
@@ -250,7 +250,7 @@ class WalStorage(MemoryStorage):
 
     # ---- snapshots of this member's state machine
 
-    def on_snapshot_due(self, wanted: Callable[[Snapshot], None] | None) -> None:
+    def set_snapshot_due_callback(self, wanted: Callable[[Snapshot], None] | None) -> None:
         """Registers a callback that receives each snapshot due for ``write_snapshot``. None unregisters it."""
         self._snapshot_wanted = wanted
         self._writing = False
@@ -258,7 +258,7 @@ class WalStorage(MemoryStorage):
     def save_snapshot(self, snapshot: Snapshot) -> None:
         super().save_snapshot(snapshot)
         if self._logged > max(self.options.snapshot_bytes, self._state_bytes):
-            self._request_snapshot()
+            self._request_snapshot_write()
 
     def reclaim_disk_space(self, state_bytes: int) -> None:
         """Frees space on a full disk by requesting a new snapshot, if that would be smaller than the snapshot
@@ -269,9 +269,9 @@ class WalStorage(MemoryStorage):
         newer snapshot.
         """
         if state_bytes < self._state_bytes:
-            self._request_snapshot(make_room=True)
+            self._request_snapshot_write(make_room=True)
 
-    def _request_snapshot(self, *, make_room: bool = False) -> None:
+    def _request_snapshot_write(self, *, make_room: bool = False) -> None:
         """Requests that a snapshot be written. Does nothing if a snapshot from the leader is pending, because
         ``sync_to_disk`` will write that snapshot.
         """
@@ -360,7 +360,7 @@ def _abort_writers(writers: list[SnapshotWriter]) -> None:
         writer.abort()
 
 
-def _write_snapshot(disk: Disk, identity: Identity, snapshot: Snapshot, piece_bytes: int) -> None:
+def _write_snapshot(disk: WalDisk, identity: WalIdentity, snapshot: Snapshot, piece_bytes: int) -> None:
     writer = SnapshotWriter(disk, snapshot.index, snapshot.term)
     try:
         for framed in encode_snapshot_records(identity, codec.encode_snapshot(snapshot, piece_bytes)):
@@ -370,6 +370,6 @@ def _write_snapshot(disk: Disk, identity: Identity, snapshot: Snapshot, piece_by
         writer.abort()
 
 
-def first_snapshot(voters: tuple[int, ...]) -> Snapshot:
+def build_bootstrap_snapshot(voters: tuple[int, ...]) -> Snapshot:
     """Returns the empty snapshot that the members of a new store start from, with ``voters`` as its configuration."""
     return Snapshot(conf=ConfState(tuple(sorted(voters))))

@@ -30,7 +30,7 @@ class InlineSyncer:
         return work()
 
 
-class _Job:
+class _SyncerJob:
     """A unit of work for the syncer thread. ``finish`` runs on the caller's event loop and resolves ``waiter``."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop, work: Callable[[], Any]) -> None:
@@ -63,7 +63,7 @@ class ThreadSyncer:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._queue: SimpleQueue[_Job | None] = SimpleQueue()
+        self._queue: SimpleQueue[_SyncerJob | None] = SimpleQueue()
         self._thread: threading.Thread | None = None
 
     async def run(self, work: Callable[[], T]) -> T:
@@ -72,7 +72,7 @@ class ThreadSyncer:
                 target=_run_worker, args=(self._queue,), name=self._name, daemon=True
             )
             self._thread.start()
-        job = _Job(asyncio.get_running_loop(), work)
+        job = _SyncerJob(asyncio.get_running_loop(), work)
         self._queue.put(job)
         result: T = await job.waiter
         return result
@@ -85,7 +85,7 @@ class ThreadSyncer:
             self._thread = None
 
 
-def _run_worker(queue: "SimpleQueue[_Job | None]") -> None:
+def _run_worker(queue: "SimpleQueue[_SyncerJob | None]") -> None:
     while (job := queue.get()) is not None:
         job.run()
         with suppress(RuntimeError):  # the loop is closed, so no caller is waiting

@@ -8,12 +8,12 @@ import dns.rcode
 import pytest
 
 from kube import Cluster
-from kube.actors.network.dns import ClusterDns, Settings, WaitReady
+from kube.actors.network.dns import ClusterDns, ClusterDnsSettings, WaitForDnsReady
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Service
 from kube.api.types.discovery_v1 import EndpointSlice
-from kube.dns.server import make_listener
-from kube.dns.service import cluster_ip, publish_dns_service
+from kube.dns.server import make_socket_binder
+from kube.dns.service import dns_service_ip, publish_dns_service
 from tests.dns.test_zone import endpoint_slice, service
 from tests.dns.upstream import Upstream
 
@@ -21,10 +21,10 @@ from tests.dns.upstream import Upstream
 @pytest.fixture
 async def world():
     async with Upstream() as upstream, Cluster(nodes=0) as cluster, ActorSystem() as system:
-        settings = Settings(upstreams=(upstream.address,))
-        make = lambda: ClusterDns(cluster.client.transport, make_listener("127.0.0.1", 0), settings)  # noqa: E731  # passed on
+        settings = ClusterDnsSettings(upstreams=(upstream.address,))
+        make = lambda: ClusterDns(cluster.client.transport, make_socket_binder("127.0.0.1", 0), settings)  # noqa: E731  # passed on
         ref = await system.start(make, name="cluster-dns")
-        yield cluster.client, await ref.ask(WaitReady(), timeout=10)
+        yield cluster.client, await ref.ask(WaitForDnsReady(), timeout=10)
 
 
 async def ask(address, name, kind="A", ask_by=dns.asyncquery.udp):
@@ -59,7 +59,7 @@ async def test_other_names_come_from_upstream(world):
 async def test_the_service_kube_dns_leads_to_the_server(world):
     client, address = world
     for port in (5300, 53):
-        await publish_dns_service(client, cluster_ip("10.96.0.0/12"), ("172.30.0.1", port))
+        await publish_dns_service(client, dns_service_ip("10.96.0.0/12"), ("172.30.0.1", port))
     (found,) = (await client.list(EndpointSlice, namespace="kube-system")).items
     assert (found.endpoints[0].addresses, {port.port for port in found.ports}) == (("172.30.0.1",), {53})
     async with asyncio.timeout(10):

@@ -8,7 +8,7 @@ from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Service, ServicePort, ServiceSpec
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.proxy.network import ProcessNetwork
+from kube.proxy.network import ProcessNetworkNamespace
 from kube.proxy.proxier import ProxierError
 from kube.proxy.proxy_health import ProxyHealthServer
 from tests.proxy.objects import endpoint, endpoint_slice
@@ -42,7 +42,7 @@ async def world():
     recorders = {"IPv4": Recorder(), "IPv6": Recorder()}
     async with Cluster(nodes=1, listen=("127.0.0.1", 0)) as cluster:
         async with ActorSystem() as system:
-            health = ProxyHealthServer("test", system.clock, ProcessNetwork(), "", "")
+            health = ProxyHealthServer("test", system.clock, ProcessNetworkNamespace(), "", "")
             make = lambda family: recorders[family]  # noqa: E731  # passed on
             ref = await system.start(
                 lambda: KubeProxy(

@@ -7,7 +7,7 @@ from math import inf
 import pytest
 
 from kube import Cluster
-from kube.actors.network.policies import NOT_ENFORCED, IsolatePod, NetworkPolicies
+from kube.actors.network.policies import NOT_ENFORCED, ApplyPodPolicyRequest, NetworkPolicyEnforcer
 from kube.actors.runtime.system import ActorSystem
 from kube.api.types.core_v1 import Event
 from kube.api.types.networking_v1 import NetworkPolicy
@@ -33,7 +33,9 @@ async def world():
     kernel = Kernel()
     async with Cluster(nodes=1) as cluster, ActorSystem() as system:
         recorder = cluster.nodes["node-0"].nodes.broadcaster.recorder("network-policies", "node-1")
-        make = partial(NetworkPolicies, cluster.client.transport, "node-1", kernel.load, recorder=recorder)
+        make = partial(
+            NetworkPolicyEnforcer, cluster.client.transport, "node-1", kernel.load, recorder=recorder
+        )
         yield cluster.client, kernel, await system.start(make, name="network-policies")
 
 
@@ -42,11 +44,11 @@ async def test_a_pod_waits_for_its_rules(world):
     await until(lambda: kernel.commands)
     (first,) = kernel.commands
     assert first.startswith("add table inet kube-network-policies\ndelete table")
-    await actor.ask(IsolatePod(pod("free"), ("10.0.0.2",)), timeout=10)
+    await actor.ask(ApplyPodPolicyRequest(pod("free"), ("10.0.0.2",)), timeout=10)
     assert kernel.commands == [first]
     await client.create(policy("all"))
     await until(lambda: "add chain inet kube-network-policies ingress/default/all" in kernel.commands[-1])
-    await actor.ask(IsolatePod(pod("web"), ("10.0.0.3",)), timeout=10)
+    await actor.ask(ApplyPodPolicyRequest(pod("web"), ("10.0.0.3",)), timeout=10)
     assert "{ 10.0.0.3 : goto ingress-pod/default/web }" in kernel.commands[-1]
     assert "10.0.0.2" not in "".join(kernel.commands)
     await client.delete(NetworkPolicy, "all", namespace="default")
@@ -79,5 +81,5 @@ async def test_policies_that_are_not_enforced_say_so_and_their_pods_do_not_start
     }
     assert found == {("NetworkPolicy", name, "Warning", text) for name in ("web", "db")}
     with pytest.raises(RuntimeServiceError, match="the kernel is busy"):
-        await actor.ask(IsolatePod(pod("web", app="web"), ("10.0.0.2",)), timeout=10)
-    await actor.ask(IsolatePod(pod("free"), ("10.0.0.3",)), timeout=10)
+        await actor.ask(ApplyPodPolicyRequest(pod("web", app="web"), ("10.0.0.2",)), timeout=10)
+    await actor.ask(ApplyPodPolicyRequest(pod("free"), ("10.0.0.3",)), timeout=10)

@@ -20,7 +20,7 @@ from kube.apiserver.endpoints.pods import remote_ports
 from kube.cli.components.node import start_node
 from kube.client.http.transport import HTTPTransport
 from kube.kubelet.config import KubeletConfig
-from kube.kubelet.node.status import initial_node
+from kube.kubelet.node.status import build_initial_node
 from kube.kubelet.server.streams import KubeletServer
 
 USERS = {"root": UserInfo(username="root", groups=("system:masters",)), "jane": UserInfo(username="jane")}
@@ -203,7 +203,7 @@ async def test_a_simulated_node_of_another_process_is_never_dialled(kube_cluster
     """Its address is invented, and may belong to another machine."""
     client = kube_cluster.client
     config = KubeletConfig(node_name="elsewhere", node_ip="10.0.0.10")
-    await client.create(initial_node(config, "simulated://1", 0.0))
+    await client.create(build_initial_node(config, "simulated://1", 0.0))
     spec = PodSpec(node_name="elsewhere", containers=(Container(name="main", image="web"),))
     await client.create(Pod(metadata=ObjectMeta(name="web", namespace="default"), spec=spec))
     for path in ("namespaces/default/pods/web/log", "nodes/elsewhere/proxy/healthz"):

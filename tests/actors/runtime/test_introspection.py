@@ -7,7 +7,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.system import ActorSystem
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from tests.clock import FakeClock
 
 
@@ -71,9 +71,9 @@ async def test_parents_come_before_children_and_siblings_in_the_order_of_their_s
     ("clock", "real"),
     [
         (SystemClock(), True),
-        (StallGuard(SystemClock()), True),
+        (StallTolerantClock(SystemClock()), True),
         (FakeClock(), False),
-        (StallGuard(FakeClock()), False),
+        (StallTolerantClock(FakeClock()), False),
     ],
     ids=["system", "guarded system", "fake", "guarded fake"],
 )

@@ -5,7 +5,7 @@ import logging
 import pytest
 
 from kube.actors.runtime.actor import Actor
-from kube.actors.runtime.cell import Cell
+from kube.actors.runtime.cell import ActorCell
 from kube.actors.runtime.errors import (
     ActorFailedError,
     ActorStoppedError,
@@ -510,7 +510,7 @@ async def test_fifty_systems_in_sequence_leave_nothing_in_memory(caplog):
 
     def alive():
         gc.collect()
-        return [thing for thing in gc.get_objects() if isinstance(thing, Cell | ActorSystem)]
+        return [thing for thing in gc.get_objects() if isinstance(thing, ActorCell | ActorSystem)]
 
     others = {
         id(thing): thing for thing in alive()

@@ -10,10 +10,10 @@ from kube.actors.runtime.mailbox import MailboxSpec
 from kube.actors.runtime.supervision import Supervision
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.scheduler.actor import Explain, SchedulerActor, WaitSynced
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.api.helpers.nodes import HOSTNAME_LABEL
 from kube.api.helpers.pods import DISRUPTION_TARGET
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.apps_v1 import ReplicaSet, ReplicaSetSpec
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import (
@@ -32,11 +32,11 @@ from kube.api.types.core_v1 import (
     ResourceRequirements,
     Volume,
 )
-from kube.apimachinery.errors import internal_error, timeout
+from kube.apimachinery.errors import internal_error, timeout_error
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.apimachinery.quantity import Quantity
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
@@ -164,14 +164,14 @@ async def world():
     plan = Supervision(backoff=Backoff(initial=0, cap=0))
     async with ActorSystem(clock=clock, chance=SeededRandom(7), supervision=plan) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         factory = StorageFactory(store, clock)
-        table = builtin_table()
+        table = build_builtin_resource_table()
         registry = Registry(table)
         for group, plural in (("", "pods"), ("", "nodes"), ("", "events"), ("apps", "replicasets")):
             row = table.get(group, "v1", plural)
             install_resource(registry, row, factory.storage, strategy_of(row))
-        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=clock, chance=SeededRandom(3))
+        verbs = VerbDispatcher(registry, ALLOW_ALL, AdmissionChain(), clock=clock, chance=SeededRandom(3))
         world = World(system, verbs, table)
         yield world
         await world.client.aclose()
@@ -515,7 +515,7 @@ async def test_a_binding_whose_answer_is_lost_is_looked_up(world):
             answer = await self._inner.call(request)
             if request.subresource == "binding" and request.name not in self.refused:
                 self.refused.append(request.name)
-                raise timeout("no answer in time")
+                raise timeout_error("no answer in time")
             return answer
 
     ref = world.start(transport=Losing(world.transport(), {}))

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.api.admission.expressions import CONDITION, MESSAGE, Compiler
+from kube.api.admission.expressions import CONDITION, MESSAGE, AdmissionCelCompiler
 
 
 @pytest.mark.parametrize(
@@ -17,13 +17,13 @@ from kube.api.admission.expressions import CONDITION, MESSAGE, Compiler
     ],
 )
 def test_a_condition_of_a_webhook(source: str, fault: str) -> None:
-    found = Compiler(params=False).compile(source, CONDITION)
+    found = AdmissionCelCompiler(params=False).compile(source, CONDITION)
     assert fault in found.fault
     assert (found.program is None) is bool(fault)
 
 
 def test_a_policy_reads_parameters_and_the_variables_defined_before() -> None:
-    compiler = Compiler(params=True, composed=True)
+    compiler = AdmissionCelCompiler(params=True, composed=True)
     assert compiler.define_variable("a", "params.a").fault == ""
     assert compiler.define_variable("b", "variables.c").fault
     assert compiler.compile("string(variables.a)", MESSAGE).fault == ""

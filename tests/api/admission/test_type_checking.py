@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.admission.type_checking import type_check_policy
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.admissionregistration_v1 import (
     MatchResources,
     NamedRuleWithOperations,
@@ -22,7 +22,7 @@ from kube.api.types.apiextensions_v1 import (
     JSONSchemaProps,
 )
 
-TABLE = builtin_table()
+TABLE = build_builtin_resource_table()
 NO_OVERLOAD = "found no matching overload for '_{}_' applied to '({})'"
 
 

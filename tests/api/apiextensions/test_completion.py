@@ -4,8 +4,8 @@ import copy
 
 import pytest
 
-from kube.api.apiextensions.completion import prune_and_default, unknown_fields
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.completion import iter_unknown_field_paths, prune_and_default
+from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.serializer import decode, encode
 
@@ -14,7 +14,7 @@ TEXT = {"type": "string"}
 
 
 def schema(**tree):
-    return Schema(decode(JSONSchemaProps, encode({"type": "object", **tree})), is_embedded=True)
+    return StructuralSchema(decode(JSONSchemaProps, encode({"type": "object", **tree})), is_embedded=True)
 
 
 def fields(**properties):
@@ -63,7 +63,7 @@ CASES = {
 @pytest.mark.parametrize(("tree", "value", "expected", "unknown"), CASES.values(), ids=CASES)
 def test_objects_are_completed(tree, value, expected, unknown):
     before, whole = copy.deepcopy(value), schema(**tree)
-    assert list(unknown_fields(value, whole)) == unknown
+    assert list(iter_unknown_field_paths(value, whole)) == unknown
     completed = prune_and_default(value, whole)
     assert completed == expected
     assert value == before

@@ -3,7 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.api.apiextensions.custom_object import body_of, custom_object, to_json_tree, with_body
+from kube.api.apiextensions.custom_object import (
+    build_custom_object,
+    non_metadata_fields,
+    to_json_tree,
+    with_body,
+)
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import decode, encode
 
@@ -18,8 +23,8 @@ from kube.apimachinery.serializer import decode, encode
     ids=["nothing", "spec", "names that Python does not allow"],
 )
 def test_the_body_survives(body):
-    obj = custom_object("Widget", "example.com/v1", ObjectMeta(name="w"), body)
-    assert body_of(obj) == body
+    obj = build_custom_object("Widget", "example.com/v1", ObjectMeta(name="w"), body)
+    assert non_metadata_fields(obj) == body
     assert to_json_tree(obj) == {
         "apiVersion": "example.com/v1",
         "kind": "Widget",
@@ -29,10 +34,10 @@ def test_the_body_survives(body):
     assert encode(obj).startswith(b'{"kind":"Widget","apiVersion":"example.com/v1","metadata":{"name":"w"}')
     assert decode(type(obj), encode(obj)) == obj
     renamed = replace(obj, metadata=ObjectMeta(name="v"))
-    assert (renamed.metadata.name, body_of(renamed)) == ("v", body)
-    assert body_of(with_body(obj, {"other": 1})) == {"other": 1}
+    assert (renamed.metadata.name, non_metadata_fields(renamed)) == ("v", body)
+    assert non_metadata_fields(with_body(obj, {"other": 1})) == {"other": 1}
 
 
 def test_a_new_object_has_no_status_yet():
-    made = custom_object("Widget", "example.com/v1", ObjectMeta(name="w"), {"spec": {}})
+    made = build_custom_object("Widget", "example.com/v1", ObjectMeta(name="w"), {"spec": {}})
     assert (made.spec, made.status) == ({}, None)

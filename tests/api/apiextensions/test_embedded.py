@@ -6,7 +6,7 @@ from kube.api.apiextensions.custom_object import to_json_tree
 from kube.api.apiextensions.objects import CustomObjectHandler
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.serializer import DecodeError, decode, encode
-from kube.base.cost import ON_LOOP, TooSlowForLoopError, WorkBudget
+from kube.base.cost import ON_LOOP, EventLoopWorkBudget, TooSlowForLoopError
 
 OBJECT = {
     "type": "object",
@@ -54,7 +54,7 @@ def test_the_first_object_of_a_large_schema_is_checked_outside_of_the_event_loop
         "example.com/v1", "Widget", decode(JSONSchemaProps, encode({"properties": fields}))
     )
     for begin in (lambda: objects.decode_strict(b"{}"), lambda: objects.merge_schema):
-        token = ON_LOOP.set(WorkBudget())
+        token = ON_LOOP.set(EventLoopWorkBudget())
         try:
             with pytest.raises(TooSlowForLoopError):
                 begin()

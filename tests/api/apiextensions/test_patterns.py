@@ -4,7 +4,7 @@ import pytest
 import re2
 
 from kube.api.apiextensions.rule_evaluation import RuleValidator
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.types.apiextensions_v1 import JSONSchemaProps, ValidationRule
 from kube.api.validation_base.field import Field
@@ -18,7 +18,7 @@ def test_further_values_compile_nothing(monkeypatch: pytest.MonkeyPatch) -> None
         pattern=r"^[\p{L}\p{Z}]{0,256}$",
         x_kubernetes_validations=tuple(ValidationRule(rule=rule) for rule in rules),
     )
-    schema, validator = Schema(source), RuleValidator.from_schema(source, is_root=False)
+    schema, validator = StructuralSchema(source), RuleValidator.from_schema(source, is_root=False)
     assert validator is not None
 
     def count_errors(value: str) -> int:

@@ -1,7 +1,7 @@
 """What users see of definitions and their objects: tables and warnings."""
 
-from kube.api.apiextensions.columns import printer
-from kube.api.apiextensions.custom_object import custom_object
+from kube.api.apiextensions.columns import build_crd_table_printer
+from kube.api.apiextensions.custom_object import build_custom_object
 from kube.api.printers.registry import printer_for
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.warnings.definitions import WARNINGS
@@ -39,8 +39,8 @@ def test_the_table_of_definitions():
 def test_cells_of_null_and_of_an_empty_date():
     columns = [{"name": kind, "type": kind, "jsonPath": f".{kind}"} for kind in ("string", "date")]
     (version,) = typed(definition(additionalPrinterColumns=columns)).spec.versions
-    obj = custom_object("Widget", "example.com/v1", ObjectMeta(name="w"), {"string": None, "date": ""})
-    assert printer(version).cells(obj, 0) == ("w", "<no value>", "<unknown>")
+    obj = build_custom_object("Widget", "example.com/v1", ObjectMeta(name="w"), {"string": None, "date": ""})
+    assert build_crd_table_printer(version).cells(obj, 0) == ("w", "<no value>", "<unknown>")
 
 
 def test_a_set_of_objects_gets_a_warning_once():

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from kube.api.apiextensions.rows import served_resources
-from kube.api.descriptions import Descriptions
-from kube.api.openapi.documents import OpenAPI
-from kube.api.resources import builtin_table
+from kube.api.apiextensions.rows import iter_served_custom_resources
+from kube.api.descriptions import OpenAPITypeDescriptions
+from kube.api.openapi.documents import OpenAPIDocumentBuilder
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.serializer import decode, encode
 
@@ -31,14 +31,16 @@ def published(path: str) -> dict:
         "spec": {"group": "example.com", "names": names, "versions": [version]},
         "status": {"acceptedNames": names},
     }
-    table = builtin_table()
-    for row in served_resources(decode(CustomResourceDefinition, encode(tree))):
+    table = build_builtin_resource_table()
+    for row in iter_served_custom_resources(decode(CustomResourceDefinition, encode(tree))):
         table.add(row)
-    documents = OpenAPI(table, "v1.37.0", texts=lambda: Descriptions("", {}))
+    documents = OpenAPIDocumentBuilder(table, "v1.37.0", texts=lambda: OpenAPITypeDescriptions("", {}))
     if path == "v2":
         found = json.loads(documents.v2_json().body)["definitions"]
     else:
-        found = json.loads(documents.v3_builder("apis/example.com/v1")().body)["components"]["schemas"]
+        found = json.loads(documents.get_v3_document_builder("apis/example.com/v1")().body)["components"][
+            "schemas"
+        ]
     assert found["com.example.v1.WidgetList"]["properties"]["items"]["type"] == "array"
     return found["com.example.v1.Widget"]
 

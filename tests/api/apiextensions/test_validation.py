@@ -2,8 +2,8 @@
 
 import pytest
 
-from kube.api.apiextensions.correlation import Correlation
-from kube.api.apiextensions.schema import Schema
+from kube.api.apiextensions.correlation import OldNewValuePair
+from kube.api.apiextensions.schema import StructuralSchema
 from kube.api.apiextensions.validation import SchemaErrors, validate
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.apimachinery.serializer import decode, encode
@@ -13,8 +13,8 @@ TEXT, NUMBER = {"type": "string"}, {"type": "integer"}
 
 
 def errors(schema, new, *old):
-    found, compiled = SchemaErrors(), Schema(decode(JSONSchemaProps, encode(schema)))
-    before = Correlation(new, old[0], compiled) if old else None
+    found, compiled = SchemaErrors(), StructuralSchema(decode(JSONSchemaProps, encode(schema)))
+    before = OldNewValuePair(new, old[0], compiled) if old else None
     validate(new, compiled, "", found, before)
     return [str(error) for error in found.values()]
 

@@ -5,7 +5,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube.api.conversion.autoscaling import BEHAVIOR, CONDITIONS, CURRENT_METRICS, METRICS
-from kube.api.conversion.convert import convert
+from kube.api.conversion.convert import convert_api_version
 from kube.api.types import autoscaling_v1 as v1
 from kube.api.types import autoscaling_v2 as v2
 from kube.api.types.core_v1 import Pod
@@ -124,8 +124,8 @@ def autoscaler(*metrics, behavior=None, current=(), conditions=()):
 
 
 def there_and_back(hpa):
-    old = convert(hpa, v1.HorizontalPodAutoscaler)
-    return old, convert(old, v2.HorizontalPodAutoscaler)
+    old = convert_api_version(hpa, v1.HorizontalPodAutoscaler)
+    return old, convert_api_version(old, v2.HorizontalPodAutoscaler)
 
 
 def test_cpu_has_a_field_of_its_own():
@@ -137,8 +137,8 @@ def test_cpu_has_a_field_of_its_own():
 
 def test_without_a_metric_it_is_the_cpu():
     """As kubectl autoscale writes one for which nothing is asked."""
-    hpa = convert(v1.HorizontalPodAutoscaler(), v2.HorizontalPodAutoscaler)
-    assert convert(hpa, v1.HorizontalPodAutoscaler).spec.target_cpu_utilization_percentage == 80
+    hpa = convert_api_version(v1.HorizontalPodAutoscaler(), v2.HorizontalPodAutoscaler)
+    assert convert_api_version(hpa, v1.HorizontalPodAutoscaler).spec.target_cpu_utilization_percentage == 80
 
 
 @pytest.mark.parametrize("name", OTHERS)
@@ -163,20 +163,20 @@ def test_status_and_behavior_are_told_by_annotations():
 
 
 def test_an_annotation_that_cannot_be_read_says_nothing():
-    old = convert(autoscaler(CPU), v1.HorizontalPodAutoscaler)
+    old = convert_api_version(autoscaler(CPU), v1.HorizontalPodAutoscaler)
     broken = replace(
         old, metadata=replace(old.metadata, annotations={METRICS: "{", BEHAVIOR: '{"ScaleUp":3}'})
     )
-    back = convert(broken, v2.HorizontalPodAutoscaler)
+    back = convert_api_version(broken, v2.HorizontalPodAutoscaler)
     assert back.spec.metrics == (CPU,)
     assert back.spec.behavior is None
 
 
 def test_what_is_one_already_is_left():
     hpa = autoscaler()
-    assert convert(hpa, v2.HorizontalPodAutoscaler) is hpa
+    assert convert_api_version(hpa, v2.HorizontalPodAutoscaler) is hpa
 
 
 def test_nothing_leads_from_a_pod_to_an_autoscaler():
     with pytest.raises(LookupError, match="no conversion from Pod to"):
-        convert(Pod(), v2.HorizontalPodAutoscaler)
+        convert_api_version(Pod(), v2.HorizontalPodAutoscaler)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.api.conversion.convert import convert
+from kube.api.conversion.convert import convert_api_version
 from kube.api.types import core_v1, events_v1
 from kube.api.types.core_v1 import EventSource, ObjectReference
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -32,10 +32,10 @@ FULL = core_v1.Event(
 
 @pytest.mark.parametrize("event", [FULL, core_v1.Event()], ids=["full", "empty"])
 def test_nothing_is_lost(event):
-    new = convert(event, events_v1.Event)
+    new = convert_api_version(event, events_v1.Event)
     assert (new.regarding, new.note, new.deprecated_count) == (
         event.involved_object,
         event.message,
         event.count,
     )
-    assert convert(new, core_v1.Event) == event
+    assert convert_api_version(new, core_v1.Event) == event

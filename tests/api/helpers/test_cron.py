@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.api.helpers.cron import CronError, load_time_zone, parse
+from kube.api.helpers.cron import CronError, load_time_zone, parse_cron_schedule
 
 
 def at(text):
@@ -38,11 +38,11 @@ NEXT = {
 
 @pytest.mark.parametrize(("schedule", "after", "due"), NEXT.values(), ids=NEXT)
 def test_next(schedule, after, due):
-    assert parse(schedule).next(at(after)) == at(due)
+    assert parse_cron_schedule(schedule).next(at(after)) == at(due)
 
 
 def test_what_never_comes():
-    assert parse("0 0 30 2 *").next(at("2024-01-01T00:00")) is None
+    assert parse_cron_schedule("0 0 30 2 *").next(at("2024-01-01T00:00")) is None
 
 
 BERLIN = {
@@ -54,7 +54,7 @@ BERLIN = {
 
 @pytest.mark.parametrize(("schedule", "after", "due"), BERLIN.values(), ids=BERLIN)
 def test_daylight_saving(schedule, after, due):
-    assert parse(schedule, load_time_zone("Europe/Berlin")).next(at(after)) == at(due)
+    assert parse_cron_schedule(schedule, load_time_zone("Europe/Berlin")).next(at(after)) == at(due)
 
 
 MALFORMED = {
@@ -78,7 +78,7 @@ MALFORMED = {
 @pytest.mark.parametrize(("schedule", "message"), MALFORMED.values(), ids=MALFORMED)
 def test_malformed(schedule, message):
     with pytest.raises(CronError) as caught:
-        parse(schedule)
+        parse_cron_schedule(schedule)
     assert str(caught.value) == message
 
 
@@ -94,7 +94,7 @@ def numbers(least, most):
 )
 def test_next_is_the_first_minute_that_matches(minutes, hours, days, offset):
     fields = [",".join(map(str, sorted(each))) for each in (minutes, hours)]
-    schedule = parse(f"{fields[0]} {fields[1]} * * {','.join(map(str, sorted(days)))}")
+    schedule = parse_cron_schedule(f"{fields[0]} {fields[1]} * * {','.join(map(str, sorted(days)))}")
     after = at("2024-02-15T00:00") + timedelta(minutes=offset)
     due = schedule.next(after)
     assert due is not None

@@ -20,7 +20,7 @@ def test_addresses():
             )
         )
     )
-    assert nodes.addresses(node, "Hostname") == ("n",)
+    assert nodes.get_node_addresses_of_type(node, "Hostname") == ("n",)
 
 
 def test_roles():
@@ -30,7 +30,7 @@ def test_roles():
         "kubernetes.io/role": "admin",
         "other": "x",
     }
-    assert nodes.roles(Node(metadata=ObjectMeta(labels=labels))) == ("admin", "worker")
+    assert nodes.get_node_roles(Node(metadata=ObjectMeta(labels=labels))) == ("admin", "worker")
 
 
 def test_zone_key():

@@ -122,7 +122,7 @@ def test_ports():
 
 def test_containers_are_visited_as_upstream_does():
     spec = PodSpec(containers=(Container(name="c"),), init_containers=(Container(name="i"),))
-    assert [(field, i, each.name) for field, i, each in pods.containers(spec)] == [
+    assert [(field, i, each.name) for field, i, each in pods.iter_all_containers(spec)] == [
         ("initContainers", 0, "i"),
         ("containers", 0, "c"),
     ]
@@ -137,4 +137,4 @@ def test_when_a_pod_became_ready():
 
 def test_containers_come_with_the_names_of_their_lists():
     spec = PodSpec(ephemeral_containers=(EphemeralContainer(name="e"),))
-    assert [field for field, _, _ in pods.containers(spec)] == ["ephemeralContainers"]
+    assert [field for field, _, _ in pods.iter_all_containers(spec)] == ["ephemeralContainers"]

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.api.helpers.qos import compute_pod_qos, pod_qos
+from kube.api.helpers.qos import compute_pod_qos, get_pod_qos_class
 from kube.api.types.core_v1 import Pod, PodStatus
 from kube.apimachinery.serializer import decode
 
@@ -53,7 +53,7 @@ def test_class(subject, expected):
 
 
 def test_the_recorded_class_stands():
-    assert pod_qos(Pod(status=PodStatus(qos_class="Guaranteed"))) == "Guaranteed"
+    assert get_pod_qos_class(Pod(status=PodStatus(qos_class="Guaranteed"))) == "Guaranteed"
 
 
 quantity = st.sampled_from(["0", "1", "2", "500m"])

@@ -159,9 +159,9 @@ def test_claims_of_node_resources_are_added():
     ],
 )
 def test_names(name, native, extended, integer, overcommit):
-    assert names.is_native(name) is native
-    assert names.is_extended(name) is extended
-    assert names.is_integer(name) is integer
+    assert names.is_native_resource(name) is native
+    assert names.is_extended_resource_name(name) is extended
+    assert names.is_integer_resource(name) is integer
     assert names.is_overcommit_allowed(name) is overcommit
 
 
@@ -176,4 +176,4 @@ def test_names(name, native, extended, integer, overcommit):
     ],
 )
 def test_pages(name, quantity, whole):
-    assert names.is_divisible_by_page(name, quantity) is whole
+    assert names.is_whole_number_of_huge_pages(name, quantity) is whole

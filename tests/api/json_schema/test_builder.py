@@ -7,13 +7,13 @@ import pytest
 
 from kube.api import descriptions as texts
 from kube.api import schema
-from kube.api.descriptions import Descriptions
+from kube.api.descriptions import OpenAPITypeDescriptions
 from kube.api.json_schema.builder import INT_OR_STRING, QUANTITY, RAW_EXTENSION, SchemaBuilder
 from kube.api.json_schema.names import definition_name
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from scripts.generate_api_types import GENERATED
 
-NO_TEXTS = Descriptions("", {})
+NO_TEXTS = OpenAPITypeDescriptions("", {})
 
 
 NOT_IN_FIELD_TABLE = {
@@ -72,7 +72,7 @@ def every_type() -> list[tuple[str, str]]:
 def built(*, v3: bool, described: bool = False) -> dict[str, Any]:
     builder = SchemaBuilder(v3=v3, texts=texts.load_descriptions() if described else NO_TEXTS)
     for package, name in every_type():
-        builder.reference((package, name))
+        builder.build_ref_and_register((package, name))
     return builder.definitions()
 
 
@@ -169,6 +169,6 @@ def test_special_types() -> None:
 
 def test_every_resource_has_a_definition_under_upstreams_name() -> None:
     theirs = upstream()
-    for row in builtin_table():
+    for row in build_builtin_resource_table():
         package = row.type_reference.removeprefix("kube.api.types.").partition(":")[0].rpartition("_")
         assert definition_name(f"{package[0]}/{package[2]}", row.kind) in theirs

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from kube.api.descriptions import Descriptions
+from kube.api.descriptions import OpenAPITypeDescriptions
 from kube.api.openapi import gnostic
-from kube.api.openapi.documents import OpenAPI
-from kube.api.resources import Resource, ResourceTable, builtin_table
+from kube.api.openapi.documents import OpenAPIDocumentBuilder
+from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.base.wire.protowire import encode_bool_field, encode_bytes_field, encode_varint
 
-NO_TEXTS = Descriptions("", {})
+NO_TEXTS = OpenAPITypeDescriptions("", {})
 
 
 def widget(version: str = "v1") -> Resource:
@@ -34,30 +34,30 @@ def widget(version: str = "v1") -> Resource:
 
 @pytest.fixture
 def table() -> ResourceTable:
-    return builtin_table()
+    return build_builtin_resource_table()
 
 
 @pytest.fixture
-def openapi(table: ResourceTable) -> OpenAPI:
-    return OpenAPI(table, "v1.37.0", texts=lambda: NO_TEXTS)
+def openapi(table: ResourceTable) -> OpenAPIDocumentBuilder:
+    return OpenAPIDocumentBuilder(table, "v1.37.0", texts=lambda: NO_TEXTS)
 
 
-def v3(openapi: OpenAPI, path: str) -> Any:
-    make = openapi.v3_builder(path)
+def v3(openapi: OpenAPIDocumentBuilder, path: str) -> Any:
+    make = openapi.get_v3_document_builder(path)
     assert make is not None
     return json.loads(make().body)
 
 
 class TestV3:
-    def test_the_index_names_every_document_and_its_hash(self, openapi: OpenAPI) -> None:
+    def test_the_index_names_every_document_and_its_hash(self, openapi: OpenAPIDocumentBuilder) -> None:
         paths = json.loads(openapi.v3_index())["paths"]
         assert {"api", "api/v1", "apis", "apis/apps", "apis/apps/v1", "version"} <= set(paths)
         for path, entry in paths.items():
-            make = openapi.v3_builder(path)
+            make = openapi.get_v3_document_builder(path)
             assert make is not None
             assert entry == {"serverRelativeURL": f"/openapi/v3/{path}?hash={make().etag}"}
 
-    def test_a_document(self, openapi: OpenAPI) -> None:
+    def test_a_document(self, openapi: OpenAPIDocumentBuilder) -> None:
         document = v3(openapi, "apis/apps/v1")
         assert document["openapi"] == "3.0.0"
         assert document["info"] == {"title": "Kubernetes", "version": "v1.37.0"}
@@ -77,19 +77,19 @@ class TestV3:
         assert "io.k8s.api.core.v1.PodSpec" in document["components"]["schemas"]
         assert "io.k8s.api.core.v1.Node" not in document["components"]["schemas"]
 
-    def test_what_is_not_served_has_no_document(self, openapi: OpenAPI) -> None:
+    def test_what_is_not_served_has_no_document(self, openapi: OpenAPIDocumentBuilder) -> None:
         for path in ("apis/apps/v1beta1", "apis/nope", "api/v2", "nope", ""):
-            assert openapi.v3_builder(path) is None
+            assert openapi.get_v3_document_builder(path) is None
 
-    def test_every_reference_is_defined(self, openapi: OpenAPI) -> None:
+    def test_every_reference_is_defined(self, openapi: OpenAPIDocumentBuilder) -> None:
         for path in openapi.v3_paths():
             document = v3(openapi, path)
             schemas = {f"#/components/schemas/{name}" for name in document["components"]["schemas"]}
             used = set(references(document))
             assert used == schemas, path
 
-    def test_documents_are_kept(self, openapi: OpenAPI) -> None:
-        assert openapi.v3_builder("api/v1")() is openapi.v3_builder("api/v1")()
+    def test_documents_are_kept(self, openapi: OpenAPIDocumentBuilder) -> None:
+        assert openapi.get_v3_document_builder("api/v1")() is openapi.get_v3_document_builder("api/v1")()
 
 
 def references(tree: Any) -> Iterator[str]:
@@ -104,9 +104,9 @@ def references(tree: Any) -> Iterator[str]:
 
 
 class TestCustomResources:
-    def test_appear_and_disappear(self, table: ResourceTable, openapi: OpenAPI) -> None:
+    def test_appear_and_disappear(self, table: ResourceTable, openapi: OpenAPIDocumentBuilder) -> None:
         before = openapi.v2_json()
-        kept = openapi.v3_builder("api/v1")()
+        kept = openapi.get_v3_document_builder("api/v1")()
         table.add(widget())
         assert "/apis/example.com/v1/widgets" in json.loads(openapi.v2_json().body)["paths"]
         body = v3(openapi, "apis/example.com/v1")["components"]["schemas"]["com.example.v1.Widget"]
@@ -114,13 +114,13 @@ class TestCustomResources:
         assert body["x-kubernetes-group-version-kind"] == [
             {"group": "example.com", "kind": "Widget", "version": "v1"}
         ]
-        assert openapi.v3_builder("api/v1")() is kept
+        assert openapi.get_v3_document_builder("api/v1")() is kept
         table.remove("example.com", "v1", "widgets")
-        assert openapi.v3_builder("apis/example.com/v1") is None
+        assert openapi.get_v3_document_builder("apis/example.com/v1") is None
         assert openapi.v2_json().etag == before.etag
 
     def test_publish_their_schema(self, table: ResourceTable) -> None:
-        openapi = OpenAPI(table, "v1.37.0", texts=lambda: NO_TEXTS)
+        openapi = OpenAPIDocumentBuilder(table, "v1.37.0", texts=lambda: NO_TEXTS)
         table.add(widget())
         definitions = json.loads(openapi.v2_json().body)["definitions"]
         assert definitions["com.example.v1.Widget"]["type"] == "object"
@@ -129,7 +129,7 @@ class TestCustomResources:
 
 
 def test_descriptions_are_there_when_installed(table: ResourceTable) -> None:
-    openapi = OpenAPI(table, "v1.37.0")
+    openapi = OpenAPIDocumentBuilder(table, "v1.37.0")
     if not openapi._texts().source:
         pytest.skip("needs the extra 'explain'")
     pod = v3(openapi, "api/v1")["components"]["schemas"]["io.k8s.api.core.v1.Pod"]
@@ -138,7 +138,7 @@ def test_descriptions_are_there_when_installed(table: ResourceTable) -> None:
 
 
 class TestV2:
-    def test_the_document(self, openapi: OpenAPI) -> None:
+    def test_the_document(self, openapi: OpenAPIDocumentBuilder) -> None:
         document = json.loads(openapi.v2_json().body)
         assert document["swagger"] == "2.0"
         patch = document["paths"]["/api/v1/namespaces/{namespace}/pods/{name}"]["patch"]
@@ -146,9 +146,9 @@ class TestV2:
         assert patch["parameters"][0]["schema"]["$ref"].endswith(".Patch")
         assert set(references(document)) == {f"#/definitions/{name}" for name in document["definitions"]}
 
-    def test_protobuf_says_what_json_says(self, openapi: OpenAPI) -> None:
+    def test_protobuf_says_what_json_says(self, openapi: OpenAPIDocumentBuilder) -> None:
         document = json.loads(openapi.v2_json().body)
-        decoded = Decoder(openapi.v2_protobuf().body)
+        decoded = Decoder(openapi.get_v2_protobuf_document().body)
         assert decoded.text(1) == "2.0"
         assert decoded.one(2).text(2) == "v1.37.0"
         paths = {entry.text(1): entry.one(2) for entry in decoded.one(8).every(2)}
@@ -158,8 +158,8 @@ class TestV2:
         for name, schema in definitions.items():
             assert schema.tree() == document["definitions"][name], name
 
-    def test_protobuf_operations(self, openapi: OpenAPI) -> None:
-        decoded = Decoder(openapi.v2_protobuf().body)
+    def test_protobuf_operations(self, openapi: OpenAPIDocumentBuilder) -> None:
+        decoded = Decoder(openapi.get_v2_protobuf_document().body)
         paths = {entry.text(1): entry.one(2) for entry in decoded.one(8).every(2)}
         patch = paths["/apis/apps/v1/namespaces/{namespace}/deployments/{name}"].one(8)
         assert patch.text(5) == "patchAppsV1NamespacedDeployment"

@@ -5,10 +5,10 @@ from typing import Any
 
 import pytest
 
-from kube.api.descriptions import Descriptions
-from kube.api.openapi.documents import OpenAPI
+from kube.api.descriptions import OpenAPITypeDescriptions
+from kube.api.openapi.documents import OpenAPIDocumentBuilder
 from kube.api.openapi.foreign import ExtensionServerDocument
-from kube.api.resources import Resource, ResourceTable, builtin_table
+from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from tests.api.openapi.test_documents import widget
 
 PATH = "/apis/example.com/v1/widgets"
@@ -35,13 +35,13 @@ def swagger(definition: str = NAME) -> dict[str, Any]:
 
 
 def merged(row: Resource, foreign: bytes) -> Any:
-    pods = builtin_table().get("", "v1", "pods")
+    pods = build_builtin_resource_table().get("", "v1", "pods")
     assert pods is not None
     table = ResourceTable([pods, row])
-    documents = OpenAPI(table, "v1.37.0", texts=lambda: Descriptions("", {}))
+    documents = OpenAPIDocumentBuilder(table, "v1.37.0", texts=lambda: OpenAPITypeDescriptions("", {}))
     others = [ExtensionServerDocument("example.com", "v1", foreign, "1")]
-    assert documents.v2_builder("protobuf", others)().body
-    return json.loads(documents.v2_builder("json", others)().body)
+    assert documents.make_v2_document_builder("protobuf", others)().body
+    return json.loads(documents.make_v2_document_builder("json", others)().body)
 
 
 def test_the_types_of_the_server_replace_those_that_discovery_gives() -> None:

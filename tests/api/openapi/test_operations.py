@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from kube.api.openapi.operations import Operation, PathItem, resource_paths, resource_schema_keys
+from kube.api.openapi.operations import Operation, PathItem, build_resource_path_items, resource_schema_keys
 from kube.api.resources import BUILTIN, Resource
 
 CLIENT = find_spec("kubernetes")
@@ -39,7 +39,7 @@ def every_operation() -> list[tuple[Resource, PathItem, Operation]]:
     return [
         (row, item, operation)
         for row in BUILTIN
-        for item in resource_paths(row)
+        for item in build_resource_path_items(row)
         for operation in item.operations
     ]
 
@@ -73,7 +73,7 @@ def test_every_path_parameter_is_declared() -> None:
 
 def found(kind: str, path: str) -> dict[str, Operation]:
     row = next(row for row in BUILTIN if row.kind == kind)
-    item = next(item for item in resource_paths(row) if item.path.endswith(path))
+    item = next(item for item in build_resource_path_items(row) if item.path.endswith(path))
     return {operation.method: operation for operation in item.operations}
 
 
@@ -121,6 +121,8 @@ def test_custom_resources_have_definitions_of_their_own_and_no_strategic_merge()
         "com.example.stable.v1.Widget",
         "com.example.stable.v1.WidgetList",
     )
-    patch = next(one for item in resource_paths(widgets) for one in item.operations if one.action == "patch")
+    patch = next(
+        one for item in build_resource_path_items(widgets) for one in item.operations if one.action == "patch"
+    )
     assert "application/strategic-merge-patch+json" not in patch.consumes
     assert patch.id == "patchStableExampleComV1NamespacedWidget"

@@ -6,13 +6,13 @@ import msgspec
 import pytest
 
 from kube.api.printers.registry import load_printers, printer_for
-from kube.api.resources import BUILTIN, Resource, builtin_table
+from kube.api.resources import BUILTIN, Resource, build_builtin_resource_table
 from kube.api.resources.extension import NODE_METRICS, POD_METRICS
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 
 NOW = 1_800_000_000.0
-TABLE = builtin_table({"api/all": True})
-CREATED = from_seconds(NOW - 3 * 3600)
+TABLE = build_builtin_resource_table({"api/all": True})
+CREATED = time_from_unix_seconds(NOW - 3 * 3600)
 TEMPLATE = {"spec": {"containers": [{"name": "a", "image": "x:1"}, {"name": "b", "image": "y:2"}]}}
 SELECTOR = {"matchLabels": {"app": "web"}}
 
@@ -158,8 +158,8 @@ CASES: dict[str, tuple[tuple[object, ...], tuple[object, ...]]] = {
             spec={"completions": 3, "template": TEMPLATE, "selector": SELECTOR},
             status={
                 "succeeded": 3,
-                "startTime": from_seconds(NOW - 600),
-                "completionTime": from_seconds(NOW - 510),
+                "startTime": time_from_unix_seconds(NOW - 600),
+                "completionTime": time_from_unix_seconds(NOW - 510),
                 "conditions": [{"type": "Complete", "status": "True"}],
             },
         ),
@@ -170,7 +170,7 @@ CASES: dict[str, tuple[tuple[object, ...], tuple[object, ...]]] = {
             "batch/v1",
             "Job",
             spec={"parallelism": 4, "template": TEMPLATE},
-            status={"startTime": from_seconds(NOW - 5), "conditions": [{"type": "Complete", "status": "False"}]},
+            status={"startTime": time_from_unix_seconds(NOW - 5), "conditions": [{"type": "Complete", "status": "False"}]},
         ),
         ("x", "Running", "0/1 of 4", "5s", "3h", "a,b", "x:1,y:2", "<none>"),
     ),
@@ -205,7 +205,7 @@ CASES: dict[str, tuple[tuple[object, ...], tuple[object, ...]]] = {
                 "suspend": False,
                 "jobTemplate": {"spec": {"template": TEMPLATE}},
             },
-            status={"active": [{}], "lastScheduleTime": from_seconds(NOW - 42)},
+            status={"active": [{}], "lastScheduleTime": time_from_unix_seconds(NOW - 42)},
         ),
         ("x", "* * * * *", "<none>", "False", 1, "42s", "3h", "a,b", "x:1,y:2", "<none>"),
     ),
@@ -282,8 +282,8 @@ CASES: dict[str, tuple[tuple[object, ...], tuple[object, ...]]] = {
             message=" done \n",
             type="Normal",
             source={"component": "kubelet", "host": "n1"},
-            firstTimestamp=from_seconds(NOW - 300),
-            lastTimestamp=from_seconds(NOW - 60),
+            firstTimestamp=time_from_unix_seconds(NOW - 300),
+            lastTimestamp=time_from_unix_seconds(NOW - 60),
             count=4,
         ),
         ("60s", "Normal", "Pulled", "pod/p", "spec.containers{a}", "kubelet, n1", "done", "5m", 4, "x"),
@@ -528,7 +528,7 @@ CASES: dict[str, tuple[tuple[object, ...], tuple[object, ...]]] = {
         cells(
             "resource.k8s.io/v1",
             "DeviceTaintRule",
-            spec={"taint": {"key": "k", "value": "v", "effect": "NoExecute", "timeAdded": from_seconds(NOW - 60)}},
+            spec={"taint": {"key": "k", "value": "v", "effect": "NoExecute", "timeAdded": time_from_unix_seconds(NOW - 60)}},
         ),
         ("x", "k", "v", "NoExecute", "60s", "3h"),
     ),

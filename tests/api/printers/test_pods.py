@@ -9,13 +9,13 @@ from hypothesis import strategies as st
 
 from kube.api.printers.pods import POD
 from kube.api.types.core_v1 import Pod
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 
 NOW = 1_800_000_000.0
 
 
 def ago(seconds: float) -> str:
-    return from_seconds(NOW - seconds)
+    return time_from_unix_seconds(NOW - seconds)
 
 
 def waiting(reason: str = "") -> dict[str, Any]:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from kube.api.protobuf import protobuf_to_json as to_json
 from kube.api.protobuf.messages import MAGIC
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.schema import protobuf_fields
 from kube.api.types.core_v1 import Pod, Secret
 from kube.apimachinery.errors import ApiError
@@ -235,7 +235,7 @@ def test_any_bytes_are_read_or_refused(data):
 
 
 async def test_a_body_is_read_like_any_other():
-    table = builtin_table()
+    table = build_builtin_resource_table()
     pods = table.get("", "v1", "pods")
     reader = BodyReader(table)
     body = envelope("v1", "Pod", message("core/v1", "Pod", POD))

@@ -9,16 +9,16 @@ from hypothesis import strategies as st
 
 from kube.api.protobuf import (
     encode_list_item,
+    encode_list_prefix_and_suffix,
     encode_message,
     encode_watch_event,
     json_to_protobuf,
-    list_prefix_and_suffix,
     protobuf_to_json,
     supports_protobuf,
     wrap_in_envelope,
 )
-from kube.api.protobuf.messages import message_type, struct_class_for_kind
-from kube.api.resources import builtin_table
+from kube.api.protobuf.messages import go_type_for_kind, struct_class_for_kind
+from kube.api.resources import build_builtin_resource_table
 from kube.api.schema import fields_of
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.serializer import decode, encode
@@ -62,7 +62,7 @@ def test_an_object_comes_back(obj):
 def test_a_list_has_the_messages_of_its_items():
     head = b'{"kind":"PodList","apiVersion":"v1","metadata":{"resourceVersion":"7"},"items":[]}'
     items = encode_list_item(encode_message(decode(Pod, json.dumps(POD).encode()))) * 2
-    before, after = list_prefix_and_suffix(head, len(items))
+    before, after = encode_list_prefix_and_suffix(head, len(items))
     item = {key: value for key, value in POD.items() if key not in ("kind", "apiVersion")}
     assert_same(protobuf_to_json(before + items + after), json.loads(head) | {"items": [item] * 2})
 
@@ -127,13 +127,17 @@ def filled(package, name, samples, outer=()):
 def test_every_field_of_every_served_kind_comes_back(samples):
     kinds = {
         (each.api_version, each.kind)
-        for each in builtin_table()
+        for each in build_builtin_resource_table()
         if supports_protobuf(each.api_version, each.kind)
     }
     assert ("v1", "Pod") in kinds
     for api_version, kind in sorted(kinds):
         cls = struct_class_for_kind(api_version, kind)
-        tree = {"apiVersion": api_version, "kind": kind, **filled(*message_type(api_version, kind), samples)}
+        tree = {
+            "apiVersion": api_version,
+            "kind": kind,
+            **filled(*go_type_for_kind(api_version, kind), samples),
+        }
         obj = decode(cls, json.dumps(tree, separators=(",", ":"), ensure_ascii=False).encode())
         assert (
             decode(cls, protobuf_to_json(wrap_in_envelope(api_version, kind, encode_message(obj)))) == obj

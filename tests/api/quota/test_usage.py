@@ -7,8 +7,8 @@ import pytest
 
 from kube.api.helpers.resource_names import DEVICE_CLASS_PREFIX
 from kube.api.quota.scopes import matches_scopes
-from kube.api.quota.usage import declared_quantities, format_amounts, object_usage
-from kube.api.resources import builtin_table
+from kube.api.quota.usage import amounts_to_quantities, compute_object_quota_usage, declared_quantities
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import (
     PersistentVolumeClaim,
     ResourceQuota,
@@ -76,34 +76,37 @@ SHRINKING = {
     ids=["whole bytes", "the allocated size", "devices by class", "a pod that shrinks", "devices of a pod"],
 )
 def test_an_object_uses(group: str, plural: str, tree: Any, expected: dict[str, str]) -> None:
-    row = builtin_table().get(group, "v1", plural)
+    row = build_builtin_resource_table().get(group, "v1", plural)
     assert row is not None
     obj = decode(row.type, msgspec.json.encode(tree))
-    assert expected.items() <= format_amounts(object_usage(row, obj, 0.0), declared_quantities(obj)).items()
+    assert (
+        expected.items()
+        <= amounts_to_quantities(compute_object_quota_usage(row, obj, 0.0), declared_quantities(obj)).items()
+    )
 
 
 @pytest.mark.parametrize(("size", "others"), [("512M", "1Gi"), ("1Gi", "512M"), ("1536Mi", "1")])
 def test_the_usage_has_the_suffixes_of_the_first_container(size: str, others: str) -> None:
-    row = builtin_table().get("", "v1", "pods")
+    row = build_builtin_resource_table().get("", "v1", "pods")
     assert row is not None
     containers = [
         {"name": name, "resources": {"requests": {"memory": of}}} for name, of in (("a", size), ("b", others))
     ]
     pod = decode(row.type, msgspec.json.encode({"spec": {"containers": containers}}))
-    assert format_amounts(object_usage(row, pod, 0.0), declared_quantities(pod))["memory"] == add(
-        Quantity(size), Quantity(others)
-    )
+    assert amounts_to_quantities(compute_object_quota_usage(row, pod, 0.0), declared_quantities(pod))[
+        "memory"
+    ] == add(Quantity(size), Quantity(others))
 
 
 def test_a_pod_whose_end_is_overdue_uses_nothing() -> None:
-    row = builtin_table().get("", "v1", "pods")
+    row = build_builtin_resource_table().get("", "v1", "pods")
     assert row is not None
     metadata = {"deletionTimestamp": "1970-01-01T00:01:40Z", "deletionGracePeriodSeconds": 30}
     pod = decode(
         row.type, msgspec.json.encode({"metadata": metadata, "spec": {"containers": [{"name": "c"}]}})
     )
-    assert "pods" in object_usage(row, pod, 130.0)
-    assert object_usage(row, pod, 131.0).keys() == {"count/pods"}
+    assert "pods" in compute_object_quota_usage(row, pod, 130.0)
+    assert compute_object_quota_usage(row, pod, 131.0).keys() == {"count/pods"}
 
 
 @pytest.mark.parametrize(

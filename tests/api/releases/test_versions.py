@@ -10,7 +10,7 @@ import kube
 from kube import ApiError, Cluster, ConfigurationError
 from kube.api import schema
 from kube.api.releases.features import CHANGES, resolve_features
-from kube.api.resources.table import runtime_config_keys
+from kube.api.resources.table import list_runtime_config_keys
 from kube.api.types.core_v1 import Lifecycle
 from kube.apiserver.admission.plugins.names import PLUGINS
 from kube.base.version import KUBERNETES_VERSIONS
@@ -43,7 +43,7 @@ def test_the_table_names_what_exists_and_each_working_gate_has_an_effect() -> No
             assert change.name in asked or change.fields or change.resources or change.plugins, change.name
         for package, kind, field in (name.split(".") for name in change.fields):
             assert field in [each.json for each in schema.fields_of(package, kind)]
-        assert {"/".join(name.split("/")[:3]) for name in change.resources} <= runtime_config_keys()
+        assert {"/".join(name.split("/")[:3]) for name in change.resources} <= list_runtime_config_keys()
         assert set(change.plugins) <= set(PLUGINS)
 
 

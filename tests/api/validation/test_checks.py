@@ -9,11 +9,11 @@ from kube.api.types.resource_v1 import CapacityRequestPolicy, OpaqueDeviceConfig
 from kube.api.validation import validate
 from kube.api.validation.checks import (
     cidr_errors,
-    ip_errors,
+    ip_validation_errors,
     is_dual_stack,
     validate_local_non_reserved_path,
 )
-from kube.api.validation.diff import diff
+from kube.api.validation.diff import format_object_diff
 from kube.api.validation.signers import trust_bundle_name_errors
 from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.field import collect_errors
@@ -36,7 +36,7 @@ NOT_A_CIDR = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
     ],
 )
 def test_ip(text, complaint):
-    assert ip_errors(text) == ((complaint,) if complaint else ())
+    assert ip_validation_errors(text) == ((complaint,) if complaint else ())
 
 
 @pytest.mark.parametrize(
@@ -103,7 +103,7 @@ def spec(**fields):
 
 
 def test_equal_values_do_not_differ():
-    assert diff(spec(), spec()) == ""
+    assert format_object_diff(spec(), spec()) == ""
 
 
 def test_a_diff_shows_the_internal_version():
@@ -111,7 +111,7 @@ def test_a_diff_shows_the_internal_version():
     volume = Volume(name="v", rbd=RBDVolumeSource(monitors=("m",), image="i"))
     old = PodSpec(volumes=(volume,))
     new = PodSpec(volumes=(replace(volume, rbd=replace(volume.rbd, image="j")),), host_network=True)
-    lines = diff(old, new).splitlines()
+    lines = format_object_diff(old, new).splitlines()
     assert lines[0].startswith("@@ -")
     assert [line for line in lines if line[0] in "-+"] == [
         '-    "RBDImage": "i",',
@@ -123,21 +123,21 @@ def test_a_diff_shows_the_internal_version():
 
 def test_metadata_in_a_diff_is_as_served():
     text = b'{"volumes":[{"name":"v","ephemeral":{"volumeClaimTemplate":{"metadata":{"managedFields":[{"fieldsV1":{}}]}}}}]}'
-    lines = diff(PodSpec(), decode(PodSpec, text)).splitlines()
+    lines = format_object_diff(PodSpec(), decode(PodSpec, text)).splitlines()
     assert '+ "fieldsV1": {}' in [" ".join(line.split()) for line in lines]
 
 
 def test_only_a_part_of_long_values_is_compared():
     old = PodSpec(containers=tuple(Container(name=str(number)) for number in range(100)))
     changed = tuple(replace(container, image="i") for container in old.containers[50:])
-    lines = diff(old, replace(old, containers=(*old.containers[:50], *changed))).splitlines()
+    lines = format_object_diff(old, replace(old, containers=(*old.containers[:50], *changed))).splitlines()
     assert '+   "Image": "i",' in lines
     assert len(lines) < 500
 
 
 def test_the_lines_of_long_values_are_counted_from_their_beginning():
     old = PodSpec(containers=tuple(Container(name=str(number)) for number in range(100)), node_name="a")
-    header = diff(old, replace(old, node_name="b")).splitlines()[0]
+    header = format_object_diff(old, replace(old, node_name="b")).splitlines()[0]
     assert int(header.split()[1].partition(",")[0]) < -1000
 
 

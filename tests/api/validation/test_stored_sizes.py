@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from kube.api.types.core_v1 import ResourceQuota, ResourceQuotaSpec
 from kube.api.types.rbac_v1 import ClusterRoleBinding, RoleBinding, RoleRef, Subject
-from kube.api.validation import collect_errors, get_rules
+from kube.api.validation import collect_errors, get_validators_for_type
 from kube.api.validation.rbac_v1 import GROUP, MAX_SUBJECTS
 from kube.api.validation.resource_quota import MAX_LIMITS
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -44,7 +44,7 @@ CASES = {
 @pytest.mark.parametrize(("make", "limit"), CASES.values(), ids=CASES)
 def test_a_stored_object_beyond_the_limit(make: Any, limit: int) -> None:
     stored = make(limit + 1)
-    checks = get_rules(type(stored))
+    checks = get_validators_for_type(type(stored))
     assert "Too many" in str(collect_errors(checks.create, stored)[0])
     assert not collect_errors(checks.update, replace(stored, metadata=make(0, team="a").metadata), stored)
     assert "Too many" in str(collect_errors(checks.update, make(limit + 2), stored)[0])

@@ -5,7 +5,7 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from kube.api.types.core_v1 import Secret
-from kube.api.warnings.kinds import warnings_for_kind
+from kube.api.warnings.kinds import get_warning_checks_for_kind
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 
@@ -50,6 +50,6 @@ OTHER = ec.generate_private_key(ec.SECP256R1()).private_bytes(
 )
 def test_of_a_secret(certificate, key, complaint):
     secret = Secret(type="kubernetes.io/tls", data={"tls.crt": certificate, "tls.key": key})
-    found = warnings_for_kind(Secret).create(secret)
+    found = get_warning_checks_for_kind(Secret).create(secret)
     assert len(found) == bool(complaint)
     assert not found or found[0].startswith(complaint)

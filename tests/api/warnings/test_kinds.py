@@ -5,11 +5,11 @@ from importlib import import_module
 import msgspec
 import pytest
 
-from kube.api.resources import builtin_table
-from kube.api.warnings.kinds import KINDS_BY_MODULE, warnings_for_kind
+from kube.api.resources import build_builtin_resource_table
+from kube.api.warnings.kinds import KINDS_BY_MODULE, get_warning_checks_for_kind
 from kube.apimachinery.serializer import decode
 
-TABLE = builtin_table({"api/all": True})
+TABLE = build_builtin_resource_table({"api/all": True})
 TEMPLATE = {"spec": {"containers": [{"name": "c", "env": [{"name": "A"}, {"name": "A"}]}]}}
 HIDDEN = 'env[1]: hides previous definition of "A", which may be dropped when using apply'
 METADATA = {"name": "x"}
@@ -251,7 +251,7 @@ CASES = {
 
 @pytest.mark.parametrize(("obj", "expected"), CASES.values(), ids=CASES)
 def test_of_a_new_object(obj, expected):
-    found = warnings_for_kind(type(obj)).create(obj)
+    found = get_warning_checks_for_kind(type(obj)).create(obj)
     assert len(found) == len(expected), found
     for said, begins in zip(found, expected, strict=True):
         assert said.startswith(begins)
@@ -259,7 +259,7 @@ def test_of_a_new_object(obj, expected):
 
 def test_an_update_of_a_template_warns_again_if_the_spec_has_changed():
     made = CASES["Deployment"][0]
-    rules = warnings_for_kind(type(made))
+    rules = get_warning_checks_for_kind(type(made))
     assert rules.update(made, made) == []
     changed = msgspec.structs.replace(made, metadata=msgspec.structs.replace(made.metadata, generation=2))
     assert rules.update(changed, made) == rules.create(made)
@@ -267,7 +267,7 @@ def test_an_update_of_a_template_warns_again_if_the_spec_has_changed():
 
 def test_only_new_oddities_of_a_definition_are_told():
     made = CASES["CustomResourceDefinition"][0]
-    assert warnings_for_kind(type(made)).update(made, made) == []
+    assert get_warning_checks_for_kind(type(made)).update(made, made) == []
 
 
 def test_every_kind_is_where_the_table_says():
@@ -282,7 +282,7 @@ def test_every_kind_is_where_the_table_says():
 def test_a_kind_that_nobody_is_warned_of():
     kind = TABLE.by_api_version("v1", "ConfigMap").type
     assert (
-        warnings_for_kind(kind).create,
-        warnings_for_kind(kind).update,
-        warnings_for_kind(kind).status,
+        get_warning_checks_for_kind(kind).create,
+        get_warning_checks_for_kind(kind).update,
+        get_warning_checks_for_kind(kind).status,
     ) == (None, None, None)

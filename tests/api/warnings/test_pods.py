@@ -5,7 +5,7 @@ import pytest
 
 from kube.api.types.apps_v1 import Deployment
 from kube.api.types.core_v1 import Pod
-from kube.api.warnings.kinds import warnings_for_kind
+from kube.api.warnings.kinds import get_warning_checks_for_kind
 from kube.apimachinery.serializer import decode
 
 SPEC = "spec."
@@ -26,7 +26,7 @@ def text(obj):
 
 
 def of_pod(obj):
-    return warnings_for_kind(Pod).create(decode(Pod, text(obj)))
+    return get_warning_checks_for_kind(Pod).create(decode(Pod, text(obj)))
 
 
 def volume(**source):
@@ -293,7 +293,7 @@ def test_a_template_is_told_the_same_of_its_fields(obj, _):
     prefixes = ("spec.", "metadata.annotations")
     of_template = [
         each.replace("spec.template.", "")
-        for each in warnings_for_kind(Deployment).create(template)
+        for each in get_warning_checks_for_kind(Deployment).create(template)
         if "appArmorProfile" not in each
     ]
     assert of_template == [
@@ -305,7 +305,7 @@ def test_statuses_with_odd_addresses():
     new = decode(
         Pod, text({"status": {"podIPs": [{"ip": "::FFFF:1.2.3.4"}], "hostIPs": [{"ip": "10.0.0.1"}]}})
     )
-    assert warnings_for_kind(Pod).status(new, Pod()) == [
+    assert get_warning_checks_for_kind(Pod).status(new, Pod()) == [
         'status.podIPs[0].ip: non-standard IP address "::FFFF:1.2.3.4" is invalid: use "1.2.3.4"'
     ]
 

@@ -23,7 +23,7 @@ trees = st.recursive(
 @given(trees, st.sampled_from([None, 1]), st.booleans())
 def test_both_readers_agree_with_the_standard_one(tree, indent, ascii_only):
     text = json.dumps(tree, indent=indent, ensure_ascii=ascii_only).encode()
-    assert jsontext.parse(text) == tree
+    assert jsontext.parse_json(text) == tree
     assert jsontext.to_plain_tree(jsontext.parse_exact(text)) == tree
 
 
@@ -60,7 +60,7 @@ def test_both_readers_agree_with_the_standard_one(tree, indent, ascii_only):
     ids=lambda value: value[:30],
 )
 def test_malformed_text_is_refused_in_gos_words(text, message):
-    for read in (jsontext.parse, jsontext.parse_exact):
+    for read in (jsontext.parse_json, jsontext.parse_exact):
         with pytest.raises(JsonSyntaxError, match=f"^{re.escape(message)}$"):
             read(text.encode())
 
@@ -75,7 +75,7 @@ def test_malformed_text_is_refused_in_gos_words(text, message):
 )
 def test_a_byte_that_is_no_utf_8_is_named(data, message):
     with pytest.raises(JsonSyntaxError, match=f"^{re.escape(message)}$"):
-        jsontext.parse(data)
+        jsontext.parse_json(data)
 
 
 @given(trees, st.integers(0), st.sampled_from(['"', "\\", "{", "x", ",", "]"]))
@@ -87,9 +87,9 @@ def test_damaged_text_never_escapes_as_another_error(tree, where, damage):
         expected = json.loads(damaged)
     except ValueError:
         with pytest.raises(JsonSyntaxError):
-            jsontext.parse(damaged)
+            jsontext.parse_json(damaged)
     else:
-        assert jsontext.parse(damaged) == expected
+        assert jsontext.parse_json(damaged) == expected
 
 
 @pytest.mark.parametrize(
@@ -102,7 +102,7 @@ def test_damaged_text_never_escapes_as_another_error(tree, where, damage):
     ],
 )
 def test_bad_unicode_is_replaced_as_go_does(text, value):
-    assert jsontext.parse(text) == value
+    assert jsontext.parse_json(text) == value
 
 
 def test_the_exact_reader_keeps_repetitions_and_the_spelling_of_numbers():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.apimachinery.managedfields.compare import compare, field_set
+from kube.apimachinery.managedfields.compare import applied_field_set, compare_objects
 from kube.apimachinery.managedfields.fieldsets import format_path
 from tests.apimachinery.managedfields.test_merge import ROOT
 
@@ -39,7 +39,7 @@ def shown(fields):
     ],
 )
 def test_compare(old, new, added, modified, removed):
-    found = compare(ROOT, old, new)
+    found = compare_objects(ROOT, old, new)
     assert (shown(found.added), shown(found.modified), shown(found.removed)) == (added, modified, removed)
 
 
@@ -56,4 +56,4 @@ def test_compare(old, new, added, modified, removed):
 )
 def test_the_fields_that_a_configuration_sets(tree, fields):
     """Maps and lists belong to no manager, only their keys and items do."""
-    assert shown(field_set(ROOT, tree)) == fields
+    assert shown(applied_field_set(ROOT, tree)) == fields

@@ -8,18 +8,20 @@ from kube.apimachinery.managedfields.conflicts import apply_conflict_error
 from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, format_path
 from kube.apimachinery.managedfields.last_applied import ANNOTATION
 from kube.apimachinery.managedfields.manager import FieldManager, ManagedFieldsError, ManagedFieldsState
-from kube.apimachinery.managedfields.schema import STRING, Map, Node
-from kube.apimachinery.managedfields.updater import Conflict, Manager, Updater
+from kube.apimachinery.managedfields.schema import STRING, MapSchema, SchemaNode
+from kube.apimachinery.managedfields.updater import Conflict, FieldManagerIdentity, ManagedFieldsUpdater
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry
-from kube.apimachinery.time import from_seconds
-from kube.apiserver.registry.reset_fields import keep_all_fields
+from kube.apimachinery.time import time_from_unix_seconds
+from kube.apiserver.registry.reset_fields import identity_field_filter
 from tests.apimachinery.managedfields.test_merge import ROOT
 
-NODE = Node(
-    map=Map(
+NODE = SchemaNode(
+    map=MapSchema(
         {
             "apiVersion": STRING,
-            "metadata": Node(map=Map({"annotations": Node(map=Map(element=STRING)), "name": STRING})),
+            "metadata": SchemaNode(
+                map=MapSchema({"annotations": SchemaNode(map=MapSchema(element=STRING)), "name": STRING})
+            ),
             "spec": ROOT,
         }
     )
@@ -41,13 +43,15 @@ class Thing:
         self.tree = {"apiVersion": "v1", "spec": spec}
         self.state = ManagedFieldsState()
         self.now = 0
-        self.fields = FieldManager(Updater(OneVersion(), "v1", keep_all_fields, keep_all_fields), "v1", "")
+        self.fields = FieldManager(
+            ManagedFieldsUpdater(OneVersion(), "v1", identity_field_filter, identity_field_filter), "v1", ""
+        )
 
     def update(self, manager, **spec):
         self.now += 1
         new = {**self.tree, "spec": spec}
         self.state = self.fields.update(
-            self.state, lambda _: (self.tree, new), manager, from_seconds(self.now)
+            self.state, lambda _: (self.tree, new), manager, time_from_unix_seconds(self.now)
         )
         self.tree = new
 
@@ -64,7 +68,7 @@ class Thing:
             config,
             manager,
             zero={"apiVersion": "v1", "spec": {}},
-            now=from_seconds(self.now),
+            now=time_from_unix_seconds(self.now),
             force=force,
         )
         return self.tree is not before
@@ -106,7 +110,7 @@ def test_conflicts():
 
 
 def test_conflicts_with_a_subresource_come_first():
-    managers = (Manager("a", "Update", "v1"), Manager("a", "Update", "v1", "scale"))
+    managers = (FieldManagerIdentity("a", "Update", "v1"), FieldManagerIdentity("a", "Update", "v1", "scale"))
     error = apply_conflict_error([Conflict(manager, ("f:spec", "f:text")) for manager in managers])
     assert [cause.message for cause in error.causes] == [
         'conflict with "a" with subresource "scale" using v1',
@@ -178,7 +182,7 @@ def test_new_values_of_ones_own_fields_only_renew_the_time(manager, changes, is_
     thing.apply("a", port=1)
     thing.update("u", port=1, text="x")
     before, changed = thing.state.to_entries(), frozenset(("f:spec", f"f:{name}") for name in changes)
-    quick = thing.fields.try_fast_update(before, changed, manager, from_seconds(thing.now + 1))
+    quick = thing.fields.try_fast_update(before, changed, manager, time_from_unix_seconds(thing.now + 1))
     thing.update(manager, **{"port": 1, "text": "x", **changes})
     assert quick == (thing.state.to_entries() if is_quick else None)
 

@@ -2,22 +2,30 @@
 
 import pytest
 
-from kube.apimachinery.managedfields.merge import FieldTrie, merge, remove_fields
-from kube.apimachinery.managedfields.schema import DEDUCED, NUMERIC, SCALAR, STRING, List, Map, Node
+from kube.apimachinery.managedfields.merge import FieldTrie, merge_applied_into_live, remove_fields
+from kube.apimachinery.managedfields.schema import (
+    DEDUCED,
+    NUMERIC,
+    SCALAR,
+    STRING,
+    ListSchema,
+    MapSchema,
+    SchemaNode,
+)
 
-ITEM = Node(map=Map({"name": STRING, "value": NUMERIC, "protocol": STRING}))
-ROOT = Node(
-    map=Map(
+ITEM = SchemaNode(map=MapSchema({"name": STRING, "value": NUMERIC, "protocol": STRING}))
+ROOT = SchemaNode(
+    map=MapSchema(
         {
             "text": STRING,
             "any": DEDUCED,
             "port": SCALAR,
-            "labels": Node(map=Map(element=STRING)),
-            "selector": Node(map=Map(element=STRING, atomic=True)),
-            "set": Node(list=List(STRING, "set")),
-            "list": Node(list=List(STRING)),
-            "items": Node(list=List(ITEM, "map", (("name", None),))),
-            "ports": Node(list=List(ITEM, "map", (("value", None), ("protocol", "TCP")))),
+            "labels": SchemaNode(map=MapSchema(element=STRING)),
+            "selector": SchemaNode(map=MapSchema(element=STRING, atomic=True)),
+            "set": SchemaNode(list=ListSchema(STRING, "set")),
+            "list": SchemaNode(list=ListSchema(STRING)),
+            "items": SchemaNode(list=ListSchema(ITEM, "map", (("name", None),))),
+            "ports": SchemaNode(list=ListSchema(ITEM, "map", (("value", None), ("protocol", "TCP")))),
         }
     )
 )
@@ -57,7 +65,7 @@ def items(names):
     ids=lambda value: None if len(str(value)) > 30 else str(value),
 )
 def test_merge(live, applied, merged):
-    assert str(merge(ROOT, live, applied)) == str(merged)
+    assert str(merge_applied_into_live(ROOT, live, applied)) == str(merged)
 
 
 @pytest.mark.parametrize(
@@ -74,7 +82,7 @@ def test_merge(live, applied, merged):
 )
 def test_the_order_of_items(live, applied, merged):
     """Applied items have the applied order. The others stay where they are among them."""
-    result = merge(ROOT, {"items": items(live)}, {"items": items(applied)})
+    result = merge_applied_into_live(ROOT, {"items": items(live)}, {"items": items(applied)})
     assert "".join(item["name"] for item in result["items"]) == merged
 
 
@@ -83,13 +91,13 @@ def test_the_order_of_items(live, applied, merged):
 )
 def test_a_merge_that_changes_nothing_returns_the_same_tree(applied):
     live = {"text": "a", "set": ["a", "b"], "items": [{"name": "a", "value": 1}], "labels": {"a": "b"}}
-    assert merge(ROOT, live, applied) is live
+    assert merge_applied_into_live(ROOT, live, applied) is live
 
 
 def test_an_item_that_a_list_has_twice_is_replaced_once():
     live = {"set": ["a", "b", "a"]}
-    assert merge(ROOT, live, {"set": ["a"]}) == {"set": ["a", "b"]}
-    assert merge(ROOT, live, {"set": ["c"]}) == {"set": ["a", "b", "a", "c"]}
+    assert merge_applied_into_live(ROOT, live, {"set": ["a"]}) == {"set": ["a", "b"]}
+    assert merge_applied_into_live(ROOT, live, {"set": ["c"]}) == {"set": ["a", "b", "a", "c"]}
 
 
 def test_remove():

@@ -4,7 +4,7 @@ import pytest
 
 from kube.apimachinery.managedfields.manager import Entries, ManagedFieldsState
 from kube.apimachinery.managedfields.scale import API_VERSION, REPLICAS, to_parent_entries, to_scale_entries
-from kube.apimachinery.managedfields.updater import Manager, OwnedFields
+from kube.apimachinery.managedfields.updater import FieldManagerIdentity, OwnedFields
 
 PATHS = {"apps/v1": REPLICAS}
 OTHER = ("f:spec", "f:paused")
@@ -13,7 +13,7 @@ OTHER = ("f:spec", "f:paused")
 def entries(version: str, **appliers: tuple) -> Entries:
     state = ManagedFieldsState()
     for name, fields in appliers.items():
-        state.owners[Manager(name, "Apply")] = OwnedFields(frozenset(fields), version, True)
+        state.owners[FieldManagerIdentity(name, "Apply")] = OwnedFields(frozenset(fields), version, True)
     return state.to_entries()
 
 

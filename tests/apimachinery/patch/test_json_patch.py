@@ -54,7 +54,7 @@ from kube.apimachinery.patch.errors import PatchConflictError, PatchFormatError,
 )
 def test_operations(document, patch, result):
     before = copy.deepcopy((document, patch))
-    assert json_patch.apply(document, patch) == result
+    assert json_patch.apply_json_patch(document, patch) == result
     assert (document, patch) == before
 
 
@@ -173,7 +173,7 @@ def test_operations(document, patch, result):
 def test_an_operation_that_does_not_apply_changes_nothing(document, operation, message):
     before = copy.deepcopy(document)
     with pytest.raises(PatchConflictError, match=f"^{re.escape(message)}$") as error:
-        json_patch.apply(document, [{"op": "add", "path": "/new", "value": 1}, operation])
+        json_patch.apply_json_patch(document, [{"op": "add", "path": "/new", "value": 1}, operation])
     assert document == before
     answer = error.value.to_api_error()
     assert (answer.code, answer.reason) == (422, "Invalid")
@@ -190,15 +190,15 @@ def test_an_operation_that_does_not_apply_changes_nothing(document, operation, m
 )
 def test_what_is_no_patch(patch, message):
     with pytest.raises(PatchFormatError, match=f"^{re.escape(message)}$") as error:
-        json_patch.apply({}, patch)
+        json_patch.apply_json_patch({}, patch)
     assert (error.value.to_api_error().code, error.value.to_api_error().reason) == (400, "BadRequest")
 
 
 def test_ten_thousand_operations_are_enough():
     many = [{"op": "add", "path": "/a/-", "value": 1}] * 10_000
-    assert len(json_patch.apply({"a": []}, many)["a"]) == 10_000
+    assert len(json_patch.apply_json_patch({"a": []}, many)["a"]) == 10_000
     with pytest.raises(PatchTooLargeError) as error:
-        json_patch.apply({"a": []}, [*many, many[0]])
+        json_patch.apply_json_patch({"a": []}, [*many, many[0]])
     answer = error.value.to_api_error()
     assert answer.code == 413
     assert answer.message == (
@@ -211,7 +211,7 @@ def test_copies_cannot_blow_a_document_up():
     with pytest.raises(
         PatchConflictError, match="Unable to complete the copy, the accumulated size increase"
     ):
-        json_patch.apply({"a": ["x" * 100]}, doubling)
+        json_patch.apply_json_patch({"a": ["x" * 100]}, doubling)
 
 
 scalars = st.none() | st.booleans() | st.integers(0, 9) | st.text("ab~/", max_size=3)
@@ -245,17 +245,21 @@ def test_laws_of_the_operations(tree, data):
     pointer = data.draw(st.sampled_from(list(pointers(tree))))
     value = at(tree, pointer)
     test = {"op": "test", "path": pointer, "value": value}
-    assert json_patch.apply(tree, [test]) == tree
-    assert json_patch.apply(tree, [{"op": "replace", "path": pointer, "value": value}]) == tree
-    replaced = json_patch.apply(tree, [{"op": "replace", "path": pointer, "value": "new"}])
+    assert json_patch.apply_json_patch(tree, [test]) == tree
+    assert json_patch.apply_json_patch(tree, [{"op": "replace", "path": pointer, "value": value}]) == tree
+    replaced = json_patch.apply_json_patch(tree, [{"op": "replace", "path": pointer, "value": "new"}])
     assert at(replaced, pointer) == "new"
-    assert json_patch.apply(replaced, [{"op": "replace", "path": pointer, "value": value}]) == tree
+    assert json_patch.apply_json_patch(replaced, [{"op": "replace", "path": pointer, "value": value}]) == tree
     assume(pointer)
     removed = [{"op": "remove", "path": pointer}]
-    assert json_patch.apply(tree, [*removed, {"op": "add", "path": pointer, "value": value}]) == tree
-    assert json_patch.apply(tree, [{"op": "move", "from": pointer, "path": pointer}]) == tree
+    assert (
+        json_patch.apply_json_patch(tree, [*removed, {"op": "add", "path": pointer, "value": value}]) == tree
+    )
+    assert json_patch.apply_json_patch(tree, [{"op": "move", "from": pointer, "path": pointer}]) == tree
     wrapped = {"tree": tree}
-    copied = json_patch.apply(wrapped, [{"op": "copy", "from": f"/tree{pointer}", "path": "/copy"}])
+    copied = json_patch.apply_json_patch(
+        wrapped, [{"op": "copy", "from": f"/tree{pointer}", "path": "/copy"}]
+    )
     assert copied == {"tree": tree, "copy": value}
     assert json.dumps(tree) == frozen
 
@@ -263,5 +267,5 @@ def test_laws_of_the_operations(tree, data):
 @given(trees, trees)
 def test_equality_is_that_of_the_text(left, right):
     canonical = [json.dumps(tree, sort_keys=True) for tree in (left, right)]
-    assert json_patch.equal(left, right) is (canonical[0] == canonical[1])
-    assert json_patch.equal(left, copy.deepcopy(left))
+    assert json_patch.json_values_equal(left, right) is (canonical[0] == canonical[1])
+    assert json_patch.json_values_equal(left, copy.deepcopy(left))

@@ -31,7 +31,7 @@ from kube.apimachinery.patch.errors import PatchFormatError
 )
 def test_merge(target, patch, result):
     before = copy.deepcopy((target, patch))
-    assert merge_patch.merge(target, patch) == result
+    assert merge_patch.apply_merge_patch(target, patch) == result
     assert (target, patch) == before
 
 
@@ -47,16 +47,16 @@ objects = st.dictionaries(st.text("abc", max_size=1), without_null, max_size=4)
 
 @given(objects, objects)
 def test_a_difference_merged_in_gives_the_modified(original, modified):
-    patch = merge_patch.diff(original, modified)
-    merged = merge_patch.merge(original, patch)
-    assert merge_patch.equal(merged, modified)
-    assert (patch == {}) is merge_patch.equal(original, modified)
+    patch = merge_patch.create_merge_patch(original, modified)
+    merged = merge_patch.apply_merge_patch(original, patch)
+    assert merge_patch.json_values_equal(merged, modified)
+    assert (patch == {}) is merge_patch.json_values_equal(original, modified)
 
 
 @given(objects, objects)
 def test_merging_twice_is_merging_once(original, patch):
-    once = merge_patch.merge(original, patch)
-    assert merge_patch.merge(once, patch) == once
+    once = merge_patch.apply_merge_patch(original, patch)
+    assert merge_patch.apply_merge_patch(once, patch) == once
 
 
 def test_nesting_is_bounded():
@@ -64,6 +64,6 @@ def test_nesting_is_bounded():
     for _ in range(100_000):
         deep = {"a": deep}
     with pytest.raises(PatchFormatError, match="exceeded max depth"):
-        merge_patch.merge({}, deep)
+        merge_patch.apply_merge_patch({}, deep)
     while deep:  # taken apart here: the interpreter would recurse
         deep = deep.pop("a")

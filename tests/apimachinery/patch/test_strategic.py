@@ -12,7 +12,7 @@ from kube.apimachinery.patch.errors import (
     PatchFormatError,
     UnknownFieldError,
 )
-from kube.apimachinery.patch.merge import merge as merge_patch
+from kube.apimachinery.patch.merge import apply_merge_patch as merge_patch
 
 
 class Fields:
@@ -27,13 +27,13 @@ class Fields:
             raise UnknownFieldError(self.name, json_name)
         return self.table[json_name]
 
-    def strategies(self, json_name):
+    def patch_strategies(self, json_name):
         return self._field(json_name)[0]
 
     def merge_key(self, json_name):
         return self._field(json_name)[1]
 
-    def child(self, json_name):
+    def field_schema(self, json_name):
         return self._field(json_name)[2] or strategic.UNTYPED
 
 
@@ -209,7 +209,7 @@ A, B, C = {"name": "a"}, {"name": "b"}, {"name": "c"}
 )
 def test_merge(original, patch, result):
     before = copy.deepcopy((original, patch))
-    assert strategic.merge(original, patch, SPEC) == result
+    assert strategic.apply_strategic_merge_patch(original, patch, SPEC) == result
     assert (original, patch) == before
 
 
@@ -316,7 +316,7 @@ def test_merge(original, patch, result):
 def test_refuses_in_upstreams_words(original, patch, kind, message):
     before = copy.deepcopy((original, patch))
     with pytest.raises(PatchError, match=f"^{re.escape(message)}$") as error:
-        strategic.merge(original, patch, SPEC)
+        strategic.apply_strategic_merge_patch(original, patch, SPEC)
     assert type(error.value) is kind
     assert (original, patch) == before
 
@@ -343,9 +343,9 @@ def named(some, image=None):
 
 @given(names, names)
 def test_merged_lists_keep_the_order_of_the_patch_and_of_what_is_live(live, patch):
-    merged = strategic.merge({"containers": named(live)}, {"containers": named(patch, "x")}, SPEC)[
-        "containers"
-    ]
+    merged = strategic.apply_strategic_merge_patch(
+        {"containers": named(live)}, {"containers": named(patch, "x")}, SPEC
+    )["containers"]
     order = [item["name"] for item in merged]
     assert sorted(order) == sorted({*live, *patch})
     assert [name for name in order if name in patch] == patch
@@ -356,7 +356,7 @@ def test_merged_lists_keep_the_order_of_the_patch_and_of_what_is_live(live, patc
 @given(names, names)
 def test_an_order_is_obeyed(live, order):
     patch = {"$setElementOrder/containers": named(order)}
-    merged = strategic.merge({"containers": named(live)}, patch, SPEC)["containers"]
+    merged = strategic.apply_strategic_merge_patch({"containers": named(live)}, patch, SPEC)["containers"]
     names_now = [item["name"] for item in merged]
     assert sorted(names_now) == sorted(live)
     assert [name for name in names_now if name in order] == [name for name in order if name in live]
@@ -364,7 +364,7 @@ def test_an_order_is_obeyed(live, order):
 
 @given(names, names)
 def test_deleting_and_adding_back_is_merging(live, patch):
-    deleted = strategic.merge(
+    deleted = strategic.apply_strategic_merge_patch(
         {"containers": named(live)},
         {"containers": [{"name": name, "$patch": "delete"} for name in patch]},
         SPEC,
@@ -394,7 +394,9 @@ def without_nulls(tree):
 @given(objects, objects)
 def test_without_a_schema_it_is_a_merge_patch(original, patch):
     original = without_nulls(original)
-    assert strategic.merge(original, patch, strategic.UNTYPED) == merge_patch(original, patch)
+    assert strategic.apply_strategic_merge_patch(original, patch, strategic.UNTYPED) == merge_patch(
+        original, patch
+    )
 
 
 def test_nesting_is_bounded():
@@ -402,6 +404,6 @@ def test_nesting_is_bounded():
     for _ in range(100_000):
         deep = {"labels": deep}
     with pytest.raises(PatchFormatError, match="exceeded max depth"):
-        strategic.merge({}, deep, SPEC)
+        strategic.apply_strategic_merge_patch({}, deep, SPEC)
     while deep:  # taken apart here: the interpreter would recurse
         deep = deep.pop("labels")

@@ -16,9 +16,9 @@ from kube.api.types.admissionregistration_v1 import (
     WebhookClientConfig,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.admission.dynamic import AdmissionDependencies, dynamic_plugins
+from kube.apiserver.admission.dynamic import AdmissionDependencies, build_dynamic_admission_plugins
 from kube.apiserver.admission.plugins.chain import default_chain
-from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.webhook.client import WebhookClient
@@ -89,7 +89,9 @@ class Webhooks:
 @pytest.fixture
 async def webhooks(api: Any) -> AsyncIterator[Webhooks]:
     services, slices = (("", "services"), ("discovery.k8s.io", "endpointslices"))
-    resolver = ServiceResolver(Lookup(api.stores[services]), Lookup(api.stores[slices]), SeededRandom(5))
+    resolver = ServiceResolver(
+        CachedObjectReader(api.stores[services]), CachedObjectReader(api.stores[slices]), SeededRandom(5)
+    )
     client = WebhookClient(resolver)
 
     async def handle(request: Received) -> bytes:
@@ -107,7 +109,11 @@ async def webhooks(api: Any) -> AsyncIterator[Webhooks]:
             chance=SeededRandom(6),
         )
         chain = default_chain(
-            api.stores, ALLOW_ALL, clock=api.clock, chance=SeededRandom(4), dynamic=dynamic_plugins(parts)
+            api.stores,
+            ALLOW_ALL,
+            clock=api.clock,
+            chance=SeededRandom(4),
+            dynamic=build_dynamic_admission_plugins(parts),
         )
         api.verbs = VerbDispatcher(api.registry, ALLOW_ALL, chain, clock=api.clock, chance=SeededRandom(3))
         yield found

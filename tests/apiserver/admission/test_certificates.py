@@ -19,7 +19,7 @@ from kube.api.types.certificates_v1 import (
 )
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.certificates import (
     CertificateApproval,
@@ -27,7 +27,7 @@ from kube.apiserver.admission.plugins.certificates import (
     CertificateSubjectRestriction,
     ClusterTrustBundleAttest,
 )
-from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION, Attributes, Verdict
+from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION, Attributes, AuthorizationVerdict
 from kube.base.chance import SeededRandom
 
 CLIENT = "kubernetes.io/kube-apiserver-client"
@@ -39,7 +39,7 @@ class Rules:
     def __init__(self, *allowed: tuple[str, str]) -> None:
         self.allowed = allowed
 
-    def authorize(self, asked: Attributes) -> Verdict:
+    def authorize(self, asked: Attributes) -> AuthorizationVerdict:
         assert (asked.api_group, asked.resource) == ("certificates.k8s.io", "signers")
         return ALLOWED if (asked.verb, asked.name) in self.allowed else NO_OPINION
 
@@ -82,7 +82,7 @@ async def test_approving_needs_a_permission(table: Any) -> None:
     with pytest.raises(ApiError, match=f'user not permitted to approve requests with signerName "{CLIENT}"'):
         await plugin.validate(context(table, "certificatesigningrequests", "approval", old, old))
     status = context(table, "certificatesigningrequests", "status", old, old)
-    await Chain((), [plugin]).validate(replace(status, operation="UPDATE"))
+    await AdmissionChain((), [plugin]).validate(replace(status, operation="UPDATE"))
 
 
 async def test_signing_needs_a_permission(table: Any) -> None:

@@ -7,17 +7,17 @@ from contextlib import suppress
 import pytest
 from msgspec.structs import replace
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError, forbidden
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.storage.interface import EmptinessTracker
+from kube.apiserver.storage.interface import ResourceEmptinessTracker
 from kube.base.chance import SeededRandom
 from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Metrics
 
-ROW = builtin_table().get("", "v1", "configmaps")
+ROW = build_builtin_resource_table().get("", "v1", "configmaps")
 
 
 class Plugin:
@@ -53,13 +53,13 @@ def ctx():
 
 
 async def test_each_mutator_sees_what_the_one_before_made(log, ctx):
-    chain = Chain([Plugin("a", log), Plugin("b", log)])
+    chain = AdmissionChain([Plugin("a", log), Plugin("b", log)])
     assert (await chain.admit(ctx)).data == {"a": "", "b": ""}
     assert log == [("admit", "a", {}), ("admit", "b", {"a": ""})]
 
 
 async def test_the_first_refusal_ends_it(log, ctx):
-    chain = Chain((), [Plugin("a", log), Plugin("b", log, refuses=True), Plugin("c", log)])
+    chain = AdmissionChain((), [Plugin("a", log), Plugin("b", log, refuses=True), Plugin("c", log)])
     with pytest.raises(ApiError, match='configmaps "a" is forbidden: b'):
         await chain.validate(ctx)
     assert [name for _, name, _ in log] == ["a", "b"]
@@ -78,7 +78,7 @@ async def test_the_first_refusal_ends_it(log, ctx):
 )
 async def test_who_is_asked(log, ctx, operations, resources, asked):
     plugin = Plugin("a", log, operations, resources)
-    chain = Chain([plugin], [plugin])
+    chain = AdmissionChain([plugin], [plugin])
     await chain.admit(ctx)
     await chain.validate(ctx)
     assert bool(log) is asked
@@ -87,7 +87,7 @@ async def test_who_is_asked(log, ctx, operations, resources, asked):
 async def test_a_plug_in_names_the_subresources_that_it_looks_at(log, ctx):
     plugin = Plugin("a", log)
     plugin.subresources = frozenset(("", "scale"))
-    chain = Chain([plugin])
+    chain = AdmissionChain([plugin])
     for subresource in ("", "status", "scale"):
         await chain.admit(replace(ctx, subresource=subresource))
     assert len(log) == 2
@@ -96,7 +96,7 @@ async def test_a_plug_in_names_the_subresources_that_it_looks_at(log, ctx):
 async def test_the_time_of_each_plug_in_is_measured(log, ctx):
     metrics, times = Metrics(), itertools.count()
     plugins = [Plugin("a", log), Plugin("b", log, refuses=True)]
-    chain = Chain(plugins, plugins, metrics=metrics, stopwatch=lambda: float(next(times)))
+    chain = AdmissionChain(plugins, plugins, metrics=metrics, stopwatch=lambda: float(next(times)))
     await chain.admit(ctx)
     with pytest.raises(ApiError):
         await chain.validate(ctx)
@@ -117,7 +117,7 @@ async def test_the_time_of_each_plug_in_is_measured(log, ctx):
 @pytest.mark.parametrize("refuses", [False, True])
 async def test_few_times_are_kept_until_they_are_counted(log, ctx, refuses):
     metrics = Metrics()
-    chain = Chain((), [Plugin("a", log), Plugin("b", log, refuses=refuses)], metrics=metrics)
+    chain = AdmissionChain((), [Plugin("a", log), Plugin("b", log, refuses=refuses)], metrics=metrics)
     for _ in range(MAX_BUFFERED_OBSERVATIONS + 1):
         with suppress(ApiError):
             await chain.validate(ctx)
@@ -126,7 +126,7 @@ async def test_few_times_are_kept_until_they_are_counted(log, ctx, refuses):
         "",
         ("name", "type", "operation", "rejected"),
     )
-    passed = family.child("a", "validate", "CREATE", "false")
+    passed = family.get_or_create_series("a", "validate", "CREATE", "false")
     assert sum(passed.counts) >= MAX_BUFFERED_OBSERVATIONS
     metrics.settle()
     assert passed.count == MAX_BUFFERED_OBSERVATIONS + 1
@@ -139,7 +139,9 @@ async def test_a_second_round_counts_twice_for_each_plug_in_and_once_for_the_ste
 
     metrics, times, webhook = Metrics(), itertools.count(), Plugin("b", log)
     webhook.admit = want_again
-    await Chain([Plugin("a", log), webhook], metrics=metrics, stopwatch=lambda: float(next(times))).admit(ctx)
+    await AdmissionChain(
+        [Plugin("a", log), webhook], metrics=metrics, stopwatch=lambda: float(next(times))
+    ).admit(ctx)
     pattern = r'_duration_seconds_(sum|count)\{(?:name="(\w)")?.*\} (\d)'
     assert sorted(re.findall(pattern, metrics.render().decode())) == [
         *(("count", "", "1"), ("count", "a", "2"), ("count", "b", "2")),
@@ -149,8 +151,8 @@ async def test_a_second_round_counts_twice_for_each_plug_in_and_once_for_the_ste
 
 async def test_a_plug_in_is_only_counted_while_no_object_configures_it(log, ctx):
     metrics, plugin = Metrics(), Plugin("a", log)
-    plugin.configured_by = EmptinessTracker()
-    chain = Chain([plugin], metrics=metrics)
+    plugin.configured_by = ResourceEmptinessTracker()
+    chain = AdmissionChain([plugin], metrics=metrics)
     for is_empty in (False, True, True, False):
         plugin.configured_by.set(is_empty=is_empty)
         await chain.admit(ctx)
@@ -166,4 +168,4 @@ async def test_a_plug_in_that_need_not_wait_answers_without_a_coroutine(ctx):
         def admit(self, ctx):
             return replace(ctx.object, data={"quick": ""})
 
-    assert (await Chain([Quick("a", [])]).admit(ctx)).data == {"quick": ""}
+    assert (await AdmissionChain([Quick("a", [])]).admit(ctx)).data == {"quick": ""}

@@ -49,7 +49,7 @@ from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.apiserver.admission.plugins.chain import default_chain
-from kube.apiserver.admission.plugins.limit_ranger import pod_violations
+from kube.apiserver.admission.plugins.limit_ranger import iter_pod_limit_violations
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.base.chance import SeededRandom
 
@@ -179,7 +179,7 @@ async def test_containers_get_what_they_leave_out(api):
 def test_containers_out_of_bounds(bounds, requests, most, message):
     """These ranges have no defaults, which would give the containers values within the bounds."""
     stored = LimitRange(spec=LimitRangeSpec(limits=(LimitRangeItem(type="Container", **bounds),)))
-    assert list(pod_violations(pod(requests=requests, limits=most), stored)) == [message]
+    assert list(iter_pod_limit_violations(pod(requests=requests, limits=most), stored)) == [message]
 
 
 async def test_a_container_out_of_bounds_is_refused(api):

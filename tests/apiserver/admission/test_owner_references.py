@@ -11,7 +11,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.owner_references import OwnerReferencesPermissionEnforcement
-from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION, Attributes, Verdict
+from kube.apiserver.authorization.interface import ALLOWED, NO_OPINION, Attributes, AuthorizationVerdict
 from kube.base.chance import SeededRandom
 
 OWNER = OwnerReference(api_version="apps/v1", kind="ReplicaSet", name="web", uid="1")
@@ -24,7 +24,7 @@ class Rights:
     def __init__(self, *allowed: str) -> None:
         self.allowed = allowed
 
-    def authorize(self, asked: Attributes) -> Verdict:
+    def authorize(self, asked: Attributes) -> AuthorizationVerdict:
         resource = f"{asked.api_group}/{asked.resource}/{asked.subresource}"
         is_allowed = f"{asked.verb} {resource} {asked.namespace}/{asked.name}" in self.allowed
         return ALLOWED if is_allowed else NO_OPINION

@@ -31,7 +31,10 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.apiserver.admission.plugins.chain import default_chain
-from kube.apiserver.admission.plugins.pod_security_standards import Standard, describe_violations
+from kube.apiserver.admission.plugins.pod_security_standards import (
+    PodSecurityLevelVersion,
+    describe_violations,
+)
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.base.chance import SeededRandom
@@ -173,7 +176,7 @@ def test_standards(level, pod, expected):
 
 
 def violations(level, annotations, pod, version="latest"):
-    return describe_violations(Standard(level, version).violations(annotations, pod))
+    return describe_violations(PodSecurityLevelVersion(level, version).find_violations(annotations, pod))
 
 
 def test_profiles_by_annotation():
@@ -208,9 +211,9 @@ WINDOWS = spec(SecurityContext(run_as_non_root=True), os=PodOS(name="windows"))
     ids=["host of a probe", "escalation", "capabilities", "root", "seccomp"],
 )
 def test_a_rule_holds_since_a_version(level, pod, since, reason):
-    assert list(Standard(level, f"v1.{since}").violations({}, pod)) == [reason]
-    assert list(Standard(level, "v1.999").violations({}, pod)) == [reason]
-    assert Standard(level, f"v1.{since - 1}").violations({}, pod) == {}
+    assert list(PodSecurityLevelVersion(level, f"v1.{since}").find_violations({}, pod)) == [reason]
+    assert list(PodSecurityLevelVersion(level, "v1.999").find_violations({}, pod)) == [reason]
+    assert PodSecurityLevelVersion(level, f"v1.{since - 1}").find_violations({}, pod) == {}
 
 
 @pytest.mark.parametrize(
@@ -237,8 +240,8 @@ def test_a_rule_holds_since_a_version(level, pod, since, reason):
     ids=["SELinux", "sysctl", "unsent data", "slow start", "Windows", "own users", "proc mount"],
 )
 def test_what_is_let_off_since_a_version(level, pod, since):
-    assert Standard(level, f"v1.{since}").violations({}, pod) == {}
-    assert Standard(level, f"v1.{since - 1}").violations({}, pod) != {}
+    assert PodSecurityLevelVersion(level, f"v1.{since}").find_violations({}, pod) == {}
+    assert PodSecurityLevelVersion(level, f"v1.{since - 1}").find_violations({}, pod) != {}
 
 
 def test_seccomp_was_an_annotation_once():

@@ -5,8 +5,8 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from kube.api.helpers.api_services import is_available
-from kube.api.resources import builtin_table
+from kube.api.helpers.api_services import is_api_service_available
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.apiregistration_v1 import (
     APIService,
     APIServiceCondition,
@@ -82,7 +82,7 @@ async def test_what_keeps_a_server_from_being_used(services, slices, answer, rea
     outcome, found = await check_availability(SERVICE, Objects(*services), Objects(*slices), discover)
     assert outcome == ("True" if reason == "Passed" else "False", reason, message)
     assert (found is not None) == (reason == "Passed")
-    assert is_available(with_available_condition(SERVICE, outcome, 0.0)) == (reason == "Passed")
+    assert is_api_service_available(with_available_condition(SERVICE, outcome, 0.0)) == (reason == "Passed")
 
 
 def test_a_condition_that_says_the_same_stays():
@@ -104,7 +104,10 @@ def test_other_conditions_stay():
 
 
 def test_each_group_version_of_this_server_has_an_api_service():
-    found = {each.metadata.name: each for each in local_api_services(builtin_table(), {("batch", "v1")})}
+    found = {
+        each.metadata.name: each
+        for each in local_api_services(build_builtin_resource_table(), {("batch", "v1")})
+    }
     assert "v1." in found
     assert "v2.autoscaling" in found
     assert "v1.batch" not in found

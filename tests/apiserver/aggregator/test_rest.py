@@ -6,16 +6,16 @@ from collections.abc import AsyncIterator
 import pytest
 from msgspec.structs import replace
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.resources.extension import POD_METRICS, RESOURCE_LIST
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Service, ServiceSpec
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.aggregator.extension_server import ExtensionServer
-from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionRest
+from kube.apiserver.aggregator.rest import DiscoveryRest, ExtensionServerRestHandler
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
@@ -26,7 +26,7 @@ from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
-from kube.client.interface import Options, Request
+from kube.client.interface import Request, RequestOptions
 from kube.client.typed import TypedClient
 from tests.apiserver.aggregator.test_availability import Objects
 from tests.apiserver.webhook.servers import answer, serve
@@ -35,7 +35,7 @@ AUTHORITY = CertificateAuthority.create(time.time(), SeededRandom(2), FRONT_PROX
 METRICS = b"""{"kind": "PodMetricsList", "apiVersion": "metrics.k8s.io/v1beta1", "metadata": {}, "items": [
     {"metadata": {"name": "web"}, "containers": [{"name": "main", "usage": {"cpu": "250m"}}]}]}"""
 LIST = Request(
-    verb="list", resource=POD_METRICS, namespace="default", options=Options(label_selector="app=web")
+    verb="list", resource=POD_METRICS, namespace="default", options=RequestOptions(label_selector="app=web")
 )
 
 
@@ -45,11 +45,13 @@ class Extension:
     def __init__(self) -> None:
         self.reply = answer(METRICS, "200 OK", "Content-Type: application/json")
         self.server: ExtensionServer | None = None
-        registry = Registry(builtin_table())
-        rest = ExtensionRest(lambda _group, _version: self.server)
+        registry = Registry(build_builtin_resource_table())
+        rest = ExtensionServerRestHandler(lambda _group, _version: self.server)
         registry.install(ResourceHandlers(resource=POD_METRICS, rest=rest))
         registry.install(ResourceHandlers(resource=RESOURCE_LIST, rest=DiscoveryRest(registry.table)))
-        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=SystemClock(), chance=SeededRandom(1))
+        verbs = VerbDispatcher(
+            registry, ALLOW_ALL, AdmissionChain(), clock=SystemClock(), chance=SeededRandom(1)
+        )
         self.transport = LocalTransport(verbs, UserInfo(username="scaler"))
 
 
@@ -95,7 +97,7 @@ async def test_the_objects_of_a_namespace_are_deleted(extension):
     row = replace(POD_METRICS, verbs=("deletecollection",))
     deletion = DeleteOptions(propagation_policy="Background")
     request = Request(
-        verb="deletecollection", resource=row, namespace="default", options=Options(delete=deletion)
+        verb="deletecollection", resource=row, namespace="default", options=RequestOptions(delete=deletion)
     )
     assert [each.metadata.name for each in (await extension.transport.call(request)).items] == ["web"]
 

@@ -16,7 +16,7 @@ from kube.apiserver.apiextensions.serving import CrdInstaller
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.base.tasks import TaskOwner
-from kube.client.interface import Options, Patch, Request
+from kube.client.interface import Patch, Request, RequestOptions
 from kube.client.typed import TypedClient
 
 DEFINITIONS = ("apiextensions.k8s.io", "customresourcedefinitions")
@@ -70,7 +70,7 @@ class CustomApi:
             name=name,
             subresource=more.pop("subresource", ""),
             body=body,
-            options=Options(**more),
+            options=RequestOptions(**more),
         )
         found = await self.api.client.call(request)
         if hasattr(found, "items"):

@@ -13,7 +13,7 @@ import pytest
 
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import encode
-from kube.client.interface import Options, Patch, Request
+from kube.client.interface import Patch, Request, RequestOptions
 from tests.apiserver.apiextensions.conftest import definition
 
 RECORDS = Path(__file__).with_name("applies.tsv")
@@ -59,12 +59,12 @@ def request(api, record):
         record["kind"]
     ]
     row = api.table.get(group, record["version"], plural)
-    body, options = json.loads(record["body"]), Options(field_manager=record["manager"])
+    body, options = json.loads(record["body"]), RequestOptions(field_manager=record["manager"])
     kind = "application/merge-patch+json"
     if record["operation"] != "merge":
         kind, metadata = "application/apply-patch+yaml", {**body["metadata"], "name": record["name"]}
         body = {"apiVersion": row.api_version, "kind": row.kind, **body, "metadata": metadata}
-        options = Options(field_manager=record["manager"], force=record["operation"] == "force")
+        options = RequestOptions(field_manager=record["manager"], force=record["operation"] == "force")
     return Request(
         verb="patch",
         resource=row,

@@ -5,7 +5,7 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from kube.api.discovery import Discovery
+from kube.api.discovery import DiscoveryDocuments
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError, is_forbidden, is_not_found
 from kube.apimachinery.serializer import decode
@@ -58,7 +58,7 @@ async def test_a_webhook_with_an_unusable_bundle_keeps_a_definition_from_being_e
     for verb, name in (("list", ""), ("get", "w"), ("deletecollection", "")):
         with pytest.raises(ApiError, match="Internal error occurred: error resolving resource"):
             await custom.call(verb, name)
-    assert Discovery(custom.api.table).resource_list("example.com", "v1") is None
+    assert DiscoveryDocuments(custom.api.table).resource_list("example.com", "v1") is None
     change = {"spec": {"conversion": {"webhook": {"clientConfig": {"caBundle": None}}}}}
     await custom.typed.patch(CustomResourceDefinition, NAME, change)
     await custom.until(NAME, lambda found: conditions(found)["Established"][0] == "True")

@@ -10,7 +10,7 @@ import pytest
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.webhook.client import WebhookClient
-from kube.client.interface import Options, Patch, Request
+from kube.client.interface import Patch, Request, RequestOptions
 from tests.apiserver.apiextensions.conftest import CustomApi, definition
 from tests.apiserver.webhook.servers import HTTPSServer, Received, answer, serve
 
@@ -139,7 +139,7 @@ async def test_field_selectors_compare_the_converted_objects(custom, make_sink):
     row = custom.api.table.get("example.com", "v2", "widgets")
 
     def request(verb: Any, **more: Any) -> Request:
-        options = Options(field_selector="spec.length=1", **more)
+        options = RequestOptions(field_selector="spec.length=1", **more)
         return Request(verb=verb, resource=row, namespace="default", options=options)
 
     pages, token = [], ""

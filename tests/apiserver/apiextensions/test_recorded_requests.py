@@ -15,7 +15,7 @@ import pytest
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.serializer import encode
-from kube.client.interface import Options, Patch, Request
+from kube.client.interface import Patch, Request, RequestOptions
 from tests.apiserver.apiextensions.conftest import definition
 from tests.apiserver.conftest import ADMIN
 
@@ -44,14 +44,14 @@ async def send(custom, line, body, warnings):
     row = custom.api.table.get("example.com", version or "v1", "widgets")
     tree = {"apiVersion": row.api_version, "kind": "Widget", **(body or {})}
     tree["metadata"] = {"name": "one", **tree.get("metadata", {})}
-    verb, content, options = "patch", None, Options(field_manager="m", dry_run=operation == "try")
+    verb, content, options = "patch", None, RequestOptions(field_manager="m", dry_run=operation == "try")
     if operation == "get":
         verb = "get"
     elif operation == "merge":
         content = Patch("application/merge-patch+json", encode(body))
     elif operation in ("apply", "force"):
         content = Patch("application/apply-patch+yaml", encode(tree))
-        options = Options(field_manager="a", force=operation == "force")
+        options = RequestOptions(field_manager="a", force=operation == "force")
     else:
         verb = "update" if operation == "replace" else "create"
         if verb == "update":

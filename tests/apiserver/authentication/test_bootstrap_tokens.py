@@ -5,7 +5,7 @@ import pytest
 from kube.api.helpers.bootstrap_tokens import TYPE
 from kube.api.types.core_v1 import Secret
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokenAuthenticator
 from tests.clock import FakeClock
 
@@ -54,7 +54,7 @@ async def test_accepted(changes, groups):
         ({"expiration": b"soon"}, {}),
         ({"auth-extra-groups": b"system:masters"}, {}),
         ({}, {"type": "Opaque"}),
-        ({}, {"deletion_timestamp": from_seconds(1)}),
+        ({}, {"deletion_timestamp": time_from_unix_seconds(1)}),
     ],
 )
 async def test_refused(changes, fields):

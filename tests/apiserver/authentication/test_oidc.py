@@ -11,13 +11,13 @@ from kube.apiserver.authentication import jwt
 from kube.apiserver.authentication.configuration_file import load_configuration
 from kube.apiserver.authentication.interface import InvalidCredentialsError
 from kube.apiserver.authentication.oidc import WELL_KNOWN, OidcAuthenticator
-from kube.apiserver.pki import generate_token_key
+from kube.apiserver.pki import generate_token_signing_key
 from kube.apiserver.webhook.client import WebhookClient
 from kube.base.chance import SeededRandom
 from tests.apiserver.webhook.servers import answer, serve
 from tests.clock import FakeClock
 
-KEY = jwt.SigningKey(generate_token_key(SeededRandom(1)))
+KEY = jwt.SigningKey(generate_token_signing_key(SeededRandom(1)))
 CLAIMS = {"sub": "jane", "aud": "kube", "role": ["dev", "ops"], "email": "jane@x.org", "email_verified": True}
 
 
@@ -117,7 +117,7 @@ async def test_refusals(provider, client, claims, more, message):
 async def test_another_key_is_refused_and_asked_for_once(provider, client):
     config = configuration(provider, BY_CLAIM)
     tokens = OidcAuthenticator(config, ("ES256",), lambda: client, FakeClock())
-    other = jwt.SigningKey(generate_token_key(SeededRandom(2)))
+    other = jwt.SigningKey(generate_token_signing_key(SeededRandom(2)))
     for number in range(3):
         forged = other.sign({"iss": provider.url, "exp": time.time() + 60, "n": number, **CLAIMS})
         with pytest.raises(InvalidCredentialsError, match="failed to verify signature"):
@@ -182,7 +182,7 @@ async def test_new_keys_are_found_at_once_but_not_without_limit(provider, client
     tokens = OidcAuthenticator(configuration(provider, BY_CLAIM), ("ES256",), lambda: client, clock)
 
     async def rotate(number):
-        key = jwt.SigningKey(generate_token_key(SeededRandom(number)))
+        key = jwt.SigningKey(generate_token_signing_key(SeededRandom(number)))
         provider.pages["/keys"] = {"keys": [key.public.to_jwk()]}
         return await tokens.authenticate_token(key.sign({"iss": provider.url, "exp": 4e9, **CLAIMS}), ())
 
@@ -203,7 +203,7 @@ async def test_groups_that_another_server_has(provider, client):
     assert (await user_of(provider, client, mappings, claims)).groups == ("ops",)
     assert provider.received[-1].headers["authorization"] == "Bearer secret"
     provider.pages["/groups"] = answer(
-        jwt.SigningKey(generate_token_key(SeededRandom(2))).sign(content).encode()
+        jwt.SigningKey(generate_token_signing_key(SeededRandom(2))).sign(content).encode()
     )
     with pytest.raises(InvalidCredentialsError, match="failed to verify signature"):
         await user_of(provider, client, mappings, claims)

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from kube.api.helpers.legacy_tokens import INVALID_SINCE
 from kube.api.types.core_v1 import Node, ObjectReference, Pod, Secret, ServiceAccount
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.authentication import jwt
 from kube.apiserver.authentication.interface import InvalidCredentialsError
 from kube.apiserver.authentication.legacy_tokens import LegacyTokenAuthenticator, sign_legacy_token
@@ -19,7 +19,7 @@ from kube.apiserver.authentication.public_keys import load_public_keys
 from kube.apiserver.authentication.service_account_claims import Reference, TokenBinding, TokenIssuer
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
 from kube.apiserver.authentication.service_account_tokens import ServiceAccountAuthenticator
-from kube.apiserver.pki import generate_token_key
+from kube.apiserver.pki import generate_token_signing_key
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
 from tests.clock import FakeClock
@@ -39,7 +39,9 @@ class Server:
         self.clock = FakeClock()
         self.metrics = Metrics()
         self.objects = dict(OBJECTS)
-        self.issuer = TokenIssuer(jwt.SigningKey(key or generate_token_key(SeededRandom(1))), "issuer", API)
+        self.issuer = TokenIssuer(
+            jwt.SigningKey(key or generate_token_signing_key(SeededRandom(1))), "issuer", API
+        )
         self.tokens = ServiceAccountAuthenticator(
             self.issuer, self._find, self.clock, TokenMetrics(self.metrics)
         )
@@ -75,7 +77,7 @@ def pem(key):
 async def test_any_key_signs_tokens_that_only_it_can_have_signed(make, algorithm):
     server, other = Server(pem(make())), Server(pem(make()))
     token = server.issue()
-    assert jwt.parse(token).header.alg == server.issuer.key.public.to_jwk()["alg"] == algorithm
+    assert jwt.parse_jwt(token).header.alg == server.issuer.key.public.to_jwk()["alg"] == algorithm
     assert (await server.tokens.authenticate_token(token, API)).audiences == API
     assert "no keys found" in await other.refusal(token)
     head, claims, _ = token.split(".")
@@ -85,9 +87,12 @@ async def test_any_key_signs_tokens_that_only_it_can_have_signed(make, algorithm
 
 
 async def test_tokens_outlive_the_replacement_of_the_signing_key():
-    before, after = Server(), Server(generate_token_key(SeededRandom(2)))
+    before, after = Server(), Server(generate_token_signing_key(SeededRandom(2)))
     after.issuer = TokenIssuer(
-        after.issuer.key, "issuer", API, other_keys=load_public_keys(generate_token_key(SeededRandom(1)))
+        after.issuer.key,
+        "issuer",
+        API,
+        other_keys=load_public_keys(generate_token_signing_key(SeededRandom(1))),
     )
     after.tokens = ServiceAccountAuthenticator(
         after.issuer, after._find, after.clock, TokenMetrics(after.metrics)
@@ -152,9 +157,9 @@ async def test_a_token_ends_with_its_object(plural):
     assert await server.refusal(token) == (
         f"{kind} UID (new) does not match service account {kind} ref claim ({meta.uid})"
     )
-    become(deletion_timestamp=from_seconds(server.clock.now()))
+    become(deletion_timestamp=time_from_unix_seconds(server.clock.now()))
     assert await server.tokens.authenticate_token(token, API), "the object still has its grace period"
-    become(deletion_timestamp=from_seconds(server.clock.now() - 61))
+    become(deletion_timestamp=time_from_unix_seconds(server.clock.now() - 61))
     assert await server.refusal(token) == "service account token has been invalidated"
     del server.objects[plural]
     assert await server.refusal(token) == "service account token has been invalidated"

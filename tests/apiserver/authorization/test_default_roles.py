@@ -11,11 +11,11 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authentication.interface import ANONYMOUS_USER, service_account_user
 from kube.apiserver.authorization.default_roles import aggregate_rules, default_rbac_objects, reconcile
 from kube.apiserver.authorization.interface import Attributes, Decision
-from kube.apiserver.authorization.rbac import Policy
+from kube.apiserver.authorization.rbac import RbacPolicy
 
 OBJECTS = default_rbac_objects()
 BY_NAME = {(obj.kind, obj.metadata.namespace, obj.metadata.name): obj for obj in OBJECTS}
-POLICY = Policy(OBJECTS)
+POLICY = RbacPolicy(OBJECTS)
 
 SCHEDULER = UserInfo(username="system:kube-scheduler", groups=("system:authenticated",))
 MANAGER = UserInfo(username="system:kube-controller-manager", groups=("system:authenticated",))

@@ -11,7 +11,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.authorization.follower import RESOURCES, PolicyWatcher
 from kube.apiserver.authorization.interface import Attributes, Decision
-from kube.apiserver.authorization.rbac import Policy
+from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.local import LocalTransport
 from kube.base.clock import SystemClock
 from kube.client.interface import Request
@@ -43,7 +43,7 @@ async def follow(server):
     followers = []
 
     async def start(*seed):
-        policy = Policy(seed)
+        policy = RbacPolicy(seed)
         follower = PolicyWatcher(
             policy, LocalTransport(server.verbs, loopback_user()), server.table, SystemClock()
         )

@@ -22,10 +22,10 @@ from kube.apiserver.authorization.interface import (
     Attributes,
     AuthorizationPendingError,
     Decision,
-    run_with_authz_webhooks,
+    retry_after_authz_webhooks,
 )
 from kube.apiserver.authorization.node import NodeAuthorizer
-from kube.apiserver.storage.interface import Entry
+from kube.apiserver.storage.interface import StoredObjectVersion
 
 MIRROR = {"kubernetes.io/config.mirror": "x"}
 
@@ -61,23 +61,23 @@ class Cache:
 
     def __init__(self, objects):
         self.objects = objects
-        self.is_populated = False
+        self.is_cache_populated = False
 
     async def start(self):
-        self.is_populated = True
+        self.is_cache_populated = True
 
-    def peek_indexed(self, field, value, namespace):
+    def list_cached_entries_by_index(self, field, value, namespace):
         assert field == "spec.nodeName"
         return [
-            Entry(b"", 1, each)
+            StoredObjectVersion(b"", 1, each)
             for each in self.objects
             if each.spec.node_name == value and each.metadata.namespace == namespace
         ]
 
     def peek_all(self):
-        return [Entry(b"", 1, each) for each in self.objects]
+        return [StoredObjectVersion(b"", 1, each) for each in self.objects]
 
-    def peek_path(self, path):
+    def peek_by_namespaced_name(self, path):
         return next((entry for entry in self.peek_all() if entry.object.metadata.name == path), None)
 
 
@@ -98,7 +98,7 @@ async def decide(authorizer, request, user="system:node:n1", groups=("system:nod
         verb=verb, resource=resource, subresource=subresource, api_group=group, namespace=namespace,
         name=name.strip("-"), field_selector=selector,
     )  # fmt: skip
-    return await run_with_authz_webhooks(lambda: authorizer.authorize(asked))
+    return await retry_after_authz_webhooks(lambda: authorizer.authorize(asked))
 
 
 @pytest.mark.parametrize("request_", [

@@ -20,14 +20,14 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authorization.interface import (
     Attributes,
+    AuthorizationVerdict,
     Decision,
-    PrivilegedGroups,
+    PrivilegedGroupAuthorizer,
     UnionAuthorizer,
-    Verdict,
     authorize_or_raise,
     forbidden_message,
 )
-from kube.apiserver.authorization.rbac import Policy, rule_allows
+from kube.apiserver.authorization.rbac import RbacPolicy, rule_allows
 
 JANE = UserInfo(username="jane", groups=("dev", "system:authenticated"))
 ROBOT = UserInfo(username="system:serviceaccount:ns:robot", groups=("system:serviceaccounts",))
@@ -166,13 +166,13 @@ class Case:
     ids=lambda case: case.id,
 )  # fmt: skip
 def test_bindings(case):
-    verdict = Policy(case.objects).authorize(case.asked)
+    verdict = RbacPolicy(case.objects).authorize(case.asked)
     assert verdict.decision is (Decision.ALLOW if case.allowed else Decision.NO_OPINION)
     assert verdict.reason == case.reason
 
 
 def test_changes_count_at_once():
-    policy = Policy((READER, cluster_binding("b", "reader", USER)))
+    policy = RbacPolicy((READER, cluster_binding("b", "reader", USER)))
     assert policy.authorize(ask()).decision is Decision.ALLOW
     policy.set(cluster_binding("b", "reader", GROUP))
     assert policy.authorize(ask()).reason.endswith('to Group "dev"')
@@ -186,7 +186,7 @@ def test_changes_count_at_once():
 
 
 def test_the_rules_of_a_user_are_those_of_all_its_bindings():
-    policy = Policy(
+    policy = RbacPolicy(
         (READER, LOCAL, cluster_binding("b", "reader", GROUP), binding("c", "ns", ref("Role", "local"), USER))
     )
     rules = policy.rules_for(JANE, "ns")
@@ -215,7 +215,7 @@ BINDINGS = st.builds(cluster_binding, NAMES, st.just("reader"), SUBJECTS, SUBJEC
 
 @given(st.lists(st.tuples(st.booleans(), BINDINGS), max_size=12))
 def test_the_index_is_what_a_fresh_one_would_be(changes):
-    policy, live = Policy((READER,)), {}
+    policy, live = RbacPolicy((READER,)), {}
     for put, obj in changes:
         for user in (JANE, ROBOT):
             policy.authorize(ask(user=user, namespace="ns"))  # cached answers must not outlive the change
@@ -226,7 +226,7 @@ def test_the_index_is_what_a_fresh_one_would_be(changes):
         else:
             policy.remove(obj)
             live.pop(key, None)
-    fresh = Policy((READER, *live.values()))
+    fresh = RbacPolicy((READER, *live.values()))
     for user in (JANE, ROBOT):
         for namespace in ("", "ns", "x"):
             asked = ask(user=user, namespace=namespace)
@@ -235,7 +235,7 @@ def test_the_index_is_what_a_fresh_one_would_be(changes):
 
 def test_a_rule_for_names_is_judged_by_the_name_each_time():
     named = ClusterRole(metadata=ObjectMeta(name="named"), rules=(rule("get", "core", "pods", "a"),))
-    policy = Policy((named, cluster_binding("b", "named", USER)))
+    policy = RbacPolicy((named, cluster_binding("b", "named", USER)))
     for _ in range(2):
         assert policy.authorize(ask(name="a")).decision is Decision.ALLOW
         assert policy.authorize(ask(name="b")).decision is Decision.NO_OPINION
@@ -243,17 +243,19 @@ def test_a_rule_for_names_is_judged_by_the_name_each_time():
 
 
 def test_union_asks_in_turn_and_keeps_the_reasons():
-    policy = Policy((cluster_binding("b", "gone", USER),))
+    policy = RbacPolicy((cluster_binding("b", "gone", USER),))
     masters = UserInfo(username="root", groups=("system:masters",))
-    union = UnionAuthorizer(PrivilegedGroups("system:masters"), policy)
+    union = UnionAuthorizer(PrivilegedGroupAuthorizer("system:masters"), policy)
     assert (union.authorize(ask(user=masters))).decision is Decision.ALLOW
     verdict = union.authorize(ask())
-    assert verdict == Verdict(
+    assert verdict == AuthorizationVerdict(
         Decision.NO_OPINION, 'RBAC: clusterrole.rbac.authorization.k8s.io "gone" not found'
     )
 
-    denying = Says(Verdict(Decision.DENY, "no"))
-    assert UnionAuthorizer(policy, denying, PrivilegedGroups("dev")).authorize(ask()) == denying.verdict
+    denying = Says(AuthorizationVerdict(Decision.DENY, "no"))
+    assert (
+        UnionAuthorizer(policy, denying, PrivilegedGroupAuthorizer("dev")).authorize(ask()) == denying.verdict
+    )
 
 
 class Says:
@@ -281,9 +283,9 @@ def test_what_a_user_cannot_do_in_upstreams_words(asked, message):
 @pytest.mark.parametrize(
     ("asked", "verdict", "message"),
     [
-        (ask("list", namespace="d"), Verdict(Decision.NO_OPINION), 'pods is forbidden: User "jane" cannot list resource "pods" in API group "" in the namespace "d"'),
-        (ask("get", "deployments", group="apps", name="web", namespace="d"), Verdict(Decision.DENY, "no"), 'deployments.apps "web" is forbidden: User "jane" cannot get resource "deployments" in API group "apps" in the namespace "d": no'),
-        (ask_path("/x"), Verdict(Decision.NO_OPINION), 'forbidden: User "jane" cannot get path "/x"'),
+        (ask("list", namespace="d"), AuthorizationVerdict(Decision.NO_OPINION), 'pods is forbidden: User "jane" cannot list resource "pods" in API group "" in the namespace "d"'),
+        (ask("get", "deployments", group="apps", name="web", namespace="d"), AuthorizationVerdict(Decision.DENY, "no"), 'deployments.apps "web" is forbidden: User "jane" cannot get resource "deployments" in API group "apps" in the namespace "d": no'),
+        (ask_path("/x"), AuthorizationVerdict(Decision.NO_OPINION), 'forbidden: User "jane" cannot get path "/x"'),
     ],
     ids=["list", "object with reason", "path"],
 )  # fmt: skip

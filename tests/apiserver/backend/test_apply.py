@@ -7,16 +7,16 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Event
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import MAX_DEPTH, enforce_body_limits
 from kube.apimachinery.managedfields.fieldsets import decode_fields_v1, format_path
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta
-from kube.apiserver.admission.chain import Chain
-from kube.apiserver.backend.managed_fields import ManagedFields
+from kube.apiserver.admission.chain import AdmissionChain
+from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.apiserver.storage.etcd3 import Etcd3Storage
-from kube.client.interface import Options, Patch, Request
+from kube.client.interface import Patch, Request, RequestOptions
 from kube.store.errors import RequestTooLargeError
 
 APPLY = "application/apply-patch+yaml"
@@ -41,7 +41,7 @@ def call(server):
             namespace="default",
             name="" if verb == "create" else "a",
             body=body,
-            options=Options(field_manager=manager, **options),
+            options=RequestOptions(field_manager=manager, **options),
         )
         warnings = [] if warnings is None else warnings
         return (await server.verbs.call(request, server.client.user, warnings)).object
@@ -81,7 +81,7 @@ async def test_the_deepest_body_can_be_applied(server):
             namespace="default",
             name="a",
             body=Patch(APPLY, text.encode()),
-            options=Options(field_manager="me"),
+            options=RequestOptions(field_manager="me"),
         )
         result = await server.verbs.call(request, server.client.user, [])
     assert result.object.revision == 1
@@ -179,7 +179,7 @@ class Spoiler:
 class TestOutdatedWebhooks:
     @pytest.fixture
     def admission(self):
-        return Chain([Spoiler()])
+        return AdmissionChain([Spoiler()])
 
     async def test_their_entries_are_replaced_with_a_warning(self, call):
         warnings: list[str] = []
@@ -247,9 +247,9 @@ async def test_an_int_or_string_beyond_int32(call):
 
 
 def test_events_lose_the_entries_of_their_other_group():
-    table = builtin_table()
+    table = build_builtin_resource_table()
     row = table.get("", "v1", "events")
-    fields = ManagedFields(table, row, row, "", Mock())
+    fields = ManagedFieldsTracker(table, row, row, "", Mock())
     entries = tuple(
         ManagedFieldsEntry(
             manager=version,

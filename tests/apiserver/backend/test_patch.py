@@ -9,7 +9,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.registry.strategy import Strategy
-from kube.client.interface import Options, Patch, Request
+from kube.client.interface import Patch, Request, RequestOptions
 
 JSON = "application/json-patch+json"
 MERGE = "application/merge-patch+json"
@@ -37,7 +37,7 @@ def patch(server):
             namespace="default",
             name="a",
             body=Patch(type_, data.encode()),
-            options=Options(**options),
+            options=RequestOptions(**options),
         )
         user = server.client.user
         return (await server.verbs.call(request, user, [] if warnings is None else warnings)).object

@@ -5,27 +5,27 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types import core_v1 as v
 from kube.api.types.coordination_v1 import Lease, LeaseSpec
 from kube.api.types.rbac_v1 import ClusterRole, PolicyRule
-from kube.apimachinery.json.text import parse
-from kube.apimachinery.managedfields.compare import compare
+from kube.apimachinery.json.text import parse_json
+from kube.apimachinery.managedfields.compare import compare_objects
 from kube.apimachinery.managedfields.fieldsets import decode_fields_v1
 from kube.apimachinery.meta.v1 import ObjectMeta, OwnerReference
 from kube.apimachinery.serializer import encode
 from kube.apiserver.backend.conversions import WebhookConversions
-from kube.apiserver.backend.managed_fields import ManagedFields
+from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.apiserver.registry.rest import Registry
 
 TYPES = ("PodScheduled", "Initialized", "Ready")
 
 
-def fields(api_version: str = "v1", kind: str = "Pod", subresource: str = "status") -> ManagedFields:
-    table = builtin_table()
+def fields(api_version: str = "v1", kind: str = "Pod", subresource: str = "status") -> ManagedFieldsTracker:
+    table = build_builtin_resource_table()
     row = table.by_api_version(api_version, kind)
     assert row is not None
-    return ManagedFields(table, row, row, subresource, WebhookConversions(Registry(table), kind))
+    return ManagedFieldsTracker(table, row, row, subresource, WebhookConversions(Registry(table), kind))
 
 
 def status(chance: random.Random, number: int, now: int) -> v.PodStatus:
@@ -178,7 +178,7 @@ def test_renewals_of_owned_objects(uid):
 
 def test_first_statuses():
     """Pods of one template share what their first status does to managed fields, but each has its own address."""
-    shared, schema = fields(), builtin_table().by_api_version("v1", "Pod").objects.merge_schema
+    shared, schema = fields(), build_builtin_resource_table().by_api_version("v1", "Pod").objects.merge_schema
     for number in range(30):
         chance, now = random.Random(number % 5), number // 10
         pod = v.Pod(
@@ -192,7 +192,9 @@ def test_first_statuses():
             host_ips=chance.choice(((), (v.HostIP(ip=f"10.1.0.{number}"),))),
             start_time=f"2026-01-01T00:01:{number:02}Z",
         )
-        change = compare(schema, *(parse(encode(v.Pod(status=each))) for each in (pod.status, first)))
+        change = compare_objects(
+            schema, *(parse_json(encode(v.Pod(status=each))) for each in (pod.status, first))
+        )
         entries = shared.record_update(
             pod, replace(pod, status=first), "kubelet", now
         ).metadata.managed_fields

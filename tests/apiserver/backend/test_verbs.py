@@ -9,14 +9,14 @@ from kube.api.types.autoscaling_v1 import Scale
 from kube.api.types.core_v1 import ConfigMap, Container, PodSpec, PodTemplateSpec, Secret
 from kube.apimachinery.errors import ApiError, forbidden
 from kube.apimachinery.meta.v1 import DeleteOptions, LabelSelector, ObjectMeta, OwnerReference
-from kube.apiserver.admission.chain import Chain
-from kube.apiserver.authorization.interface import Attributes, Decision, Verdict
+from kube.apiserver.admission.chain import AdmissionChain
+from kube.apiserver.authorization.interface import Attributes, AuthorizationVerdict, Decision
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.registry.rest import ObjectResult, ResourceHandlers, StatusResult
 from kube.apiserver.registry.strategy import Strategy
 from kube.apiserver.storage.interface import ListResult
 from kube.base.chance import SeededRandom
-from kube.client.interface import Options, Request
+from kube.client.interface import Request, RequestOptions
 from kube.store.errors import NoLeaderError, RequestTimeoutError, TooManyRequestsError
 
 USER = UserInfo(username="jane", groups=("dev",))
@@ -32,8 +32,8 @@ class Judge:
     def authorize(self, attributes):
         self.asked.append(attributes)
         if attributes.verb in self.refused:
-            return Verdict(Decision.NO_OPINION, "because")
-        return Verdict(Decision.ALLOW)
+            return AuthorizationVerdict(Decision.NO_OPINION, "because")
+        return AuthorizationVerdict(Decision.ALLOW)
 
 
 class Plugin:
@@ -69,7 +69,7 @@ def plugin():
 
 @pytest.fixture
 def admission(plugin):
-    return Chain([plugin], [plugin])
+    return AdmissionChain([plugin], [plugin])
 
 
 @pytest.fixture
@@ -109,7 +109,7 @@ async def refused(awaitable) -> ApiError:
 
 class TestAuthorization:
     async def test_what_is_asked(self, call, judge):
-        options = Options(label_selector="a=b", field_selector="metadata.name=x")
+        options = RequestOptions(label_selector="a=b", field_selector="metadata.name=x")
         await call("list", options=options)
         assert judge.asked == [
             Attributes(
@@ -170,21 +170,21 @@ class TestVerbs:
     async def test_list_selects(self, call):
         for name in ("a", "b"):
             await call("create", body=config_map(name, labels={"name": name}))
-        result = await call("list", options=Options(label_selector="name=b"))
+        result = await call("list", options=RequestOptions(label_selector="name=b"))
         assert isinstance(result, ListResult)
         assert [entry.object.metadata.name for entry in result.entries] == ["b"]
 
     async def test_list_pages(self, call):
         for name in ("a", "b", "c"):
             await call("create", body=config_map(name))
-        first = await call("list", options=Options(limit=2))
-        rest = await call("list", options=Options(limit=2, continue_=first.continue_))
+        first = await call("list", options=RequestOptions(limit=2))
+        rest = await call("list", options=RequestOptions(limit=2, continue_=first.continue_))
         assert (first.remaining, [entry.object.metadata.name for entry in rest.entries]) == (1, ["c"])
 
     async def test_deletecollection_selects(self, call):
         for name in ("a", "b"):
             await call("create", body=config_map(name, labels={"name": name}))
-        await call("deletecollection", options=Options(label_selector="name=b"))
+        await call("deletecollection", options=RequestOptions(label_selector="name=b"))
         assert [entry.object.metadata.name for entry in (await call("list")).entries] == ["a"]
 
     async def test_defaults_are_filled_in(self, server, call):
@@ -193,16 +193,16 @@ class TestVerbs:
         assert result.object.type == "Opaque"
 
     async def test_dry_run_stores_nothing(self, call):
-        await call("create", body=config_map(), options=Options(dry_run=True))
+        await call("create", body=config_map(), options=RequestOptions(dry_run=True))
         assert (await refused(call("get", "a"))).code == 404
         await call("create", body=config_map())
-        await call("delete", "a", options=Options(delete=DeleteOptions(dry_run=("All",))))
-        await call("delete", "a", options=Options(dry_run=True))
+        await call("delete", "a", options=RequestOptions(delete=DeleteOptions(dry_run=("All",))))
+        await call("delete", "a", options=RequestOptions(dry_run=True))
         assert (await call("get", "a")).object.metadata.name == "a"
 
     async def test_a_cascade_that_is_under_way_is_accepted(self, call):
         await call("create", body=config_map(finalizers=("x/y",)))
-        options = Options(delete=DeleteOptions(orphan_dependents=False))
+        options = RequestOptions(delete=DeleteOptions(orphan_dependents=False))
         assert (await call("delete", "a", options=options)).accepted
         assert not (await call("delete", "a")).accepted
 
@@ -290,7 +290,7 @@ class TestRefusals:
         assert (error.code, error.message) == (400, message)
 
     async def test_an_unknown_field_label(self, call):
-        error = await refused(call("list", options=Options(field_selector="data.x=1")))
+        error = await refused(call("list", options=RequestOptions(field_selector="data.x=1")))
         assert error.code == 400
 
 
@@ -319,7 +319,7 @@ class TestAdmission:
     async def test_delete_sees_what_is_stored(self, call, plugin):
         made = (await call("create", body=config_map())).object
         plugin.validated.clear()
-        await call("delete", "a", options=Options(delete=DeleteOptions(grace_period_seconds=3)))
+        await call("delete", "a", options=RequestOptions(delete=DeleteOptions(grace_period_seconds=3)))
         (attributes,) = plugin.validated
         assert (attributes.operation, attributes.object, attributes.old_object) == ("DELETE", None, made)
         assert attributes.options.delete.grace_period_seconds == 3
@@ -336,7 +336,7 @@ class TestAdmission:
     async def test_a_write_has_the_manager_that_its_options_name_or_its_program(
         self, verbs, server, plugin, own, manager
     ):
-        row, options = server.row("configmaps"), Options(field_manager=own)
+        row, options = server.row("configmaps"), RequestOptions(field_manager=own)
         request = Request(
             verb="create", resource=row, namespace="default", body=config_map(), options=options
         )
@@ -421,7 +421,7 @@ class TestVersions:
     async def hpa(self, server, judge, clock):
 
         server.install("horizontalpodautoscalers", "autoscaling", make=Lenient, version="v2")
-        verbs = VerbDispatcher(server.registry, judge, Chain(), clock=clock, chance=SeededRandom(2))
+        verbs = VerbDispatcher(server.registry, judge, AdmissionChain(), clock=clock, chance=SeededRandom(2))
         yield verbs
         await verbs.aclose()
 

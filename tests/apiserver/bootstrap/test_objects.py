@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube.api.defaults import apply_defaults
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Endpoints, Namespace
 from kube.api.types.rbac_v1 import ClusterRoleBinding, RoleRef
 from kube.api.validation import validate
@@ -14,11 +14,11 @@ from kube.apiserver.aggregator.api_services import local_api_services
 from kube.apiserver.authentication.interface import loopback_user
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authorization.default_roles import default_rbac_objects
-from kube.apiserver.bootstrap.kubernetes_service import Address
-from kube.apiserver.bootstrap.objects import NAMESPACES, Bootstrap
+from kube.apiserver.bootstrap.kubernetes_service import ApiServerAddress
+from kube.apiserver.bootstrap.objects import NAMESPACES, DefaultObjectBootstrapper
 from kube.apiserver.flowcontrol import default_objects as flow_control
 from kube.apiserver.http.address import PLACEHOLDER_IP, advertised_address
-from kube.apiserver.local import LocalTransport, field_manager
+from kube.apiserver.local import LocalTransport, field_manager_for_user
 from kube.client.interface import Request
 from kube.client.typed import TypedClient
 
@@ -33,15 +33,17 @@ def bootstrap(server):
     server.install("priorityclasses", "scheduling.k8s.io")
     for plural in ("clusterroles", "clusterrolebindings", "roles", "rolebindings"):
         server.install(plural, RBAC)
-    return Bootstrap(TypedClient(LocalTransport(server.verbs, loopback_user()), resources=server.table))
+    return DefaultObjectBootstrapper(
+        TypedClient(LocalTransport(server.verbs, loopback_user()), resources=server.table)
+    )
 
 
 def test_default_objects_are_valid_and_complete():
     """The server stores them without looking."""
     objects = (
         *default_rbac_objects(),
-        *flow_control.default_objects(),
-        *local_api_services(builtin_table(), ()),
+        *flow_control.iter_default_flowcontrol_objects(),
+        *local_api_services(build_builtin_resource_table(), ()),
     )
     assert [obj for obj in objects if apply_defaults(obj) != obj] == []
     assert [fault for obj in objects for fault in validate(obj)] == []
@@ -53,7 +55,7 @@ async def test_default_objects_are_stored_as_if_a_client_had_created_them(server
     for obj in {type(obj): obj for obj in default_rbac_objects()}.values():
         created = await client.create(obj)
         twin = replace(obj, metadata=replace(obj.metadata, name="twin"))
-        await server.verbs.add(twin, loopback_user(), field_manager(loopback_user()))
+        await server.verbs.add(twin, loopback_user(), field_manager_for_user(loopback_user()))
         added = await client.get(type(obj), "twin", namespace=obj.metadata.namespace)
         own = {name: getattr(created.metadata, name) for name in ("name", "uid", "resource_version")}
         assert replace(added, metadata=replace(added.metadata, **own)) == created
@@ -94,7 +96,7 @@ async def everything(bootstrap, ip="192.0.2.7", port=6443, others=()):
     await bootstrap.ensure_priority_classes()
     await bootstrap.authentication("users", RequestHeader(client_ca=b"proxies"))
     await bootstrap.ensure_kubernetes_service("10.96.0.1", port)
-    await bootstrap.ensure_kubernetes_endpoints((Address(port, ip), *others))
+    await bootstrap.ensure_kubernetes_endpoints((ApiServerAddress(port, ip), *others))
 
 
 async def test_a_second_start_changes_nothing(server, bootstrap):
@@ -142,7 +144,11 @@ async def slices(server):
 
 
 async def test_the_service_leads_to_every_api_server_whatever_port_it_has(server, bootstrap):
-    one, other, third = Address(6443, "192.0.2.8"), Address(7443, "192.0.2.7"), Address(6443, "2001:db8::1")
+    one, other, third = (
+        ApiServerAddress(6443, "192.0.2.8"),
+        ApiServerAddress(7443, "192.0.2.7"),
+        ApiServerAddress(6443, "2001:db8::1"),
+    )
     await everything(bootstrap, others=(one, other, third))
     endpoints = await get(server, "endpoints", "kubernetes", namespace="default")
     assert led_to(endpoints) == [

@@ -10,10 +10,10 @@ from kube.api.types.core_v1 import ConfigMap, Endpoints, Namespace, NamespaceSpe
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.interface import MASTERS
-from kube.apiserver.bootstrap.kubernetes_service import Address
+from kube.apiserver.bootstrap.kubernetes_service import ApiServerAddress
 from kube.apiserver.bootstrap.master_leases import PREFIX, MasterLeases
-from kube.apiserver.coordination.session import Session
-from kube.apiserver.instance import Instance
+from kube.apiserver.coordination.session import KeepAliveLeaseSession
+from kube.apiserver.instance import ApiServerInstance
 from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.cause import CauseFactory
@@ -28,7 +28,7 @@ ADMIN = UserInfo(username="admin", groups=(MASTERS,))
 @pytest.fixture
 async def instance(store, clock, tasks):
     chance = SeededRandom(1)
-    instance = Instance(
+    instance = ApiServerInstance(
         store,
         ServerOptions(listen=False),
         CertificateAuthority.create(clock.now(), chance),
@@ -81,10 +81,10 @@ async def test_what_is_deleted_is_back_within_ten_seconds(instance, clock, kind,
 
 async def test_other_api_servers_are_known_by_their_keys(store, clock):
     """A server whose lease has expired writes its key again."""
-    sessions = [Session(store, clock) for _ in range(2)]
+    sessions = [KeepAliveLeaseSession(store, clock) for _ in range(2)]
     for session in sessions:
         await session.start()
-    one, other = Address(6443, "192.0.2.1"), Address(6443, "2001:db8::1")
+    one, other = ApiServerAddress(6443, "192.0.2.1"), ApiServerAddress(6443, "2001:db8::1")
     leases = [MasterLeases(store, session, own) for session, own in zip(sessions, (one, other), strict=True)]
     assert await leases[0].register_and_list() == (one,)
     assert await leases[1].register_and_list() == (one, other)

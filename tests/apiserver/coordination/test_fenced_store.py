@@ -11,7 +11,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.coordination.fenced_store import FencedStore
 from kube.base.chance import SeededRandom
-from kube.client.leaderelection.elector import LeaderElector, LeaderTransport
+from kube.client.leaderelection.elector import LeaderElector, LeaderGatedTransport
 from kube.client.typed import TypedClient
 
 
@@ -37,7 +37,7 @@ async def leader(server, clock):
 
     task = asyncio.create_task(elector.run(lead))
     await leads.wait()
-    yield TypedClient(LeaderTransport(server.client, elector))
+    yield TypedClient(LeaderGatedTransport(server.client, elector))
     task.cancel()
     await asyncio.gather(task, return_exceptions=True)
 

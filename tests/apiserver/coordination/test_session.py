@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from kube.apiserver.coordination.session import Session
+from kube.apiserver.coordination.session import KeepAliveLeaseSession
 from kube.store.errors import NoLeaderError
 from kube.store.kv import Store
 from tests.clock import FakeClock
@@ -13,7 +13,7 @@ from tests.store.waiting import until
 
 @pytest.fixture
 async def session(store: Store, clock: FakeClock):
-    session = Session(store, clock, ttl=15)
+    session = KeepAliveLeaseSession(store, clock, ttl=15)
     await session.start()
     yield session
     await session.aclose()
@@ -24,7 +24,7 @@ async def held(store: Store, key: bytes) -> bool:
 
 
 async def test_a_key_goes_with_its_session(store, clock):
-    session = Session(store, clock)
+    session = KeepAliveLeaseSession(store, clock)
     await session.start()
     await session.put_key(b"one", b"")
     await session.put_key(b"two", b"")

@@ -7,28 +7,28 @@ from dataclasses import dataclass
 import aiohttp
 import pytest
 
-from kube.api.discovery import Discovery
+from kube.api.discovery import DiscoveryDocuments
 from kube.api.types.authentication_v1 import UserInfo
-from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokenAuthenticator
 from kube.apiserver.authentication.union import RequestAuthenticator
 from kube.apiserver.authentication.x509 import CertificateAuthenticator
 from kube.apiserver.authorization.default_roles import default_rbac_objects
-from kube.apiserver.authorization.interface import PrivilegedGroups, UnionAuthorizer
-from kube.apiserver.authorization.rbac import Policy
+from kube.apiserver.authorization.interface import PrivilegedGroupAuthorizer, UnionAuthorizer
+from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.backend.verbs import VerbDispatcher
-from kube.apiserver.endpoints.access_metrics import AccessMetrics
+from kube.apiserver.endpoints.access_metrics import AuthnAuthzMetrics
 from kube.apiserver.endpoints.body import BodyReader
 from kube.apiserver.endpoints.discovery import DiscoveryHandler
 from kube.apiserver.endpoints.filters import FilterChain
 from kube.apiserver.endpoints.health import HealthChecks
 from kube.apiserver.endpoints.measure import RequestMetrics
-from kube.apiserver.endpoints.paths import PathHandler
+from kube.apiserver.endpoints.paths import NonResourcePathHandler
 from kube.apiserver.endpoints.pods.connections import ConnectionHandler
-from kube.apiserver.endpoints.pods.kubelets import find_no_kubelet
-from kube.apiserver.endpoints.pods.pod_ports import PodPorts
+from kube.apiserver.endpoints.pods.kubelets import null_kubelet_finder
+from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
 from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
-from kube.apiserver.endpoints.resources import ResourceHandler
+from kube.apiserver.endpoints.resources import ResourceRequestHandler
 from kube.apiserver.flowcontrol.controller import FlowController
 from kube.apiserver.server import Server as HttpServer
 from kube.apiserver.webhook.tls import TlsConfig
@@ -67,7 +67,7 @@ class Api:
     session: aiohttp.ClientSession
     url: str
     front: FilterChain
-    policy: Policy
+    policy: RbacPolicy
     health: HealthChecks
     http: HttpServer
     core: object
@@ -96,11 +96,11 @@ class Api:
 async def api(server, admission) -> AsyncIterator[Api]:
     clock, chance = SystemClock(), SeededRandom(1)
     server.install("configmaps")
-    pods = Lookup(server.install("pods"))
+    pods = CachedObjectReader(server.install("pods"))
     server.install("namespaces")
     server.install("deployments", "apps")
-    policy = Policy(default_rbac_objects())
-    authorizer = UnionAuthorizer(PrivilegedGroups("system:masters"), policy)
+    policy = RbacPolicy(default_rbac_objects())
+    authorizer = UnionAuthorizer(PrivilegedGroupAuthorizer("system:masters"), policy)
     backend = VerbDispatcher(server.registry, authorizer, admission, clock=clock, chance=chance)
     metrics, health = Metrics(), HealthChecks()
 
@@ -117,21 +117,28 @@ async def api(server, admission) -> AsyncIterator[Api]:
         authorizer=authorizer,
         table=server.table,
         extension_server=lambda group, version: None,
-        resources=ResourceHandler(
+        resources=ResourceRequestHandler(
             backend,
             BodyReader(server.table),
             clock,
-            ConnectionHandler(backend, find_no_kubelet, PodPorts(pods, find_no_kubelet, remote), remote),
+            ConnectionHandler(
+                backend,
+                null_kubelet_finder,
+                KubeletPodPortResolver(pods, null_kubelet_finder, remote),
+                remote,
+            ),
             metrics,
         ),
-        paths=PathHandler(
-            DiscoveryHandler(Discovery(server.table), lambda: "127.0.0.1:6443"), health, render_metrics
+        paths=NonResourcePathHandler(
+            DiscoveryHandler(DiscoveryDocuments(server.table), lambda: "127.0.0.1:6443"),
+            health,
+            render_metrics,
         ),
         metrics=RequestMetrics(metrics),
-        access=AccessMetrics(metrics, clock),
+        access=AuthnAuthzMetrics(metrics, clock),
         flows=FlowController(
             *(
-                Lookup(server.install(plural, FLOWS))
+                CachedObjectReader(server.install(plural, FLOWS))
                 for plural in ("prioritylevelconfigurations", "flowschemas")
             ),
             client=server.client,

@@ -6,14 +6,14 @@ import json
 import pytest
 
 from kube.api.protobuf import json_to_protobuf
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import MAX_NAMES, MAX_OBJECTS_OF_PODS, MAX_VALUES
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.endpoints.body import INLINE_YAML, BodyReader
 from kube.base.wire.protowire import encode_bytes_field
 
-TABLE = builtin_table()
+TABLE = build_builtin_resource_table()
 PODS = TABLE.get("", "v1", "pods")
 POD = PODS
 DEPLOYMENT = TABLE.get("apps", "v1", "deployments")

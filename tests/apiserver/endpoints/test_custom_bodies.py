@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube.api.apiextensions.conditions import compute_crd_status
-from kube.api.apiextensions.rows import served_resources
+from kube.api.apiextensions.rows import iter_served_custom_resources
 from kube.api.resources import ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
@@ -15,7 +15,7 @@ from kube.apiserver.endpoints.body import BodyReader
 from tests.apiserver.apiextensions.conftest import definition
 
 MADE = decode(CustomResourceDefinition, json.dumps(definition(subresources={"status": {}})).encode())
-(WIDGETS,) = served_resources(replace(MADE, status=compute_crd_status(MADE, (), 0.0)))
+(WIDGETS,) = iter_served_custom_resources(replace(MADE, status=compute_crd_status(MADE, (), 0.0)))
 READER = BodyReader(ResourceTable((WIDGETS,)))
 
 

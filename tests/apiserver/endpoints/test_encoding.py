@@ -10,7 +10,7 @@ import pytest
 import yaml
 from msgspec.structs import replace
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types import autoscaling_v1, events_v1
 from kube.api.types.autoscaling_v1 import Scale
 from kube.api.types.core_v1 import Container, Pod, PodList, PodSpec
@@ -20,13 +20,13 @@ from kube.apimachinery.meta.v1 import ObjectMeta, Status
 from kube.apimachinery.serializer import decode, encode
 from kube.apimachinery.yaml import writer as yaml_writer
 from kube.apiserver.endpoints.encoding import PIECE, encode_result, encode_status, to_yaml
-from kube.apiserver.endpoints.negotiation import PLAIN, Representation
+from kube.apiserver.endpoints.negotiation import PLAIN, ResponseRepresentation
 from kube.apiserver.endpoints.tables import TableBuilder, parse_include_object, sort_for_table
 from kube.apiserver.http.messages import parse_query
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
-from kube.apiserver.storage.interface import Entry, ListResult
+from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
 
-TABLE_OF_RESOURCES = builtin_table()
+TABLE_OF_RESOURCES = build_builtin_resource_table()
 PODS = TABLE_OF_RESOURCES.get("", "v1", "pods")
 NOW = 1_800_000_000.0
 
@@ -47,7 +47,7 @@ def pod(name, **annotations):
 def entry(name, revision=7, **annotations):
     """An entry as the store returns it. The stored bytes have no resourceVersion."""
     obj = pod(name, **annotations)
-    stored = Entry(name.encode(), 0, obj, encode(obj))
+    stored = StoredObjectVersion(name.encode(), 0, obj, encode(obj))
     stored.set_revision(revision)
     return stored
 
@@ -109,12 +109,14 @@ def test_long_lists_are_indented_and_become_yaml_in_pieces(transform):
     items = replace(
         items, entries=[*items.entries, *(entry(f"q{number}", a="x" * 150_000) for number in range(3))]
     )
-    plain = encoded(items, Representation(transform=transform))
-    indented = encode_result(items, PODS, Representation(transform=transform, pretty=True), "Metadata", NOW)
+    plain = encoded(items, ResponseRepresentation(transform=transform))
+    indented = encode_result(
+        items, PODS, ResponseRepresentation(transform=transform, pretty=True), "Metadata", NOW
+    )
     pieces = list(map(made, indented))
     assert len(pieces) > 3
     assert b"".join(pieces) == msgspec.json.format(plain, indent=2) + b"\n"
-    as_yaml = encode_result(items, PODS, Representation("yaml", transform), "Metadata", NOW)
+    as_yaml = encode_result(items, PODS, ResponseRepresentation("yaml", transform), "Metadata", NOW)
     assert yaml.safe_load(whole(as_yaml)) == json.loads(plain)
 
 
@@ -145,7 +147,7 @@ def test_a_long_list_comes_in_pieces_and_is_the_same():
     ]
 
 
-TABLE = Representation(transform="Table")
+TABLE = ResponseRepresentation(transform="Table")
 
 
 def test_a_table_of_a_list():
@@ -171,7 +173,7 @@ def test_a_table_of_a_list():
 async def test_flow_schemas_are_shown_in_the_order_in_which_they_match():
     resource = TABLE_OF_RESOURCES.get("flowcontrol.apiserver.k8s.io", "v1", "flowschemas")
     entries = [
-        Entry(
+        StoredObjectVersion(
             name.encode(),
             1,
             FlowSchema(metadata=ObjectMeta(name=name), spec=FlowSchemaSpec(matching_precedence=precedence)),
@@ -181,7 +183,7 @@ async def test_flow_schemas_are_shown_in_the_order_in_which_they_match():
     result = ListResult(entries=entries, resource_version="1")
     ordered = await sort_for_table(resource.printer, result)
     table = json.loads(
-        whole(encode_result(ordered, resource, Representation(transform="Table"), "None", NOW))
+        whole(encode_result(ordered, resource, ResponseRepresentation(transform="Table"), "None", NOW))
     )
     assert [row["cells"][0] for row in table["rows"]] == ["b", "a", "c"]
     plain = json.loads(whole(encode_result(result, resource, PLAIN, "None", NOW)))
@@ -191,7 +193,7 @@ async def test_flow_schemas_are_shown_in_the_order_in_which_they_match():
 def test_a_table_of_one_object_has_its_version():
     one = entry("a")
     found = json.loads(
-        encoded(ObjectResult(one.object, one), Representation(transform="Table", version="v1beta1"))
+        encoded(ObjectResult(one.object, one), ResponseRepresentation(transform="Table", version="v1beta1"))
     )
     assert (found["apiVersion"], found["metadata"], len(found["rows"])) == (
         "meta.k8s.io/v1beta1",
@@ -263,11 +265,13 @@ def test_every_kind_prints_even_when_it_is_empty():
 def test_metadata_alone():
     one = entry("a")
     found = json.loads(
-        encoded(ObjectResult(one.object, one), Representation(transform="PartialObjectMetadata"))
+        encoded(ObjectResult(one.object, one), ResponseRepresentation(transform="PartialObjectMetadata"))
     )
     assert set(found) == {"kind", "apiVersion", "metadata"}
     assert (found["kind"], found["metadata"]["labels"]) == ("PartialObjectMetadata", {"a": "1", "b": "2"})
-    found = json.loads(encoded(listed("a", "b"), Representation(transform="PartialObjectMetadataList")))
+    found = json.loads(
+        encoded(listed("a", "b"), ResponseRepresentation(transform="PartialObjectMetadataList"))
+    )
     assert found["kind"] == "PartialObjectMetadataList"
     assert [item["metadata"]["name"] for item in found["items"]] == ["a", "b"]
 
@@ -279,22 +283,22 @@ def test_metadata_alone():
 )  # fmt: skip
 def test_metadata_of_the_wrong_number_is_406(result, transform):
     with pytest.raises(ApiError) as caught:
-        encoded(result, Representation(transform=transform))
+        encoded(result, ResponseRepresentation(transform=transform))
     assert caught.value.code == 406
 
 
 @pytest.mark.parametrize("transform", ["", "Table", "PartialObjectMetadataList"])
 @pytest.mark.parametrize("names", [(), ("a",), ("a", "b", "c")], ids=len)
 def test_yaml_and_indented_lists_say_the_same(transform, names):
-    plain = json.loads(encoded(listed(*names), Representation(transform=transform)))
-    assert yaml.safe_load(encoded(listed(*names), Representation("yaml", transform))) == plain
-    indented = encoded(listed(*names), Representation("json", transform, pretty=True))
+    plain = json.loads(encoded(listed(*names), ResponseRepresentation(transform=transform)))
+    assert yaml.safe_load(encoded(listed(*names), ResponseRepresentation("yaml", transform))) == plain
+    indented = encoded(listed(*names), ResponseRepresentation("json", transform, pretty=True))
     assert json.loads(indented) == plain
     assert indented.startswith(b'{\n  "kind": ')
 
 
 def test_yaml_of_an_object_has_sorted_keys():
-    text = encoded(ObjectResult(pod("a")), Representation("yaml")).decode()
+    text = encoded(ObjectResult(pod("a")), ResponseRepresentation("yaml")).decode()
     assert text.startswith("apiVersion: v1\nkind: Pod\nmetadata:\n  creationTimestamp:")
     assert decode(Pod, msgspec.json.encode(yaml.load(text, yaml.BaseLoader))) == pod("a")
 
@@ -302,4 +306,4 @@ def test_yaml_of_an_object_has_sorted_keys():
 def test_a_status_is_never_a_table():
     status = Status(status="Success", code=201)
     assert json.loads(encoded(StatusResult(status), TABLE))["kind"] == "Status"
-    assert encode_status(status, Representation("yaml")).startswith(b"apiVersion: v1\n")
+    assert encode_status(status, ResponseRepresentation("yaml")).startswith(b"apiVersion: v1\n")

@@ -14,12 +14,12 @@ from kube.apiserver.authorization.interface import (
     DENY_ALL,
     Attributes,
     AuthorizationPendingError,
+    AuthorizationTimer,
+    AuthorizationVerdict,
     Decision,
-    DecisionTimer,
-    Verdict,
     authorize_or_raise,
 )
-from kube.apiserver.endpoints.access_metrics import AccessMetrics
+from kube.apiserver.endpoints.access_metrics import AuthnAuthzMetrics
 from kube.apiserver.endpoints.measure import RequestMetrics
 from kube.apiserver.endpoints.requestinfo import request_info
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
@@ -40,7 +40,7 @@ class Says(Struct):
     error: str = ""
 
     def authorize(self, _):
-        return Verdict(self.decision, error=self.error)
+        return AuthorizationVerdict(self.decision, error=self.error)
 
 
 class Asks:
@@ -142,8 +142,8 @@ async def test_requests_that_reach_no_resource_count_only_as_attempts(api):
 async def test_the_authorizers_time_is_measured_by_their_last_decision(authorizer, result):
     clock = FakeClock()
     metrics = Metrics()
-    access = AccessMetrics(metrics, clock)
-    timer = DecisionTimer(access.stopwatch)
+    access = AuthnAuthzMetrics(metrics, clock)
+    timer = AuthorizationTimer(access.stopwatch)
 
     with suppress(ApiError):
         await authorize_or_raise(Asks(authorizer, clock), Attributes(user=UserInfo(), verb="get"), timer)

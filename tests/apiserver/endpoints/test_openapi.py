@@ -8,8 +8,8 @@ import pytest
 from multidict import CIMultiDict
 
 from kube.api.openapi import documents
-from kube.api.openapi.documents import OpenAPI
-from kube.api.resources import builtin_table
+from kube.api.openapi.documents import OpenAPIDocumentBuilder
+from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.aggregator.documents import ExtensionDocuments
 from kube.apiserver.endpoints.openapi import OpenAPIHandler
@@ -18,7 +18,9 @@ from kube.apiserver.http.messages import HttpRequest
 
 @pytest.fixture(scope="module")
 def handler():
-    return OpenAPIHandler(OpenAPI(builtin_table(), "v1.37.0"), ExtensionDocuments({}))
+    return OpenAPIHandler(
+        OpenAPIDocumentBuilder(build_builtin_resource_table(), "v1.37.0"), ExtensionDocuments({})
+    )
 
 
 def ask(handler, target, **headers):
@@ -62,7 +64,10 @@ def test_documents_of_v3_are_made_in_a_thread(monkeypatch):
         lambda *given: makers.append(threading.current_thread()) or make(*given),
     )
     assert ask(
-        OpenAPIHandler(OpenAPI(builtin_table(), "v1.37.0"), ExtensionDocuments({})), "/openapi/v3/version"
+        OpenAPIHandler(
+            OpenAPIDocumentBuilder(build_builtin_resource_table(), "v1.37.0"), ExtensionDocuments({})
+        ),
+        "/openapi/v3/version",
     )
     assert makers
     assert threading.main_thread() not in makers

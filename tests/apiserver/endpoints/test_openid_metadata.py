@@ -8,7 +8,7 @@ from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
 from kube.apiserver.endpoints.openid_metadata import CONFIGURATION, OpenIDMetadataHandler
 from kube.apiserver.http.messages import HttpRequest
-from kube.apiserver.pki import generate_token_key
+from kube.apiserver.pki import generate_token_signing_key
 from kube.base.chance import SeededRandom
 
 
@@ -16,7 +16,7 @@ from kube.base.chance import SeededRandom
     ("headers", "address"), [({"Host": "10.96.0.1"}, "10.96.0.1"), ({}, "127.0.0.1:6443")]
 )
 def test_the_keys_are_where_the_client_reaches_the_server(headers, address):
-    issuer = TokenIssuer(SigningKey(generate_token_key(SeededRandom(1))))
+    issuer = TokenIssuer(SigningKey(generate_token_signing_key(SeededRandom(1))))
     handler = OpenIDMetadataHandler(issuer, lambda: "127.0.0.1:6443")
     answer = handler.serve(HttpRequest("GET", CONFIGURATION, CIMultiDict(headers)))
     assert msgspec.json.decode(answer.body)["jwks_uri"] == f"https://{address}/openid/v1/jwks"

@@ -6,7 +6,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions
 from kube.apiserver.endpoints.options import field_manager_from_user_agent, parse_options
 from kube.apiserver.http.messages import parse_query
-from kube.client.interface import NO_OPTIONS, Options
+from kube.client.interface import NO_OPTIONS, RequestOptions
 
 VERBS = ("get", "list", "watch", "create", "update", "patch", "delete", "deletecollection")
 
@@ -19,44 +19,44 @@ def test_no_query_is_no_options(verb):
 @pytest.mark.parametrize(
     ("verb", "query", "expected"),
     [
-        ("get", "resourceVersion=12", Options(resource_version="12")),
-        ("get", "resourceVersion=", Options(resource_version="")),
-        ("get", "pretty=true&limit=x", Options()),
+        ("get", "resourceVersion=12", RequestOptions(resource_version="12")),
+        ("get", "resourceVersion=", RequestOptions(resource_version="")),
+        ("get", "pretty=true&limit=x", RequestOptions()),
         (
             "list",
             "labelSelector=a%3Db%2Cc&fieldSelector=spec.nodeName%3Dn&limit=500&continue=abc&timeoutSeconds=10",
-            Options(
+            RequestOptions(
                 label_selector="a=b,c", field_selector="spec.nodeName=n", limit=500, continue_="abc", timeout_seconds=10
             ),
         ),
         (
             "list",
             "resourceVersion=5&resourceVersionMatch=Exact",
-            Options(resource_version="5", resource_version_match="Exact"),
+            RequestOptions(resource_version="5", resource_version_match="Exact"),
         ),
         (
             "watch",
             "allowWatchBookmarks=true&resourceVersion=7&timeoutSeconds=%2B5",
-            Options(allow_watch_bookmarks=True, resource_version="7", timeout_seconds=5),
+            RequestOptions(allow_watch_bookmarks=True, resource_version="7", timeout_seconds=5),
         ),
         (
             "watch",
             "sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=1",
-            Options(
+            RequestOptions(
                 send_initial_events=True, resource_version_match="NotOlderThan", allow_watch_bookmarks=True
             ),
         ),
         (
             "create",
             "dryRun=All&fieldManager=me&fieldValidation=Strict&force=true",
-            Options(dry_run=True, field_manager="me", field_validation="Strict"),
+            RequestOptions(dry_run=True, field_manager="me", field_validation="Strict"),
         ),
-        ("patch", "force=true&fieldManager=m", Options(force=True, field_manager="m")),
-        ("patch", "force=false", Options(force=False)),
+        ("patch", "force=true&fieldManager=m", RequestOptions(force=True, field_manager="m")),
+        ("patch", "force=false", RequestOptions(force=False)),
         (
             "delete",
             "gracePeriodSeconds=0&propagationPolicy=Foreground&dryRun=All",
-            Options(
+            RequestOptions(
                 dry_run=True,
                 delete=DeleteOptions(grace_period_seconds=0, propagation_policy="Foreground", dry_run=("All",)),
             ),
@@ -64,7 +64,7 @@ def test_no_query_is_no_options(verb):
         (
             "deletecollection",
             "labelSelector=a&orphanDependents=true",
-            Options(label_selector="a", delete=DeleteOptions(orphan_dependents=True)),
+            RequestOptions(label_selector="a", delete=DeleteOptions(orphan_dependents=True)),
         ),
     ],
     ids=lambda value: value if isinstance(value, str) else "",

@@ -4,12 +4,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.requestinfo import find_route, parse_query_bool, request_info
 from kube.apiserver.http.messages import split_target
 
-TABLE = builtin_table()
+TABLE = build_builtin_resource_table()
 
 # method, target, verb, group, version, namespace, resource, subresource, name
 RESOURCE_REQUESTS = [

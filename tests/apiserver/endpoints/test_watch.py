@@ -7,20 +7,20 @@ import zlib
 import aiohttp
 import pytest
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.errors import ApiError, expired
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints import watch as watch_module
-from kube.apiserver.endpoints.negotiation import PLAIN, Representation
-from kube.apiserver.endpoints.watch import FrameEncoder, WatchFlusher, WatchStream
-from kube.apiserver.storage.interface import Entry, StoredEvent
+from kube.apiserver.endpoints.negotiation import PLAIN, ResponseRepresentation
+from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
+from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.base.metrics import Counter
-from kube.client.interface import Options, Request
+from kube.client.interface import Request, RequestOptions
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
-CONFIG_MAP_ROW = builtin_table().get("", "v1", "configmaps")
+CONFIG_MAP_ROW = build_builtin_resource_table().get("", "v1", "configmaps")
 ROOT = {"Authorization": "Bearer root"}
 
 
@@ -185,7 +185,7 @@ async def test_a_version_that_is_not_there_is_the_only_event_of_a_watch(api, wat
 async def test_watches_within_the_process_raise_it(api, unavailable, sink):
     for version, error in unavailable.items():
         request = Request(
-            verb="list", resource=api.core.row("configmaps"), options=Options(resource_version=version)
+            verb="list", resource=api.core.row("configmaps"), options=RequestOptions(resource_version=version)
         )
         with pytest.raises(ApiError) as refused:
             await api.core.client.watch(request, sink)
@@ -229,13 +229,13 @@ async def test_tables_have_columns_in_the_first_event_only(api, watch):
 @pytest.fixture
 def left(monkeypatch):
     """Set when a stream has lost its client."""
-    event, lost = asyncio.Event(), WatchStream.on_lost
+    event, lost = asyncio.Event(), WatchStream.on_connection_lost
 
     def telling(stream):
         lost(stream)
         event.set()
 
-    monkeypatch.setattr(WatchStream, "on_lost", telling)
+    monkeypatch.setattr(WatchStream, "on_connection_lost", telling)
     return event
 
 
@@ -339,13 +339,18 @@ class Handle:
 
 def event(name, type_="ADDED"):
     return StoredEvent(
-        type_, Entry(name.encode(), 5, ConfigMap(metadata=ObjectMeta(name=name, resource_version="5")))
+        type_,
+        StoredObjectVersion(
+            name.encode(), 5, ConfigMap(metadata=ObjectMeta(name=name, resource_version="5"))
+        ),
     )
 
 
 def new_stream(form=PLAIN):
     return WatchStream(
-        FrameEncoder(form, CONFIG_MAP_ROW, "Metadata", lambda: 0.0, chunked=True), WatchFlusher(), Counter()
+        WatchFrameEncoder(form, CONFIG_MAP_ROW, "Metadata", lambda: 0.0, chunked=True),
+        WatchFlusher(),
+        Counter(),
     )
 
 
@@ -389,7 +394,9 @@ async def test_large_events_are_written_in_several_turns():
     stream.opened(writer, writer.finish)
     stream.started(Handle())
     large = ConfigMap(metadata=ObjectMeta(name="a"), data={"a": "a" * 200_000})
-    stream.deliver([StoredEvent("ADDED", Entry(b"a", 5, large, encode(large))) for _ in range(6)])
+    stream.deliver(
+        [StoredEvent("ADDED", StoredObjectVersion(b"a", 5, large, encode(large))) for _ in range(6)]
+    )
     await until(lambda: len(writer.events) == 6)
     assert len(writer.frames) == 3
 
@@ -399,7 +406,7 @@ async def test_others_have_turns_while_many_streams_write(monkeypatch):
     monkeypatch.setattr(watch_module, "_TIME_SLICE_SECONDS", 0.0)
     monkeypatch.setattr(watch_module, "_TIME_SLICE_PER_EVENT", 0.0)
     flusher = WatchFlusher()
-    frames = [FrameEncoder(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True) for _ in range(8)]
+    frames = [WatchFrameEncoder(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True) for _ in range(8)]
     streams, writers = (
         [WatchStream(each, flusher, Counter()) for each in frames],
         [Writer() for _ in range(8)],
@@ -437,7 +444,7 @@ async def test_a_stream_that_cannot_be_written_stops_no_other():
     broken.write = broken.abort = None
     for writer in (broken, sound):
         stream = WatchStream(
-            FrameEncoder(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True), flusher, Counter()
+            WatchFrameEncoder(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True), flusher, Counter()
         )
         stream.on_opened(writer, writer.finish)
         stream.on_watch_started(Handle())
@@ -491,7 +498,7 @@ async def test_an_event_that_cannot_be_shown_ends_the_stream(caplog):
     stream, writer, handle = new_stream(), Writer(), Handle()
     stream.opened(writer, writer.finish)
     stream.started(handle)
-    broken = StoredEvent("ADDED", Entry(b"a", 5, object()))
+    broken = StoredEvent("ADDED", StoredObjectVersion(b"a", 5, object()))
     stream.deliver([broken])
     await turn()
     assert (writer.aborted, handle.cancelled, writer.frames) == (True, True, [])
@@ -509,7 +516,7 @@ async def test_a_lost_peer_cancels_the_watch():
 
 
 async def test_a_watch_that_ends_before_its_stream_is_opened_is_still_told():
-    stream, writer = new_stream(Representation()), Writer()
+    stream, writer = new_stream(ResponseRepresentation()), Writer()
     stream.closed(None)
     stream.started(Handle())
     stream.opened(writer, writer.finish)

@@ -4,8 +4,8 @@ import pytest
 
 from kube.api.types.flowcontrol_v1 import FlowSchema, PriorityLevelConfiguration
 from kube.api.validation import validate
-from kube.apiserver.flowcontrol.default_objects import default_objects, merge_default_spec
-from kube.apiserver.flowcontrol.matching import RequestDigest, matches
+from kube.apiserver.flowcontrol.default_objects import iter_default_flowcontrol_objects, merge_default_spec
+from kube.apiserver.flowcontrol.matching import RequestDigest, flow_schema_matches
 from kube.apiserver.flowcontrol.schemas import (
     priority_level_name,
     sort_by_precedence,
@@ -13,7 +13,7 @@ from kube.apiserver.flowcontrol.schemas import (
 )
 from kube.apiserver.flowcontrol.seats import compute_seat_limits
 
-OBJECTS = tuple(default_objects())
+OBJECTS = tuple(iter_default_flowcontrol_objects())
 LEVELS = [obj for obj in OBJECTS if isinstance(obj, PriorityLevelConfiguration)]
 SCHEMAS = [obj for obj in OBJECTS if isinstance(obj, FlowSchema)]
 NAMES = {level.metadata.name for level in LEVELS}
@@ -40,7 +40,7 @@ ACCOUNTS = ("system:serviceaccounts", *USERS)
 )  # fmt: skip
 def test_the_first_schema_that_matches(request_, schema):
     order = sort_by_precedence(SCHEMAS, NAMES)
-    assert next(found.metadata.name for found in order if matches(found, request_)) == schema
+    assert next(found.metadata.name for found in order if flow_schema_matches(found, request_)) == schema
 
 
 def test_the_default_objects_are_valid():

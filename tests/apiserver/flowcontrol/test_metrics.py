@@ -2,7 +2,7 @@
 
 import re
 
-from kube.apiserver.flowcontrol.metrics import FlowMetrics
+from kube.apiserver.flowcontrol.metrics import FlowControlMetrics
 from kube.apiserver.flowcontrol.seats import PriorityLevel, SeatLimits
 from kube.base.metrics import Metrics
 
@@ -10,7 +10,7 @@ from kube.base.metrics import Metrics
 def test_running_requests_and_limits():
     metrics, level = Metrics(), PriorityLevel("low")
     level.limits = SeatLimits(10, 5, 600)
-    flows = FlowMetrics(metrics, lambda: {"low": level})
+    flows = FlowControlMetrics(metrics, lambda: {"low": level})
     numbers = flows.for_schema("low", "users")
     numbers.dispatched.inc(3)
     numbers.seconds.observe(0.1)

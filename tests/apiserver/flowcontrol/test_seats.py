@@ -34,7 +34,7 @@ def test_unused_seats_are_lent_but_not_those_below_the_lower_limit():
     levels = seats.configure([level("a", 1, lendable=50), level("b", 1)])
     assert take_all(seats, levels["b"]) == SERVER_SEATS * 3 // 4
     assert take_all(seats, levels["a"]) == SERVER_SEATS // 4
-    seats.release(levels["b"])
+    seats.release_seat(levels["b"])
     assert take_all(seats, levels["a"]) == 1
 
 
@@ -50,7 +50,7 @@ async def test_a_released_seat_goes_to_a_request_that_waits():
     take_all(seats, found)
     waiter = seats.enqueue(found, "flow")
     assert not waiter.future.done()
-    seats.release(found)
+    seats.release_seat(found)
     assert waiter.future.done()
     assert not seats.try_acquire(found)
 
@@ -61,7 +61,7 @@ async def test_a_deleted_level_serves_the_requests_that_it_has():
     take_all(seats, old)
     waiter = seats.enqueue(old, "flow")
     assert set(seats.configure([level("b", 1)])) == {"b"}
-    seats.release(old)
+    seats.release_seat(old)
     assert waiter.future.done()
 
 

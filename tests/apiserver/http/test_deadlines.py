@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from kube.apiserver.http import deadlines
-from kube.apiserver.http.deadlines import Deadline
+from kube.apiserver.http.deadlines import RequestDeadline
 
 
 @pytest.fixture(autouse=True)
@@ -14,7 +14,7 @@ def frequent_checks(monkeypatch):
 
 
 async def test_only_late_blocks_are_cut_off():
-    deadline = Deadline(0.05)
+    deadline = RequestDeadline(0.05)
 
     async def block(seconds):
         with deadline:
@@ -26,7 +26,7 @@ async def test_only_late_blocks_are_cut_off():
 
 
 async def test_a_task_goes_on_after_its_timeout():
-    with pytest.raises(TimeoutError), Deadline(0.01):
+    with pytest.raises(TimeoutError), RequestDeadline(0.01):
         await asyncio.Event().wait()
     assert asyncio.current_task().cancelling() == 0
     await asyncio.sleep(0)
@@ -34,7 +34,7 @@ async def test_a_task_goes_on_after_its_timeout():
 
 async def test_another_cancellation_goes_through():
     async def wait():
-        with Deadline(60):
+        with RequestDeadline(60):
             await asyncio.Event().wait()
 
     task = asyncio.ensure_future(wait())
@@ -45,12 +45,12 @@ async def test_another_cancellation_goes_through():
 
 
 async def test_an_error_of_the_block_goes_through():
-    with pytest.raises(KeyError), Deadline(60):
+    with pytest.raises(KeyError), RequestDeadline(60):
         raise KeyError("x")
 
 
 async def test_a_suspended_deadline_starts_again_afterwards():
-    deadline, reached = Deadline(0.01), []
+    deadline, reached = RequestDeadline(0.01), []
 
     async def expire():
         with pytest.raises(TimeoutError), deadline:

@@ -8,19 +8,19 @@ from msgspec.structs import replace
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.authorization.interface import ALLOW_ALL
-from kube.apiserver.backend.changes import Change
+from kube.apiserver.backend.changes import ObjectUpdatePlan
 from kube.apiserver.backend.writes import WriteHandler
 from kube.apiserver.registry.context import Context
-from kube.apiserver.storage.interface import Entry, ListOptions
+from kube.apiserver.storage.interface import ListOptions, StoredObjectVersion
 from kube.base.chance import SeededRandom
 
 
-class _Transform(Change, frozen=True):
+class _Transform(ObjectUpdatePlan, frozen=True):
     transform: Any
 
-    async def compute_new_object(self, stored: Entry | None, ctx: Context) -> Any:
+    async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Any:
         return await self.transform(None if stored is None else stored.object)
 
 
@@ -34,7 +34,7 @@ class _Validator:
 
 
 def _writes(validate: Any = None) -> WriteHandler:
-    return WriteHandler(ALLOW_ALL, Chain((), [_Validator(validate)] if validate else []))
+    return WriteHandler(ALLOW_ALL, AdmissionChain((), [_Validator(validate)] if validate else []))
 
 
 class Calls:

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.apiserver.registry.given_lists import (
     ALWAYS_PRESENT,
     mark_explicit_empty_lists,
@@ -20,7 +20,7 @@ def body(api_version, kind, path, value, **metadata):
         value = {name: value}
     data = json.dumps({"metadata": metadata, **value}).encode()
     return mark_explicit_empty_lists(
-        builtin_table().by_api_version(api_version, kind).objects.decode(data), data
+        build_builtin_resource_table().by_api_version(api_version, kind).objects.decode(data), data
     )
 
 

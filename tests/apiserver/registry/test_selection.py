@@ -2,15 +2,15 @@
 
 import pytest
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Event, EventSource, ObjectReference, Pod, PodSpec, PodStatus
 from kube.api.types.resource_v1 import ResourcePool, ResourceSlice, ResourceSliceSpec
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.registry.selection import SelectorCompiler, field_getter
+from kube.apiserver.registry.selection import SelectorCompiler, make_field_getter
 from kube.apiserver.storage.interface import EVERYTHING
 
-TABLE = builtin_table()
+TABLE = build_builtin_resource_table()
 PODS = TABLE.get("", "v1", "pods")
 NODES = TABLE.get("", "v1", "nodes")
 EVENTS = TABLE.get("", "v1", "events")
@@ -34,7 +34,7 @@ def compiled(selectors, namespace="", name="", labels="", fields=""):
 
 def test_nothing_selects_everything(pods):
     assert compiled(pods) is EVERYTHING
-    assert compiled(pods, "a").is_everything
+    assert compiled(pods, "a").selects_whole_namespace
 
 
 @pytest.mark.parametrize(
@@ -152,15 +152,15 @@ def test_labels_of_another_version_read_the_stored_form():
     ],
 )
 def test_values_of_fields(label, value):
-    assert field_getter(PODS, label)(POD) == value
+    assert make_field_getter(PODS, label)(POD) == value
 
 
 def test_an_unknown_label_has_no_value():
     with pytest.raises(KeyError):
-        field_getter(PODS, "spec.nope")
+        make_field_getter(PODS, "spec.nope")
 
 
 def test_slices_of_devices_are_selected_by_their_pool(table):
     row = table.by_api_version("resource.k8s.io/v1", "ResourceSlice")
     of_pool = ResourceSlice(spec=ResourceSliceSpec(pool=ResourcePool(name="gpus")))
-    assert field_getter(row, "spec.pool.name")(of_pool) == "gpus"
+    assert make_field_getter(row, "spec.pool.name")(of_pool) == "gpus"

@@ -10,7 +10,7 @@ from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import Path, required
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry.strategy import Strategy
 from kube.apiserver.storage.interface import ListOptions
 from kube.store.errors import RequestTimeoutError, RequestTooLargeError
@@ -47,8 +47,8 @@ class TestCreate:
     async def test_system_fields_are_the_servers(self, configmaps, ctx, config_map):
         obj = config_map(
             uid="mine",
-            creation_timestamp=from_seconds(1),
-            deletion_timestamp=from_seconds(2),
+            creation_timestamp=time_from_unix_seconds(1),
+            deletion_timestamp=time_from_unix_seconds(2),
             deletion_grace_period_seconds=3,
             self_link="/x",
         )
@@ -56,7 +56,7 @@ class TestCreate:
         meta = result.object.metadata
         assert result.created
         assert meta.uid not in ("", "mine")
-        assert meta.creation_timestamp == from_seconds(ctx.now)
+        assert meta.creation_timestamp == time_from_unix_seconds(ctx.now)
         assert (meta.deletion_timestamp, meta.deletion_grace_period_seconds, meta.self_link) == (
             None,
             None,
@@ -320,7 +320,7 @@ class Ledger(Strategy):
         super().__init__(resource)
         self.log: list[str] = []
 
-    async def allocate(self, ctx, new, old, undo):
+    async def allocate_ips_and_ports(self, ctx, new, old, undo):
         number = str(len(self.log))
 
         async def give_back():
@@ -423,7 +423,7 @@ async def test_objects_with_a_ttl_get_a_lease_with_each_write(server, store, ctx
 
 async def test_an_update_may_decline_to_delete(server, ctx, config_map):
     class Keeps(Strategy):
-        def blocks_removal(self, obj):
+        def has_non_finalizer_removal_block(self, obj):
             return True
 
     store = server.install("configmaps", make=Keeps)
@@ -442,7 +442,7 @@ class TestRacesOfDeletion:
         assert not gone
         assert result.object.metadata.finalizers == ("x/y",)
         held = (await configmaps.get(ctx, "a")).object.metadata
-        assert (held.finalizers, held.deletion_timestamp) == (("x/y",), from_seconds(ctx.now))
+        assert (held.finalizers, held.deletion_timestamp) == (("x/y",), time_from_unix_seconds(ctx.now))
 
     async def test_the_last_finalizer_takes_nobody_elses_object_with_it(
         self, configmaps, ctx, config_map, monkeypatch

@@ -9,7 +9,7 @@ from kube.api.types.storage_v1 import CSINode
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta, Preconditions
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
 from kube.apiserver.registry.strategy import Strategy
 from kube.apiserver.storage.interface import ListOptions, Selection
@@ -109,7 +109,10 @@ class TestDelete:
         result, gone = await configmaps.delete(ctx, "a", DeleteOptions())
         meta = result.object.metadata
         assert not gone
-        assert (meta.deletion_timestamp, meta.deletion_grace_period_seconds) == (from_seconds(ctx.now), 0)
+        assert (meta.deletion_timestamp, meta.deletion_grace_period_seconds) == (
+            time_from_unix_seconds(ctx.now),
+            0,
+        )
         again, gone = await configmaps.delete(ctx, "a", DeleteOptions())
         assert not gone
         assert again.object == result.object
@@ -223,7 +226,7 @@ class TestGracefulDelete:
         result, gone = await resource.delete(ctx, "p", DeleteOptions())
         meta = result.object.metadata
         assert not gone
-        assert meta.deletion_timestamp == from_seconds(ctx.now + 30)
+        assert meta.deletion_timestamp == time_from_unix_seconds(ctx.now + 30)
         assert meta.deletion_grace_period_seconds == 30
         assert meta.generation == pod.metadata.generation + 1
 
@@ -235,7 +238,7 @@ class TestGracefulDelete:
         meta = shorter.object.metadata
         assert not gone
         assert (meta.deletion_timestamp, meta.deletion_grace_period_seconds) == (
-            from_seconds(ctx.now + 10),
+            time_from_unix_seconds(ctx.now + 10),
             10,
         )
 
@@ -266,7 +269,7 @@ class TestGracefulDelete:
         wanted = with_meta(result.object, deletion_timestamp=None, deletion_grace_period_seconds=None)
         meta = (await resource.update(ctx, "p", to(wanted))).object.metadata
         assert (meta.deletion_timestamp, meta.deletion_grace_period_seconds) == (
-            from_seconds(ctx.now + 30),
+            time_from_unix_seconds(ctx.now + 30),
             30,
         )
 

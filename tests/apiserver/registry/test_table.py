@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.api.resources import BUILTIN, builtin_table
+from kube.api.resources import BUILTIN, build_builtin_resource_table
 from kube.apiserver.registry.rest import METHODS, Registry
 from kube.apiserver.registry.table import install_all_resources
 
@@ -21,7 +21,7 @@ REVIEWS = {
 
 @pytest.fixture
 def registry(factory):
-    registry = Registry(builtin_table({"api/all": True}))
+    registry = Registry(build_builtin_resource_table({"api/all": True}))
     install_all_resources(registry, factory.storage, reviews=REVIEWS)
     return registry
 
@@ -42,7 +42,7 @@ def test_every_subresource_is_served_but_for_tokens(registry):
                 missing.add((row.plural, sub.name))
                 continue
             for verb in sub.verbs:
-                method = "connect" if sub.is_connection or sub.options else METHODS.get(verb, verb)
+                method = "connect" if sub.is_connect_subresource or sub.options else METHODS.get(verb, verb)
                 assert hasattr(served[sub.name], method), (row.gvr, sub.name, verb)
     assert missing == {("serviceaccounts", "token")}
 
@@ -60,4 +60,4 @@ def test_versions_of_one_storage_share_a_store(registry):
 def test_a_review_that_nobody_answers_is_an_error(factory):
     reviews = {name: rest for name, rest in REVIEWS.items() if name[1] != "tokenreviews"}
     with pytest.raises(LookupError, match=r"tokenreviews\.authentication\.k8s\.io v1 is not served"):
-        install_all_resources(Registry(builtin_table()), factory.storage, reviews=reviews)
+        install_all_resources(Registry(build_builtin_resource_table()), factory.storage, reviews=reviews)

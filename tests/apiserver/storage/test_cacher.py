@@ -414,13 +414,13 @@ class TestTrouble:
     ):
         await fill("a")
         await cacher.start()
-        a = cacher.peek(key("a"))
+        a = cacher.get_cached_entry(key("a"))
         await store.put(key("bad"), b"{")
         for _ in range(3):
             clock.advance(1)
             await asyncio.sleep(0)
         assert (cacher.ready, cacher.holds_state) == (False, True)
-        assert (cacher.peek(key("a")), list(cacher.peek_all())) == (a, [a])
+        assert (cacher.get_cached_entry(key("a")), list(cacher.peek_all())) == (a, [a])
 
     async def test_one_that_never_had_a_state_holds_none(self, cacher, store, key):
         await store.put(key("bad"), b"{")

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from kube.apiserver.storage.compaction import (
     INTERVAL_SECONDS,
     MAX_HISTORY_BYTES,
-    Compactor,
+    StoreCompactor,
 )
 from kube.store.errors import CompactedError, RequestTimeoutError
 
@@ -27,7 +27,7 @@ async def oldest(store):
 
 async def pruned(store):
     """Wait until the store has freed the compacted history."""
-    while store.front.any_member().machine.kv.unpruned:  # noqa: ASYNC110  # there is no event for it
+    while store.front.get_leader_or_any_member().machine.kv.unpruned:  # noqa: ASYNC110  # there is no event for it
         await asyncio.sleep(0.01)
 
 
@@ -37,7 +37,7 @@ async def passes(compactor, clock, seconds):
 
 
 async def test_a_revision_is_readable_for_an_interval_at_least(store, clock, write):
-    compactor = Compactor(store, clock)
+    compactor = StoreCompactor(store, clock)
     await write()
     await passes(compactor, clock, INTERVAL_SECONDS)
     seen = await store.current_revision()
@@ -50,7 +50,7 @@ async def test_a_revision_is_readable_for_an_interval_at_least(store, clock, wri
 
 async def test_of_too_much_history_the_oldest_part_goes(store, clock, write):
     limit = 100_000
-    compactor = Compactor(store, clock, max_history_bytes=limit)
+    compactor = StoreCompactor(store, clock, max_history_bytes=limit)
     for _ in range(60):
         await write(1000)
     await compactor.compact_if_needed()
@@ -64,7 +64,7 @@ async def test_of_too_much_history_the_oldest_part_goes(store, clock, write):
 
 async def test_large_versions_at_the_end_go_within_a_few_looks(store, clock, write):
     limit = 100_000
-    compactor = Compactor(store, clock, max_history_bytes=limit)
+    compactor = StoreCompactor(store, clock, max_history_bytes=limit)
     for size in [10] * 300 + [10_000] * 30:
         await write(size)
     looks = 0
@@ -77,7 +77,7 @@ async def test_large_versions_at_the_end_go_within_a_few_looks(store, clock, wri
 
 async def test_a_burst_of_large_writes_does_not_wait_for_the_next_look(store, clock, write):
     grown = asyncio.Event()
-    running = asyncio.create_task(Compactor(store, clock, max_history_bytes=100_000).run(grown))
+    running = asyncio.create_task(StoreCompactor(store, clock, max_history_bytes=100_000).run(grown))
     for _ in range(20):
         await write(10_000)
     grown.set()
@@ -100,12 +100,12 @@ async def test_an_etcd_that_does_not_tell_its_history_is_compacted_by_age_alone(
 
     monkeypatch.setattr(store, "status", of_etcd)
     await write()
-    await Compactor(store, clock).compact_if_needed()
+    await StoreCompactor(store, clock).compact_if_needed()
     assert (await status()).compact_revision == 0
 
 
 async def test_who_comes_second_finds_it_done(store, clock, write):
-    one, two = Compactor(store, clock), Compactor(store, clock)
+    one, two = StoreCompactor(store, clock), StoreCompactor(store, clock)
     await write()
     for _ in range(3):
         clock.advance(INTERVAL_SECONDS)
@@ -117,7 +117,7 @@ async def test_who_comes_second_finds_it_done(store, clock, write):
 
 
 async def test_it_runs_until_it_is_cancelled_whatever_the_store_says(store, clock, write, monkeypatch):
-    compactor = Compactor(store, clock, interval=5)
+    compactor = StoreCompactor(store, clock, interval=5)
     status, failures = store.status, []
 
     async def fails_once():

@@ -8,7 +8,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.storage.continue_token import ContinueExpiredError, decode, encode, parse_revision
+from kube.apiserver.storage.continue_token import (
+    ContinueExpiredError,
+    decode_continue_token,
+    encode,
+    parse_revision,
+)
 
 PREFIX = b"/registry/pods/"
 NAME = st.text("abc-.0\x00", min_size=1, max_size=9).filter(lambda name: name.strip(".") == name)
@@ -17,7 +22,7 @@ NAME = st.text("abc-.0\x00", min_size=1, max_size=9).filter(lambda name: name.st
 @given(NAME, NAME, st.integers(1, 2**62) | st.just(-1))
 def test_a_token_leads_back_to_its_key_and_revision(namespace, name, revision):
     start = PREFIX + f"{namespace}/{name}".encode()
-    assert decode(encode(start, PREFIX, revision), PREFIX) == (start, revision)
+    assert decode_continue_token(encode(start, PREFIX, revision), PREFIX) == (start, revision)
 
 
 def test_the_form_is_upstreams():
@@ -56,14 +61,14 @@ def token(text: str) -> str:
 )
 def test_what_is_no_token_is_a_bad_request(text, message):
     with pytest.raises(ApiError) as caught:
-        decode(text, PREFIX)
+        decode_continue_token(text, PREFIX)
     assert (caught.value.code, caught.value.reason) == (400, "BadRequest")
     assert caught.value.message == f"invalid continue token: continue key is not valid: {message}"
 
 
 def test_line_breaks_are_passed_over():
     made = encode(PREFIX + b"a", PREFIX, 7)
-    assert decode(f"{made[:9]}\r\n{made[9:]}\n", PREFIX) == (PREFIX + b"a", 7)
+    assert decode_continue_token(f"{made[:9]}\r\n{made[9:]}\n", PREFIX) == (PREFIX + b"a", 7)
 
 
 def test_an_expired_token_says_how_to_go_on():

@@ -12,7 +12,7 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.serializer import DecodeError
 from kube.apiserver.storage import encryption_configuration
 from kube.apiserver.storage.codec import Codec
-from kube.apiserver.storage.encryption import Key, Transformer
+from kube.apiserver.storage.encryption import EncryptionKey, EncryptionTransformer
 from kube.apiserver.storage.errors import CorruptObjectError
 from kube.apiserver.storage.etcd3 import Etcd3Storage
 from kube.apiserver.storage.lease_manager import LeaseManager
@@ -21,13 +21,15 @@ from tests.apiserver.updates import updated
 
 KEY = b"/registry/secrets/default/a"
 RANDOM = SeededRandom(1).token
-OLD, NEW = Key("aescbc", "old", b"o" * 32), Key("aesgcm", "new", b"n" * 32)
+OLD, NEW = EncryptionKey("aescbc", "old", b"o" * 32), EncryptionKey("aesgcm", "new", b"n" * 32)
 
 
 @pytest.mark.parametrize("scheme", ["aescbc", "aesgcm", "secretbox"])
 @pytest.mark.parametrize("text", [b"", b"x" * 16, b"some text" * 99], ids=len)
 def test_the_first_key_encrypts(scheme: str, text: bytes) -> None:
-    transformer = Transformer([Key(scheme, "a", b"a" * 32), Key("identity")], RANDOM)
+    transformer = EncryptionTransformer(
+        [EncryptionKey(scheme, "a", b"a" * 32), EncryptionKey("identity")], RANDOM
+    )
     stored = transformer.to_storage(text, KEY)
     assert stored.startswith(f"k8s:enc:{scheme}:v1:a:".encode())
     assert text not in stored or not text
@@ -38,16 +40,16 @@ def test_the_first_key_encrypts(scheme: str, text: bytes) -> None:
 
 
 def test_other_keys_only_decrypt() -> None:
-    stored = Transformer([OLD], RANDOM).to_storage(b"text", KEY)
-    assert Transformer([NEW, OLD], RANDOM).from_storage(stored, KEY) == (b"text", False)
+    stored = EncryptionTransformer([OLD], RANDOM).to_storage(b"text", KEY)
+    assert EncryptionTransformer([NEW, OLD], RANDOM).from_storage(stored, KEY) == (b"text", False)
     with pytest.raises(DecodeError, match="no matching prefix found"):
-        Transformer([NEW], RANDOM).from_storage(stored, KEY)
+        EncryptionTransformer([NEW], RANDOM).from_storage(stored, KEY)
     with pytest.raises(DecodeError, match="no matching prefix found"):
-        Transformer([Key("identity")], RANDOM).from_storage(stored, KEY)
+        EncryptionTransformer([EncryptionKey("identity")], RANDOM).from_storage(stored, KEY)
 
 
 def test_a_value_cannot_move_to_another_object() -> None:
-    transformer = Transformer([NEW], RANDOM)
+    transformer = EncryptionTransformer([NEW], RANDOM)
     with pytest.raises(DecodeError, match="message authentication failed"):
         transformer.from_storage(transformer.to_storage(b"text", KEY), b"/registry/secrets/default/b")
 
@@ -61,8 +63,8 @@ def test_secretbox_is_that_of_nacl() -> None:
         "61f41db66cce314adb310e3be8250c46f06dceea3a7fa1348057e2f6556ad6b1318a024a838f21af1fde048977eb48f59ffd4924ca1c"
         "60902e52f0a089bc76897040e082f937763848645e0705"
     )
-    box = Key("secretbox", "a", key)
-    stored = Transformer([box], lambda _: nonce).to_storage(text, KEY)
+    box = EncryptionKey("secretbox", "a", key)
+    stored = EncryptionTransformer([box], lambda _: nonce).to_storage(text, KEY)
     assert stored.startswith(box.prefix + nonce + bytes.fromhex("f3ffc7703f9400e52a7dfb4b3d3305d98e993b9f"))
     assert stored.hex().endswith("a43d14a6599b1f654cb45a74e355a5")
 
@@ -72,7 +74,9 @@ def test_a_value_that_release_0_2_encrypted_with_secretbox_opens() -> None:
         "6465666768696a6b6c6d6e6f707172737475767778797a7b2c6fb27dea6696379bd233f6c07df3b2799bf2a054d2ecd392ae46f745e1d73a"
         "128859d78df02e69d5652dfa28b1ebfe994dd83a2b56ef85d72c6c407072ae16b6ffdc7c30bc1b3e4bb726609ce4e72924b6714fb541"
     )
-    text, _ = Transformer([Key("secretbox", "a", bytes(range(32)))], RANDOM).from_storage(stored, KEY)
+    text, _ = EncryptionTransformer([EncryptionKey("secretbox", "a", bytes(range(32)))], RANDOM).from_storage(
+        stored, KEY
+    )
     assert text == b'{"kind":"Secret","apiVersion":"v1","data":{"password":"aHVudGVyMg=="}}'
 
 
@@ -84,14 +88,14 @@ def test_secretbox_without_its_package_says_what_to_install(monkeypatch: pytest.
 
 
 async def test_objects_are_encrypted_again_by_the_next_write(store, clock, key, config_map) -> None:
-    def storage(*keys: Key) -> Etcd3Storage:
+    def storage(*keys: EncryptionKey) -> Etcd3Storage:
         leases = LeaseManager(store, clock)
         return Etcd3Storage(
             store,
             b"/registry/configmaps/",
             Codec(ObjectHandler(ConfigMap)),
             leases,
-            Transformer(keys, RANDOM),
+            EncryptionTransformer(keys, RANDOM),
         )
 
     async def same(entry):
@@ -137,10 +141,10 @@ def test_each_resource_has_its_keys() -> None:
     encryption = encryption_configuration.read(configuration(*rules))
     resources = {("", "secrets"): "a", ("apps", "deployments"): "b", ("", "pods"): "c"}
     for (group, resource), name in resources.items():
-        stored = encryption.transformer(group, resource, RANDOM).to_storage(b"text", KEY)
+        stored = encryption.transformer_for_resource(group, resource, RANDOM).to_storage(b"text", KEY)
         assert stored.split(b":")[4].decode() == name
     only = encryption_configuration.read(configuration((["secrets"], [keys("aescbc", "a")])))
-    assert only.transformer("", "pods", RANDOM).to_storage(b"text", KEY) == b"text"
+    assert only.transformer_for_resource("", "pods", RANDOM).to_storage(b"text", KEY) == b"text"
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ import pytest
 from kube.api.types.core_v1 import ConfigMap, Container, Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import decode, encode
-from kube.apiserver.storage.interface import Entry, StoredEvent, with_resource_version
+from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion, with_resource_version
 from kube.base.cause import Cause
 
 KEY = b"/registry/configmaps/default/a"
@@ -27,7 +27,7 @@ class TestEntry:
         ids=["plain", "marker in a label", "pod"],
     )
     def test_the_encoded_form_is_the_object_with_its_resource_version(self, obj):
-        entry = Entry(KEY, 0, obj, encode(obj))
+        entry = StoredObjectVersion(KEY, 0, obj, encode(obj))
         entry.set_revision(42)
         assert decode(type(obj), entry.encoded) == entry.object
         assert entry.object.metadata.resource_version == "42"
@@ -35,28 +35,32 @@ class TestEntry:
     def test_bytes_of_another_writer_are_encoded_anew(self):
         obj = config_map()
         spaced = msgspec.json.format(encode(obj), indent=2)
-        entry = Entry(KEY, 7, with_resource_version(obj, 7), spaced)
+        entry = StoredObjectVersion(KEY, 7, with_resource_version(obj, 7), spaced)
         assert decode(ConfigMap, entry.encoded) == entry.object
 
     def test_what_is_not_stored_is_encoded_once(self):
-        entry = Entry(KEY, 7, config_map())
+        entry = StoredObjectVersion(KEY, 7, config_map())
         assert entry.encoded is entry.encoded
 
     def test_the_first_seal_counts(self):
-        entry = Entry(KEY, 0, config_map(), b"{}")
+        entry = StoredObjectVersion(KEY, 0, config_map(), b"{}")
         entry.set_revision(3)
         entry.set_revision(4)
         assert (entry.revision, entry.object.metadata.resource_version) == (3, "3")
 
     def test_a_view_is_made_once_for_each_key(self):
-        entry = Entry(KEY, 7, config_map())
+        entry = StoredObjectVersion(KEY, 7, config_map())
         made = []
 
-        def make(of: Entry) -> int:
+        def make(of: StoredObjectVersion) -> int:
             made.append(of)
             return len(made)
 
-        assert [entry.view("a", make), entry.view("a", make), entry.view("b", make)] == [1, 1, 2]
+        assert [
+            entry.get_or_compute("a", make),
+            entry.get_or_compute("a", make),
+            entry.get_or_compute("b", make),
+        ] == [1, 1, 2]
 
 
 class TestWithResourceVersion:
@@ -68,7 +72,7 @@ class TestWithResourceVersion:
 class TestStoredEvent:
     def test_watchers_in_process_share_one_event_with_its_cause(self):
         cause = Cause("c1", "create")
-        event = StoredEvent("ADDED", Entry(KEY, 7, config_map(), cause=cause))
+        event = StoredEvent("ADDED", StoredObjectVersion(KEY, 7, config_map(), cause=cause))
         assert event.watch_event is event.watch_event
         assert event.watch_event.cause is cause
         assert event.watch_event.object is event.entry.object

@@ -8,14 +8,14 @@ from hypothesis import strategies as st
 
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.storage.interface import Entry, Selection
+from kube.apiserver.storage.interface import Selection, StoredObjectVersion
 from kube.apiserver.storage.watch_cache import (
     FRESH_SECONDS,
     MAX_HISTORY,
     MAX_HISTORY_BYTES,
     MIN_HISTORY,
     CacheEvent,
-    ChangeEvents,
+    SharedChangeWatchEvents,
     WatchCache,
 )
 
@@ -35,12 +35,12 @@ def make_cache() -> WatchCache:
     return WatchCache(PREFIX, {"spec.nodeName": node_name})
 
 
-def entry(namespace: str, name: str, revision: int, node: str = "", **labels: str) -> Entry:
+def entry(namespace: str, name: str, revision: int, node: str = "", **labels: str) -> StoredObjectVersion:
     obj = Pod(
         metadata=ObjectMeta(name=name, namespace=namespace, resource_version=str(revision), labels=labels),
         spec=PodSpec(node_name=node),
     )
-    return Entry(PREFIX + f"{namespace}/{name}".encode(), revision, obj)
+    return StoredObjectVersion(PREFIX + f"{namespace}/{name}".encode(), revision, obj)
 
 
 @dataclass(frozen=True)
@@ -101,7 +101,7 @@ def everything_of(model):
 def test_a_name_is_looked_up():
     cache = make_cache()
     held = entry("a", "x", 1)
-    cache.load(held)
+    cache.load_initial_entry(held)
     assert select(cache, Selection(namespace="a", name="x")) == [held]
     assert select(cache, Selection(namespace="a", name="x", matches=lambda _: False)) == []
     assert select(cache, Selection(namespace="a", name="y")) == []
@@ -110,7 +110,7 @@ def test_a_name_is_looked_up():
 def test_an_index_is_narrowed_by_the_residual_and_not_by_all_again():
     cache = make_cache()
     held = entry("a", "x", 1, "n1", app="web")
-    cache.load(held)
+    cache.load_initial_entry(held)
 
     def all_of_it(_: Pod) -> bool:
         raise AssertionError("the index has judged this already")
@@ -151,7 +151,7 @@ class TestHistory:
         large = b"x" * (MAX_HISTORY_BYTES // 4)
         for revision in range(1, 11):
             made = entry("a", "p", revision)
-            cache.put(Entry(made.key, revision, made.object, large), 0.0)
+            cache.put(StoredObjectVersion(made.key, revision, made.object, large), 0.0)
         assert [event.revision for event in cache.history] == [7, 8, 9, 10]
         assert cache.floor == 6
         cache.delete(made.key, 11, 0.0)
@@ -162,7 +162,7 @@ class TestHistory:
         cache = make_cache()
         for revision, size in enumerate((1_000_000, 1_000_000, 10), 1):
             made = entry("a", "p", revision)
-            cache.put(Entry(made.key, revision, made.object, bytes(size)), 0.0)
+            cache.put(StoredObjectVersion(made.key, revision, made.object, bytes(size)), 0.0)
         cache.trim_history(FRESH_SECONDS)
         assert len(cache.history) == 3
         cache.trim_history(FRESH_SECONDS + 1)
@@ -170,7 +170,7 @@ class TestHistory:
 
     def test_what_is_loaded_is_no_event(self):
         cache = make_cache()
-        cache.load(entry("a", "p", 1))
+        cache.load_initial_entry(entry("a", "p", 1))
         assert not cache.history
 
     def test_clear_forgets_everything(self):
@@ -191,20 +191,22 @@ class TestViews:
         ids=["enters", "stays", "leaves", "never there"],
     )
     def test_what_a_selector_sees_of_a_change(self, was, now, type_):
-        views = ChangeEvents(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
+        views = SharedChangeWatchEvents(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
         seen = views.get_filtered_event(
             lambda obj: was if obj.metadata.labels["app"] == "old" else now, was=True, now=True
         )
         assert (seen and seen.type) == type_
 
     def test_who_sees_the_same_shares_one_event(self):
-        views = ChangeEvents(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
-        assert views.get_event(True, True) is views.get_event(True, True)
-        assert views.get_event(True, False) is views.get_event(True, False)
+        views = SharedChangeWatchEvents(CacheEvent(NEW.key, b"a", 2, entry=NEW, prev=OLD))
+        assert views.event_for_selector_match(True, True) is views.event_for_selector_match(True, True)
+        assert views.event_for_selector_match(True, False) is views.event_for_selector_match(True, False)
 
     @pytest.mark.parametrize("held", [NEW, None], ids=["left the selection", "is gone"])
     def test_a_deletion_shows_the_last_state_under_its_own_revision(self, held):
-        seen = ChangeEvents(CacheEvent(OLD.key, b"a", 9, entry=held, prev=OLD)).get_event(True, False)
+        seen = SharedChangeWatchEvents(
+            CacheEvent(OLD.key, b"a", 9, entry=held, prev=OLD)
+        ).event_for_selector_match(True, False)
         assert seen is not None
         assert seen.type == "DELETED"
         assert seen.entry.object.metadata.labels == {"app": "old"}

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.apiserver.webhook.addresses import is_local, is_localhost_name
+from kube.apiserver.webhook.addresses import is_local_or_unspecified, is_localhost_name
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ from kube.apiserver.webhook.addresses import is_local, is_localhost_name
     ],
 )
 def test_addresses_of_this_host_and_its_link_are_local(address: str, local: bool) -> None:
-    assert is_local(address) is local
+    assert is_local_or_unspecified(address) is local
 
 
 @pytest.mark.parametrize(

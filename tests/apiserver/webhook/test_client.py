@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from multidict import CIMultiDict
 
 from kube.apimachinery.errors import service_unavailable
-from kube.apiserver.http.forward import forward
+from kube.apiserver.http.forward import proxy_request_to_backend
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.apiserver.webhook.client import WebhookClient
 from kube.apiserver.webhook.errors import OutgoingRequestError
-from kube.apiserver.webhook.services import Address
+from kube.apiserver.webhook.services import WebhookServiceAddress
 from kube.apiserver.webhook.target import ServiceReference, Target
 from kube.apiserver.webhook.tls import TlsConfig
 from kube.base.metrics import Metrics
@@ -24,9 +24,9 @@ class Services:
     """Stands in for the cluster's Services."""
 
     def __init__(self) -> None:
-        self.address: Address | None = None
+        self.address: WebhookServiceAddress | None = None
 
-    async def resolve(self, namespace: str, name: str, port: int) -> Address:
+    async def resolve(self, namespace: str, name: str, port: int) -> WebhookServiceAddress:
         if self.address is None:
             raise service_unavailable(f'no endpoints available for service "{name}"')
         return self.address
@@ -111,7 +111,7 @@ async def test_a_service_is_reached_at_its_endpoint_under_its_own_name(
     client: WebhookClient, services: Services
 ) -> None:
     async with serve(echo, names=["hook.operators.svc"]) as server:
-        services.address = Address("127.0.0.1", server.port)
+        services.address = WebhookServiceAddress("127.0.0.1", server.port)
         service = ServiceReference("operators", "hook", 8443)
         target = Target(service=service, path="/mutate", trust=TlsConfig(ca=server.ca))
         await client.request(target, "POST", body=b"{}", seconds=5)
@@ -121,7 +121,7 @@ async def test_a_service_is_reached_at_its_endpoint_under_its_own_name(
 
 async def test_a_certificate_for_another_name_is_refused(client: WebhookClient, services: Services) -> None:
     async with serve(echo, names=["hook.operators.svc"]) as server:
-        services.address = Address("127.0.0.1", server.port)
+        services.address = WebhookServiceAddress("127.0.0.1", server.port)
         target = Target(service=ServiceReference("operators", "other"), trust=TlsConfig(ca=server.ca))
         with pytest.raises(
             OutgoingRequestError, match=r"failed to verify certificate: x509: .*other\.operators\.svc"
@@ -252,8 +252,8 @@ async def test_a_request_can_be_forwarded(client: WebhookClient) -> None:
         headers = CIMultiDict({"Authorization": "Bearer x", "Accept": "text/plain", "X-Remote-User": "liar"})
         request = HttpRequest("POST", "/apis/x/v1?a=b", headers)
         request.append_body(b"hello")
-        request.finish_body()
-        reply = await forward(
+        request.mark_body_complete()
+        reply = await proxy_request_to_backend(
             request, lambda: client.connect(target), request.target, [("X-Remote-User", "jane")]
         )
         assert isinstance(reply, HttpResponse)

@@ -9,7 +9,7 @@ from kube.api.types.discovery_v1 import Endpoint, EndpointConditions, EndpointPo
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.webhook.errors import OutgoingRequestError
-from kube.apiserver.webhook.services import Address, ServiceResolver
+from kube.apiserver.webhook.services import ServiceResolver, WebhookServiceAddress
 from kube.base.chance import SeededRandom
 
 
@@ -53,18 +53,26 @@ WEB = service(ports=(ServicePort(name="web", port=443),), ip_families=("IPv4",))
 @pytest.mark.parametrize(
     ("held", "slices", "expected"),
     [
-        (WEB, [endpoints("10.0.0.1")], Address("10.0.0.1", 9443)),
-        (WEB, [endpoints("10.0.0.1", ready=False), endpoints("10.0.0.2")], Address("10.0.0.2", 9443)),
+        (WEB, [endpoints("10.0.0.1")], WebhookServiceAddress("10.0.0.1", 9443)),
+        (
+            WEB,
+            [endpoints("10.0.0.1", ready=False), endpoints("10.0.0.2")],
+            WebhookServiceAddress("10.0.0.2", 9443),
+        ),
         (
             WEB,
             [endpoints("2001:db8::1", address_type="IPv6"), endpoints("10.0.0.2")],
-            Address("10.0.0.2", 9443),
+            WebhookServiceAddress("10.0.0.2", 9443),
         ),
-        (service(type="ExternalName", external_name="hook.example"), [], Address("hook.example", 443)),
+        (
+            service(type="ExternalName", external_name="hook.example"),
+            [],
+            WebhookServiceAddress("hook.example", 443),
+        ),
     ],
     ids=["target port", "ready endpoints", "the primary family", "an external name"],
 )
-async def test_a_service_leads_to(held: Service, slices: list[Any], expected: Address) -> None:
+async def test_a_service_leads_to(held: Service, slices: list[Any], expected: WebhookServiceAddress) -> None:
     assert (
         await ServiceResolver(Objects(held), Objects(*slices), SeededRandom(1)).resolve("a", "hook", 443)
         == expected
@@ -86,12 +94,12 @@ async def test_a_service_that_leads_nowhere_says_why(held: list[Any], port: int,
 
 async def test_ports_of_simulated_pods_are_looked_up() -> None:
     class Forwarded:
-        async def resolve_port(self, namespace: str, pod: str, port: int) -> Address | None:
+        async def resolve_port(self, namespace: str, pod: str, port: int) -> WebhookServiceAddress | None:
             assert (namespace, pod, port) == ("a", "hook-1", 9443)
-            return Address("127.0.0.1", 40000)
+            return WebhookServiceAddress("127.0.0.1", 40000)
 
     parts = Objects(WEB), Objects(endpoints("10.0.0.1", pod="hook-1")), SeededRandom(1)
     with pytest.raises(OutgoingRequestError, match="pod a/hook-1 is simulated"):
         await ServiceResolver(*parts).resolve("a", "hook", 443)
     resolver = ServiceResolver(*parts, Forwarded())
-    assert await resolver.resolve("a", "hook", 443) == Address("127.0.0.1", 40000)
+    assert await resolver.resolve("a", "hook", 443) == WebhookServiceAddress("127.0.0.1", 40000)

@@ -25,7 +25,7 @@ VIA = "http://proxy:3128"
     ],
 )
 def test_the_variable_of_the_scheme_names_the_proxy(url, environ, chosen):
-    assert proxy.from_environment(url, environ) == chosen
+    assert proxy.proxy_url_from_environment(url, environ) == chosen
 
 
 @pytest.mark.parametrize(
@@ -58,7 +58,7 @@ def test_the_variable_of_the_scheme_names_the_proxy(url, environ, chosen):
 )
 def test_exceptions_are_names_addresses_and_networks(host, exceptions, proxied):
     environ = {"HTTPS_PROXY": VIA, "no_proxy": exceptions}
-    assert proxy.from_environment(f"https://{host}", environ) == (VIA if proxied else "")
+    assert proxy.proxy_url_from_environment(f"https://{host}", environ) == (VIA if proxied else "")
 
 
 @pytest.mark.parametrize(
@@ -72,4 +72,4 @@ def test_exceptions_are_names_addresses_and_networks(host, exceptions, proxied):
 )
 def test_a_proxy_that_cannot_be_used_is_said(value, message):
     with pytest.raises(proxy.ProxyError, match=message):
-        proxy.from_environment("https://api.example", {"HTTPS_PROXY": value})
+        proxy.proxy_url_from_environment("https://api.example", {"HTTPS_PROXY": value})

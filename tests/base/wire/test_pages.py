@@ -6,16 +6,16 @@ from http import HTTPStatus
 import pytest
 
 from kube.base.wire import pages
-from kube.base.wire.pages import TEXT, Page, PageProtocol
+from kube.base.wire.pages import TEXT, HttpPageResponse, SingleRequestHTTPProtocol
 
 
 def echo(method, target, reply):
-    reply(Page(HTTPStatus.OK, TEXT, f"{method} {target}".encode(), (("X-Own", "1"),)))
+    reply(HttpPageResponse(HTTPStatus.OK, TEXT, f"{method} {target}".encode(), (("X-Own", "1"),)))
 
 
 async def exchange(request: bytes) -> bytes:
     async with await asyncio.get_running_loop().create_server(
-        lambda: PageProtocol(echo), "127.0.0.1", 0
+        lambda: SingleRequestHTTPProtocol(echo), "127.0.0.1", 0
     ) as server:
         reader, writer = await asyncio.open_connection(*server.sockets[0].getsockname())
         writer.write(request)

@@ -41,7 +41,7 @@ def test_all_certificates_are_taken_in_order():
 
 def test_a_chain_is_loaded_from_memory():
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    pem.load_chain(context, CERTIFICATE, PAIR.key)
+    pem.load_cert_chain_from_pem(context, CERTIFICATE, PAIR.key)
 
 
 @pytest.mark.parametrize(
@@ -59,4 +59,4 @@ def test_a_chain_is_loaded_from_memory():
 )
 def test_what_cannot_be_used_is_said(certificate, key, message):
     with pytest.raises(pem.PEMError, match=message):
-        pem.load_chain(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), certificate, key)
+        pem.load_cert_chain_from_pem(ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), certificate, key)

@@ -7,7 +7,17 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from kube.base.wire.spdy import DICTIONARY, Data, GoAway, Parser, Ping, Reset, SpdyError, StreamOpened, Writer
+from kube.base.wire.spdy import (
+    DICTIONARY,
+    DataFrameChunk,
+    GoAway,
+    Ping,
+    RstStreamFrame,
+    SpdyError,
+    SpdyFrameParser,
+    SpdyFrameWriter,
+    StreamOpened,
+)
 
 
 def control(type_: int, body: bytes, flags: int = 0) -> bytes:
@@ -28,29 +38,29 @@ STREAM = b"".join(
     (
         syn_stream(1, {"streamtype": "error"}, DEFLATE),
         syn_stream(3, {"streamtype": "stdin", "port": "80"}, DEFLATE),
-        Writer.data_frame(3, b"hello"),
-        Writer.data_frame(3, b"", last=True),
+        SpdyFrameWriter.data_frame(3, b"hello"),
+        SpdyFrameWriter.data_frame(3, b"", last=True),
         control(4, bytes(4)),  # SETTINGS, which has no meaning here
-        Writer.ping_frame(7),
-        Writer.rst_stream_frame(1),
-        Writer.goaway_frame(3),
+        SpdyFrameWriter.ping_frame(7),
+        SpdyFrameWriter.rst_stream_frame(1),
+        SpdyFrameWriter.goaway_frame(3),
     )
 )
 
 
 @given(st.lists(st.integers(0, len(STREAM)), max_size=9))
 def test_any_split_gives_the_same_events(cuts):
-    parser, events, edges = Parser(), [], [0, *sorted(cuts), len(STREAM)]
+    parser, events, edges = SpdyFrameParser(), [], [0, *sorted(cuts), len(STREAM)]
     for start, end in pairwise(edges):
         events += parser.receive(STREAM[start:end])
-    data = b"".join(event.data for event in events if isinstance(event, Data))
-    ends = [event.stream for event in events if isinstance(event, Data) and event.last]
+    data = b"".join(event.data for event in events if isinstance(event, DataFrameChunk))
+    ends = [event.stream for event in events if isinstance(event, DataFrameChunk) and event.last]
     assert (data, ends) == (b"hello", [3])
-    assert [event for event in events if not isinstance(event, Data)] == [
+    assert [event for event in events if not isinstance(event, DataFrameChunk)] == [
         StreamOpened(1, {"streamtype": "error"}),
         StreamOpened(3, {"streamtype": "stdin", "port": "80"}),
         Ping(7),
-        Reset(1),
+        RstStreamFrame(1),
         GoAway(),
     ]
 
@@ -66,4 +76,4 @@ def test_any_split_gives_the_same_events(cuts):
 )
 def test_bad_frames(data):
     with pytest.raises(SpdyError):
-        list(Parser().receive(data))
+        list(SpdyFrameParser().receive(data))

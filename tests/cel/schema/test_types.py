@@ -6,16 +6,16 @@ import msgspec
 import pytest
 
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
-from kube.cel.costs import estimate
+from kube.cel.costs import estimate_expression_cost
 from kube.cel.environment import Environment
-from kube.cel.schema.names import escape
-from kube.cel.schema.types import declared_type
+from kube.cel.schema.names import escape_property_name
+from kube.cel.schema.types import cel_type_for_schema
 from kube.cel.types import Type
 
 
 def type_of(schema: dict[str, Any], *, is_resource: bool = False) -> Type | None:
     props = msgspec.json.decode(msgspec.json.encode(schema), type=JSONSchemaProps)
-    return declared_type(props, "selfType", is_resource=is_resource)
+    return cel_type_for_schema(props, "selfType", is_resource=is_resource)
 
 
 def array_of(kind: str, **more: Any) -> dict[str, Any]:
@@ -74,8 +74,8 @@ def test_the_names_of_a_resource_are_short(declared: int | None, lengths: tuple[
 
 def test_names() -> None:
     names = {"a": "a", "a__b": "a__underscores__b", "x.y/z-1": "x__dot__y__slash__z__dash__1", "in": "__in__"}
-    assert {name: escape(name) for name in names} == names
-    assert [escape(name) for name in ("", "1a", "a b", "\u00e4")] == [None] * 4
+    assert {name: escape_property_name(name) for name in names} == names
+    assert [escape_property_name(name) for name in ("", "1a", "a b", "\u00e4")] == [None] * 4
 
 
 @pytest.mark.parametrize(
@@ -93,4 +93,4 @@ def test_estimates_depend_on_the_schema(source: str, cost: tuple[int, int]) -> N
         {"type": "object", "properties": {"a": array_of("string"), "b": short, "c": {"type": "integer"}}}
     )
     assert declared is not None
-    assert estimate(Environment({"self": declared}).compile(source).tree, declared) == cost
+    assert estimate_expression_cost(Environment({"self": declared}).compile(source).tree, declared) == cost

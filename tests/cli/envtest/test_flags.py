@@ -12,7 +12,7 @@ import pytest
 from click.testing import CliRunner
 
 from kube import Cluster
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.plugins.names import OPTIONAL_PLUGINS, PLUGINS
 from kube.apiserver.tuning import Tuning
 from kube.cli.envtest import other_flags
@@ -169,11 +169,11 @@ def test_each_flag_of_the_real_program_is_honoured_reported_or_refused(
 async def test_the_list_of_admission_plugins_is_that_of_a_server(monkeypatch: pytest.MonkeyPatch) -> None:
     names = set[str]()
 
-    def noted(mutators: list[Any], validators: list[Any], **others: Any) -> Chain:
+    def noted(mutators: list[Any], validators: list[Any], **others: Any) -> AdmissionChain:
         names.update(plugin.name for plugin in (*mutators, *validators))
-        return Chain(mutators, validators, **others)
+        return AdmissionChain(mutators, validators, **others)
 
-    monkeypatch.setattr("kube.apiserver.admission.plugins.chain.Chain", noted)
+    monkeypatch.setattr("kube.apiserver.admission.plugins.chain.AdmissionChain", noted)
     settings = {"runtime_config": {GANGS: True}, "enable_admission_plugins": OPTIONAL_PLUGINS}
     async with Cluster(nodes=0, controllers=(), scheduler=False, **settings):
         assert names == {*PLUGINS, *OPTIONAL_PLUGINS}

@@ -117,9 +117,9 @@ async def test_the_journal_is_bounded_and_keeps_leases(
     monkeypatch.setattr(journal, "SLACK_BYTES", 0)
     monkeypatch.setattr(journal, "LOCK_SECONDS", 0)
     path = tmp_path / "journal"
-    first = journal.Journal(path)
+    first = journal.StoreJournalFile(path)
     with pytest.raises(CommandError, match="another kube-apiserver uses this etcd"):
-        journal.Journal(path)
+        journal.StoreJournalFile(path)
     async with Cluster(nodes=0, controllers=(), scheduler=False) as cluster:
         await first.start_recording(cluster.store, SystemClock())
         copy = path.stat().st_size
@@ -129,7 +129,7 @@ async def test_the_journal_is_bounded_and_keeps_leases(
     first.close()
     assert path.stat().st_size < 4 * copy
     path.write_bytes(path.read_bytes() + (100).to_bytes(8) + b"the rest was never written")
-    second = journal.Journal(path)
+    second = journal.StoreJournalFile(path)
     second.close()
     assert [kv.value[0] for kv in second.state.keys if kv.key == b"key"] == [39]
     assert [(each.id, each.ttl) for each in second.state.leases] == [(lease.id, 3600)]

@@ -6,9 +6,9 @@ from click.testing import CliRunner
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.jwt import SigningKey
-from kube.apiserver.pki import generate_token_key
+from kube.apiserver.pki import generate_token_signing_key
 from kube.base.chance import SeededRandom
-from kube.cli.flags.access_options import access_options, access_settings_from_flags
+from kube.cli.flags.access_options import access_settings_from_flags, add_access_options
 
 
 def run(*arguments):
@@ -16,7 +16,7 @@ def run(*arguments):
     found = []
 
     @click.command()
-    @access_options
+    @add_access_options
     def command(**flags):
         found.append(access_settings_from_flags(flags))
 
@@ -44,7 +44,7 @@ def test_a_token_file(tmp_path):
 
 def test_a_key_for_tokens(tmp_path):
     file = tmp_path / "sa.key"
-    file.write_bytes(generate_token_key(SeededRandom(1)))
+    file.write_bytes(generate_token_signing_key(SeededRandom(1)))
     key = run("--service-account-signing-key-file", file)["authentication"].signing_key
     assert key.public.key_id == SigningKey(file.read_bytes()).public.key_id
     file.write_text("no key")
@@ -54,7 +54,7 @@ def test_a_key_for_tokens(tmp_path):
 def test_more_keys_and_the_longest_time_of_tokens(tmp_path):
     files = [tmp_path / name for name in ("a", "b")]
     for number, file in enumerate(files):
-        file.write_bytes(generate_token_key(SeededRandom(number)))
+        file.write_bytes(generate_token_signing_key(SeededRandom(number)))
     arguments = [each for file in files for each in ("--service-account-key-file", file)]
     options = run(*arguments, "--service-account-max-token-expiration", "2h")["authentication"]
     assert [key.key_id for key in options.other_keys] == [

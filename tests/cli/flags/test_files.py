@@ -8,7 +8,7 @@ from typing import Any
 import click
 import pytest
 
-from kube.apiserver.pki import CertificateAuthority, generate_token_key
+from kube.apiserver.pki import CertificateAuthority, generate_token_signing_key
 from kube.base.chance import SeededRandom
 from kube.cli import image
 from kube.cli.components import controller_manager
@@ -18,10 +18,10 @@ from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.tracing import load_tracing_options
 from kube.cli.simulate.command import simulate
 from kube.cli.up import command as up
-from kube.simulation.scenario.inputs.files import load
+from kube.simulation.scenario.inputs.files import load_scenario
 
 AUTHORITY = CertificateAuthority.create(0, SeededRandom(1)).pair
-KEY = generate_token_key(SeededRandom(1)).decode()
+KEY = generate_token_signing_key(SeededRandom(1)).decode()
 SCHEDULER = "apiVersion: kubescheduler.config.k8s.io/v1\nkind: KubeSchedulerConfiguration\nprofiles:\n"
 KUBECONFIG = """clusters:
 - {name: a, cluster: {server: "https://127.0.0.1:1"}}
@@ -73,7 +73,7 @@ def test_numbers_in_the_rules_for_programs_are_taken_as_written(tmp_path: Path) 
 def test_the_scenario_in_the_help_is_valid(tmp_path: Path) -> None:
     path = tmp_path / "scenario.yaml"
     path.write_text(dedent(str(simulate.help).partition("\b")[2]))
-    assert load(path).scenario.failures
+    assert load_scenario(path).scenario.failures
 
 
 def test_a_misspelt_plugin_gets_a_warning(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from kube.base.extras import install_command
+from kube.base.extras import build_pip_install_command
 from kube.cli.errors import CommandError
 from kube.cli.store.serving import parse_etcd_duration, parse_listen_urls
 from kube.etcd.urls import Address
@@ -186,7 +186,7 @@ def test_certificates_that_are_none(tmp_path: Path) -> None:
 
 def test_without_the_extra_the_command_that_installs_it_is_named() -> None:
     line = refusal(module="google.protobuf")
-    assert line == f"Error: etcd's gRPC API needs protobuf: {install_command('grpcio', 'protobuf')}"
+    assert line == f"Error: etcd's gRPC API needs protobuf: {build_pip_install_command('grpcio', 'protobuf')}"
 
 
 @pytest.mark.parametrize(

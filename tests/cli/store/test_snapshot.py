@@ -12,13 +12,13 @@ import pytest
 from click.testing import CliRunner, Result
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
-from kube.base.clock import StallGuard, SystemClock
+from kube.actors.store_member import start_store_member_actors
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.cli.main import kube
 from kube.etcd.urls import parse_initial_cluster
 from kube.store.config import StoreConfig
 from kube.store.local import LocalStore
-from kube.store.membership import cluster_id, initial_members
+from kube.store.membership import build_initial_members, cluster_id
 from kube.store.wal.directory import open_store, read_store_info
 from kube.store.wal.disk import DataDirectoryError, OsDisk
 from tests.store.servers import kube_store
@@ -37,12 +37,12 @@ def refused(*arguments: object) -> str:
 
 async def write(path: Path, replicas: int, count: int) -> int:
     """Keys into the store in ``path``; how many it has then."""
-    guard = StallGuard(SystemClock())
+    guard = StallTolerantClock(SystemClock())
     guard.start()
     directory = open_store(path, replicas, random.Random(1))
     async with ActorSystem(clock=guard) as system:
         store = LocalStore(StoreConfig(replicas=replicas), guard, random.Random(1), directory=directory)
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         await asyncio.gather(*(store.put(b"k%d" % number, b"v" * 50) for number in range(count)))
         found = await store.range(b"\0", b"\0", count_only=True)
         await store.aclose()
@@ -126,7 +126,7 @@ def test_members_of_several_processes_are_restored_one_by_one(backup: Path, tmp_
     assert other is not None
     assert other.cluster_id not in ids  # they would begin alike with unlike contents
     urls = parse_initial_cluster(cluster)
-    assert cluster_id(each.id for each in initial_members(urls, "etcd-cluster")) not in ids
+    assert cluster_id(each.id for each in build_initial_members(urls, "etcd-cluster")) not in ids
 
 
 def test_what_one_member_has_is_saved_where_the_others_are_lost(backup: Path, tmp_path: Path) -> None:

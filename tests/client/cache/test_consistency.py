@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from kube.api.types.core_v1 import ConfigMap, Pod, Secret
 from kube.apimachinery.errors import ApiError, forbidden, service_unavailable
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.client.cache.consistency import ConsistencyStore, ConsistentReconciler, WriteRecordingTransport
+from kube.client.cache.consistency import CacheConsistentReconciler, ConsistencyStore, WriteRecordingTransport
 from kube.client.cache.store import Indexer
 from kube.client.errors import ConnectionFailedError
 from kube.client.typed import TypedClient
@@ -36,7 +36,7 @@ class World:
         self.work = None
         caches = {"pods": self.pods, "configmaps": self.maps}
         store = ConsistencyStore(self.api.transport(), caches, self.woken.append, self.skipped.append)
-        self.reconciler = ConsistentReconciler(store, self)
+        self.reconciler = CacheConsistentReconciler(store, self)
         for cache in caches.values():
             cache.advance("100")
 

@@ -8,7 +8,7 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.watch import WatchEvent
-from kube.client.cache.reflector import ListObjects, Reflector, WatchObjects
+from kube.client.cache.reflector import ListObjectsInstruction, Reflector, StartWatchInstruction
 from kube.client.cache.store import Indexer
 from kube.client.errors import ConnectionFailedError
 
@@ -22,14 +22,14 @@ def reflector():
     return Reflector(Indexer(), random.Random(1))
 
 
-def synced(reflector: Reflector[Pod], version: str = "10", now: float = 0.0) -> WatchObjects:
+def synced(reflector: Reflector[Pod], version: str = "10", now: float = 0.0) -> StartWatchInstruction:
     reflector.start()
     list(reflector.apply_list([pod("a", "9")], version))
     return reflector.watch(now)
 
 
 def test_the_first_list_takes_any_version_and_the_watch_goes_on_from_it(reflector):
-    assert reflector.start() == ListObjects("0")
+    assert reflector.start() == ListObjectsInstruction("0")
     assert not reflector.synced
     watch = synced(reflector)
     assert reflector.synced
@@ -60,7 +60,7 @@ def test_the_cache_is_at_the_lists_version_when_all_of_the_list_is_in_it(reflect
 
 def test_a_version_that_is_unavailable_is_listed_at_the_latest_at_once_and_only_once(reflector):
     synced(reflector)
-    assert reflector.on_list_failed(errors.expired("compacted"), 0) == ListObjects("")
+    assert reflector.on_list_failed(errors.expired("compacted"), 0) == ListObjectsInstruction("")
     again = reflector.on_list_failed(errors.expired("compacted"), 0)
     assert again.resource_version == ""
     assert again.after >= 0.8
@@ -68,7 +68,9 @@ def test_a_version_that_is_unavailable_is_listed_at_the_latest_at_once_and_only_
 
 def test_a_version_from_the_future_is_unavailable_too(reflector):
     synced(reflector)
-    assert reflector.on_list_failed(errors.too_large_resource_version(20, 10, 1), 0) == ListObjects("")
+    assert reflector.on_list_failed(
+        errors.resource_version_too_large_error(20, 10, 1), 0
+    ) == ListObjectsInstruction("")
 
 
 def test_failed_lists_back_off_up_to_a_bound_and_forget_after_two_quiet_minutes(reflector):
@@ -101,17 +103,17 @@ def test_other_failures_of_a_list_leave_the_cache_alone(reflector):
 @pytest.mark.parametrize(
     ("error", "expected"),
     [
-        (errors.too_many_requests("busy", 1), WatchObjects),
-        (ConnectionFailedError("refused", refused=True), WatchObjects),
-        (ConnectionFailedError("reset"), ListObjects),
-        (errors.expired("compacted"), ListObjects),
-        (errors.forbidden("pods", "", "no"), ListObjects),
+        (errors.too_many_requests("busy", 1), StartWatchInstruction),
+        (ConnectionFailedError("refused", refused=True), StartWatchInstruction),
+        (ConnectionFailedError("reset"), ListObjectsInstruction),
+        (errors.expired("compacted"), ListObjectsInstruction),
+        (errors.forbidden("pods", "", "no"), ListObjectsInstruction),
     ],
     ids=["busy", "refused", "reset", "expired", "forbidden"],
 )
 def test_a_watch_that_is_not_accepted_is_tried_again_where_nothing_was_lost(reflector, error, expected):
     synced(reflector)
-    again = reflector.watch_failed(error, 0)
+    again = reflector.on_watch_sink_failed(error, 0)
     assert isinstance(again, expected)
     assert again.resource_version == "10"
 
@@ -119,14 +121,14 @@ def test_a_watch_that_is_not_accepted_is_tried_again_where_nothing_was_lost(refl
 @pytest.mark.parametrize(
     ("error", "seen", "after", "expected"),
     [
-        (None, False, 400.0, WatchObjects),
-        (None, True, 0.1, WatchObjects),
-        (None, False, 0.1, ListObjects),
-        (errors.too_many_requests("busy", 1), True, 1.0, WatchObjects),
-        (errors.internal_error("x"), True, 1.0, WatchObjects),
-        (errors.internal_error("x"), False, 1.0, ListObjects),
-        (errors.expired("compacted"), True, 1.0, ListObjects),
-        (ConnectionFailedError("reset"), True, 1.0, ListObjects),
+        (None, False, 400.0, StartWatchInstruction),
+        (None, True, 0.1, StartWatchInstruction),
+        (None, False, 0.1, ListObjectsInstruction),
+        (errors.too_many_requests("busy", 1), True, 1.0, StartWatchInstruction),
+        (errors.internal_error("x"), True, 1.0, StartWatchInstruction),
+        (errors.internal_error("x"), False, 1.0, ListObjectsInstruction),
+        (errors.expired("compacted"), True, 1.0, ListObjectsInstruction),
+        (ConnectionFailedError("reset"), True, 1.0, ListObjectsInstruction),
     ],
     ids=[
         "time-out",

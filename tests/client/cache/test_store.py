@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery import labels
-from kube.apimachinery.labels import Selector, parse
+from kube.apimachinery.labels import Selector, parse_label_selector
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
 from kube.client.keys import meta_namespace_key, object_key
@@ -111,7 +111,7 @@ def test_list_selects_by_namespace_and_labels():
     web, db, far = pod("web", app="web"), pod("db", app="db"), pod("web", namespace="far", app="web")
     for obj in (web, db, far):
         store.put(obj)
-    selector = labels.parse("app=web")
+    selector = labels.parse_label_selector("app=web")
     assert store.list() == (web, db, far)
     assert store.list(namespace="default") == (web, db)
     assert store.list(selector) == (web, far)
@@ -261,7 +261,8 @@ def test_a_selector_looks_only_at_its_part_of_a_large_namespace() -> None:
 
     def names(text: str) -> list[str]:
         return [
-            each.metadata.name for each in cache.list(Counting(parse(text).requirements), namespace="large")
+            each.metadata.name
+            for each in cache.list(Counting(parse_label_selector(text).requirements), namespace="large")
         ]
 
     cache: Indexer[Pod] = Indexer()

@@ -511,7 +511,7 @@ async def test_a_plugin_without_a_valid_result(world, plugin, changes, message):
 def test_a_stream_is_cut_into_events_wherever_its_chunks_end(size):
     lines = [b'{"type":"ADDED","object":{"metadata":{"name":"p%d"}}}' % number for number in range(50)]
     data = b"\n".join(lines) + b"\n"
-    reader = http_codec.EventReader(ObjectHandler(Pod))
+    reader = http_codec.WatchEventStreamParser(ObjectHandler(Pod))
     seen = [
         event.object.metadata.name
         for start in range(0, len(data), size)
@@ -522,7 +522,7 @@ def test_a_stream_is_cut_into_events_wherever_its_chunks_end(size):
 
 
 def test_an_invalid_event_ends_the_stream_after_the_valid_ones():
-    reader = http_codec.EventReader(ObjectHandler(Pod))
+    reader = http_codec.WatchEventStreamParser(ObjectHandler(Pod))
     events = reader.feed(b'{"type":"ADDED","object":{"metadata":{"name":"a"}}}\nnonsense\n{"type":"ADDED"}\n')
     assert [event.object.metadata.name for event in events] == ["a"]
     assert "cannot be decoded" in str(reader.error)
@@ -530,7 +530,7 @@ def test_an_invalid_event_ends_the_stream_after_the_valid_ones():
 
 def test_an_event_without_end_ends_the_stream(monkeypatch):
     monkeypatch.setattr(http_codec, "MAX_EVENT_BYTES", 100)
-    reader = http_codec.EventReader(ObjectHandler(Pod))
+    reader = http_codec.WatchEventStreamParser(ObjectHandler(Pod))
     assert reader.feed(b"x" * 101) == []
     assert "too large" in str(reader.error)
 

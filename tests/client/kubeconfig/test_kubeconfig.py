@@ -393,8 +393,8 @@ def test_what_is_written_can_be_read_by_its_owner_alone_and_resolves_to_the_same
 
 def test_merging_adds_and_replaces_and_leaves_all_else(full):
     full.write_text(FULL + "preferences: {colors: true}\nextensions: [{name: mine, extension: {}}]\n")
-    kubeconfig.merge_into(full, made())
-    kubeconfig.merge_into(full, made())
+    kubeconfig.merge_into_kubeconfig_file(full, made())
+    kubeconfig.merge_into_kubeconfig_file(full, made())
     tree = yaml.safe_load(full.read_text())
     assert [one["name"] for one in tree["contexts"]] == ["full", "exec", "kube"]
     assert [one["name"] for one in tree["users"]] == ["u", "e", "kube-admin"]
@@ -418,24 +418,24 @@ def test_text_stays_text_when_a_file_is_written(tmp_path, text):
 def test_merging_changes_no_file_that_is_not_understood_as_a_whole(full):
     full.write_text(FULL + "---\nmine: too\n")
     with pytest.raises(KubeconfigError, match="line 31 begins a second document"):
-        kubeconfig.merge_into(full, made())
+        kubeconfig.merge_into_kubeconfig_file(full, made())
     full.write_text("clusters: {a: b}")
     with pytest.raises(KubeconfigError, match="clusters is not a list of named entries"):
-        kubeconfig.merge_into(full, made())
+        kubeconfig.merge_into_kubeconfig_file(full, made())
     assert full.read_text() == "clusters: {a: b}"
 
 
 def test_merging_may_leave_the_current_context(full, tmp_path):
-    kubeconfig.merge_into(full, made(), make_current=False)
+    kubeconfig.merge_into_kubeconfig_file(full, made(), make_current=False)
     assert kubeconfig.load(full).current_context == "full"
-    kubeconfig.merge_into(tmp_path / "fresh", made(), make_current=False)
+    kubeconfig.merge_into_kubeconfig_file(tmp_path / "fresh", made(), make_current=False)
     assert kubeconfig.load(tmp_path / "fresh").current_context == "kube"
 
 
 def test_a_link_stays_a_link(full, tmp_path):
     link = tmp_path / "link"
     link.symlink_to(full)
-    kubeconfig.merge_into(link, made())
+    kubeconfig.merge_into_kubeconfig_file(link, made())
     assert link.is_symlink()
     assert kubeconfig.load(full).current_context == "kube"
 
@@ -445,10 +445,10 @@ def test_a_file_that_someone_else_is_changing_is_left_alone(full, monkeypatch):
     lock = full.with_name("config.lock")
     lock.touch()
     with pytest.raises(KubeconfigError, match="is locked by another process"):
-        kubeconfig.merge_into(full, made())
+        kubeconfig.merge_into_kubeconfig_file(full, made())
     assert full.read_text() == FULL
     lock.unlink()
-    kubeconfig.merge_into(full, made())
+    kubeconfig.merge_into_kubeconfig_file(full, made())
     assert not lock.exists()
 
 

@@ -16,8 +16,8 @@ from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
-from kube.client.leaderelection.candidate import Candidate, ElectionConfig
-from kube.client.leaderelection.elector import LeaderElector, LeaderTransport
+from kube.client.leaderelection.candidate import ElectionConfig, LeaseCandidateState
+from kube.client.leaderelection.elector import LeaderElector, LeaderGatedTransport
 from kube.sdk.client import Client
 from tests.clock import FakeClock
 
@@ -43,18 +43,18 @@ def lease(holder: str, *, duration: int = 15, transitions: int = 0) -> Lease:
 
 
 def test_a_lease_that_does_not_change_runs_out_by_the_candidates_own_clock():
-    candidate = Candidate("me", ElectionConfig())
-    candidate.record_read(lease("other"), 100.0)
-    candidate.record_read(lease("other"), 114.9)
+    candidate = LeaseCandidateState("me", ElectionConfig())
+    candidate.record_lease_read(lease("other"), 100.0)
+    candidate.record_lease_read(lease("other"), 114.9)
     assert not candidate.can_acquire(114.9)
     assert candidate.can_acquire(115.0)
-    candidate.record_read(lease("other", transitions=1), 115.0)
+    candidate.record_lease_read(lease("other", transitions=1), 115.0)
     assert not candidate.can_acquire(129.0)
 
 
 def test_a_lease_that_was_given_up_may_be_taken_at_once():
-    candidate = Candidate("me", ElectionConfig())
-    candidate.record_read(lease("", duration=1, transitions=3), 100.0)
+    candidate = LeaseCandidateState("me", ElectionConfig())
+    candidate.record_lease_read(lease("", duration=1, transitions=3), 100.0)
     assert candidate.can_acquire(100.0)
     claim = candidate.build_acquire_spec(0.0)
     assert (claim.holder_identity, claim.lease_transitions) == ("me", 4)
@@ -63,8 +63,8 @@ def test_a_lease_that_was_given_up_may_be_taken_at_once():
 
 
 def test_a_renewal_keeps_when_and_how_often_it_was_acquired():
-    candidate = Candidate("me", ElectionConfig())
-    candidate.record_write(replace(lease("x"), spec=candidate.build_acquire_spec(5.0)), 100.0)
+    candidate = LeaseCandidateState("me", ElectionConfig())
+    candidate.record_lease_write(replace(lease("x"), spec=candidate.build_acquire_spec(5.0)), 100.0)
     again = candidate.build_acquire_spec(7.0)
     assert again.acquire_time == "1970-01-01T00:00:05.000000Z"
     assert again.renew_time == "1970-01-01T00:00:07.000000Z"
@@ -299,7 +299,7 @@ async def test_a_process_that_was_stopped_writes_nothing_that_another_may_do_now
     """The process continues where it was stopped: in the middle of a request, and before any of its timers."""
     stopped = [0.0]
     elector = world.run("a", elapsed=lambda: world.clock.monotonic() + stopped[0])
-    transport = LeaderTransport(world.api.transport(), elector)
+    transport = LeaderGatedTransport(world.api.transport(), elector)
     client = Client(transport, resources=world.api.resources)
     await settle()
     made = await client.create(ConfigMap(metadata=ObjectMeta(name="x", namespace="default")))

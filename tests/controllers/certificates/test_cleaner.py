@@ -13,10 +13,10 @@ from kube.api.types.certificates_v1 import (
     CertificateSigningRequestStatus,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
-from kube.controllers.certificates.cleaner import DAY, HOUR, deletion_time
+from kube.controllers.certificates.cleaner import DAY, HOUR, compute_csr_deletion_time
 
 
 @pytest.mark.parametrize(
@@ -32,22 +32,29 @@ from kube.controllers.certificates.cleaner import DAY, HOUR, deletion_time
 )
 def test_the_end(types, certificate, lifetime):
     conditions = tuple(
-        CertificateSigningRequestCondition(type=type_, status="True", last_update_time=from_seconds(1100))
+        CertificateSigningRequestCondition(
+            type=type_, status="True", last_update_time=time_from_unix_seconds(1100)
+        )
         for type_ in types
     )
     status = CertificateSigningRequestStatus(conditions=conditions, certificate=certificate)
-    meta = ObjectMeta(name="a", creation_timestamp=from_seconds(1000))
-    assert deletion_time(CertificateSigningRequest(metadata=meta, status=status)) == 1000 + lifetime
+    meta = ObjectMeta(name="a", creation_timestamp=time_from_unix_seconds(1000))
+    assert (
+        compute_csr_deletion_time(CertificateSigningRequest(metadata=meta, status=status)) == 1000 + lifetime
+    )
 
 
 def test_a_request_goes_with_its_certificate():
     certificate = CertificateAuthority.create(1000.0, SeededRandom(1)).certificate
     end = load_pem_x509_certificate(certificate).not_valid_after_utc.timestamp()
     condition = CertificateSigningRequestCondition(
-        type="Approved", status="True", last_update_time=from_seconds(end)
+        type="Approved", status="True", last_update_time=time_from_unix_seconds(end)
     )
     status = CertificateSigningRequestStatus(conditions=(condition,), certificate=certificate)
-    assert deletion_time(CertificateSigningRequest(metadata=ObjectMeta(name="a"), status=status)) == end
+    assert (
+        compute_csr_deletion_time(CertificateSigningRequest(metadata=ObjectMeta(name="a"), status=status))
+        == end
+    )
 
 
 async def test_a_request_without_an_answer_goes_after_a_day(cluster):

@@ -13,7 +13,7 @@ from kube.api.types.batch_v1 import (
     JobSpec,
     JobTemplateSpec,
 )
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 
 
 def cron_job(**spec):
@@ -48,7 +48,7 @@ class Ticking:
         return await self.cluster.until(enough, f"{count} jobs")
 
     async def end(self, job, type_="Complete"):
-        now = from_seconds(self.cluster.clock.now())
+        now = time_from_unix_seconds(self.cluster.clock.now())
         conditions = [
             JobCondition(type=each, status="True", last_transition_time=now)
             for each in ("SuccessCriteriaMet" if type_ == "Complete" else "FailureTarget", type_)

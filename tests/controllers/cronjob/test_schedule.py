@@ -5,7 +5,7 @@ from objects import meta
 
 from kube.api.helpers.cron import CronError
 from kube.api.types.batch_v1 import CronJob, CronJobSpec, CronJobStatus
-from kube.apimachinery.time import from_seconds, to_seconds
+from kube.apimachinery.time import time_from_unix_seconds, to_seconds
 from kube.controllers.cronjob.schedule import (
     most_recent_schedule_time,
     parse_schedule,
@@ -18,7 +18,7 @@ START = to_seconds("2024-03-10T12:00:30Z")
 
 def cron_job(schedule="* * * * *", last=None, **spec):
     return CronJob(
-        metadata=meta(creation_timestamp=from_seconds(START)),
+        metadata=meta(creation_timestamp=time_from_unix_seconds(START)),
         spec=CronJobSpec(schedule=schedule, **spec),
         status=CronJobStatus(last_schedule_time=last),
     )

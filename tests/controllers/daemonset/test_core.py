@@ -27,12 +27,12 @@ from kube.api.types.core_v1 import (
     Toleration,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.controllers.daemonset.placement import (
+    get_target_node_name,
     node_should_run_daemon_pod,
     pin_to_node,
     pods_by_node,
-    target_node,
 )
 from kube.controllers.daemonset.plan import (
     DaemonSetSnapshot,
@@ -40,14 +40,14 @@ from kube.controllers.daemonset.plan import (
     plan_rolling_update,
     resolve_update_limits,
 )
-from kube.controllers.daemonset.status import calculate_status
+from kube.controllers.daemonset.status import calculate_daemon_set_status
 from kube.controllers.framework.history import (
     HASH_LABEL,
+    build_template_restore_patch,
     bump_revision_number,
     find_revisions_to_delete,
     matches_owner_template,
     new_revision,
-    template_patch,
 )
 
 NOW = 1_700_000_000.0
@@ -148,13 +148,13 @@ def test_a_pod_is_bound_to_one_node_and_keeps_its_preferences():
         bound.affinity.node_affinity.required_during_scheduling_ignored_during_execution.node_selector_terms
     )
     assert term.match_fields == (NodeSelectorRequirement(key="metadata.name", operator="In", values=("n7",)),)
-    assert target_node(Pod(spec=bound)) == "n7"
-    assert target_node(Pod(spec=replace(bound, node_name="n8"))) == "n8"
-    assert target_node(Pod()) == ""
+    assert get_target_node_name(Pod(spec=bound)) == "n7"
+    assert get_target_node_name(Pod(spec=replace(bound, node_name="n8"))) == "n8"
+    assert get_target_node_name(Pod()) == ""
 
 
 def pod(name, on="n1", *, new=True, ready=True, phase="Running", created=1, scheduled=True, deleted=False):
-    moment = from_seconds(NOW - 100)
+    moment = time_from_unix_seconds(NOW - 100)
     conditions = (PodCondition(type="Ready", status="True", last_transition_time=moment),) if ready else ()
     return Pod(
         metadata=meta(
@@ -306,7 +306,7 @@ def test_status():
         pod("c", "n2", ready=False),
         pod("d", "other"),
     ]
-    status = calculate_status(view(daemon_set(), nodes, pods))
+    status = calculate_daemon_set_status(view(daemon_set(), nodes, pods))
     assert (status.desired_number_scheduled, status.current_number_scheduled, status.number_misscheduled) == (
         4,
         3,
@@ -319,17 +319,17 @@ def test_status():
 def test_available_only_after_min_ready_seconds():
     late = daemon_set()
     late = replace(late, spec=replace(late.spec, min_ready_seconds=200))
-    status = calculate_status(view(late, [node()], [pod("a")]))
+    status = calculate_daemon_set_status(view(late, [node()], [pod("a")]))
     assert (status.number_ready, status.number_available) == (1, 0)
 
 
 def test_a_revision_brings_its_template_back():
     one = daemon_set()
-    patch = template_patch(one)
+    patch = build_template_restore_patch(one)
     revision = new_revision(one, patch, 4)
     assert matches_owner_template(revision, one, patch)
     other = daemon_set(host_network=True)
-    assert not matches_owner_template(revision, other, template_patch(other))
+    assert not matches_owner_template(revision, other, build_template_restore_patch(other))
     assert b'"$patch":"replace"' in patch
     assert revision.metadata.name == f"web-{revision.metadata.labels[HASH_LABEL]}"
     assert bump_revision_number(revision, 3) is revision

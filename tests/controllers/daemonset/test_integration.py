@@ -10,7 +10,7 @@ from kube.api.types.apps_v1 import (
     RollingUpdateDaemonSet,
 )
 from kube.api.types.core_v1 import Node, Pod, Taint
-from kube.controllers.daemonset.placement import target_node
+from kube.controllers.daemonset.placement import get_target_node_name
 
 
 def daemon_set(unavailable=1, surge=0, kind="RollingUpdate", **spec):
@@ -59,7 +59,7 @@ async def set_image(cluster, image):
 async def test_one_pod_on_each_node(running):
     await running.client.create(daemon_set())
     pods = await running.pods_become(3)
-    assert sorted(map(target_node, pods)) == ["node-0", "node-1", "node-2"]
+    assert sorted(map(get_target_node_name, pods)) == ["node-0", "node-1", "node-2"]
     tolerated = {(each.key, each.effect) for each in pods[0].spec.tolerations}
     assert ("node.kubernetes.io/unschedulable", "NoSchedule") in tolerated
     assert ("node.kubernetes.io/not-ready", "NoExecute") in tolerated
@@ -83,7 +83,7 @@ async def test_nodes_come_and_go(running):
     taint = Taint(key="gpu", effect="NoExecute")
     await running.client.update(replace(node, spec=replace(node.spec, taints=(taint,))))
     pods = await running.pods_become(3)
-    assert "node-0" not in map(target_node, pods)
+    assert "node-0" not in map(get_target_node_name, pods)
     await status_becomes(running, desired_number_scheduled=3, number_misscheduled=0)
 
 

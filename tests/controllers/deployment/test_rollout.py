@@ -26,7 +26,7 @@ from kube.controllers.deployment.arithmetic import (
 )
 from kube.controllers.deployment.revisions import with_replicas
 from kube.controllers.deployment.rollout import (
-    ScaleStep,
+    ReplicaSetScaleAction,
     are_old_pods_running,
     is_new_replica_set_complete,
     is_scaling_event,
@@ -189,8 +189,10 @@ def test_is_scaling_event(sets, answer):
     ("new", "old", "wanted"),
     [
         pytest.param(replica_set("n", 3), [replica_set("o", 10)], [], id="all-that-may-be-there"),
-        pytest.param(replica_set("n", 0), [replica_set("o", 10)], [ScaleStep("n", 3)], id="by-the-surge"),
-        pytest.param(replica_set("n", 12), [], [ScaleStep("n", 10)], id="too-many"),
+        pytest.param(
+            replica_set("n", 0), [replica_set("o", 10)], [ReplicaSetScaleAction("n", 3)], id="by-the-surge"
+        ),
+        pytest.param(replica_set("n", 12), [], [ReplicaSetScaleAction("n", 10)], id="too-many"),
         pytest.param(replica_set("n", 10), [replica_set("o", 3)], [], id="right"),
     ],
 )
@@ -202,25 +204,28 @@ def test_grow_new(new, old, wanted):
     ("new", "old", "wanted"),
     [
         pytest.param(
-            replica_set("n", 3, 0), [replica_set("o", 10)], [ScaleStep("o", 8)], id="as-many-as-may-miss"
+            replica_set("n", 3, 0),
+            [replica_set("o", 10)],
+            [ReplicaSetScaleAction("o", 8)],
+            id="as-many-as-may-miss",
         ),
         pytest.param(replica_set("n", 3, 0), [replica_set("o", 8)], [], id="none-left-to-miss"),
         pytest.param(
             replica_set("n", 3, 0),
             [replica_set("old", 2, 0, age=2), replica_set("o", 8, age=1)],
-            [ScaleStep("old", 0)],
+            [ReplicaSetScaleAction("old", 0)],
             id="the-sick-first",
         ),
         pytest.param(
             replica_set("n", 3, 3),
             [replica_set("o", 10, 9)],
-            [ScaleStep("o", 9), ScaleStep("o", 5)],
+            [ReplicaSetScaleAction("o", 9), ReplicaSetScaleAction("o", 5)],
             id="both-steps",
         ),
         pytest.param(
             replica_set("n", 1, 4),
             [replica_set("o", 9)],
-            [ScaleStep("o", 7)],
+            [ReplicaSetScaleAction("o", 7)],
             id="not-counting-those-that-go",
         ),
     ],
@@ -271,7 +276,9 @@ def test_a_rolling_update_keeps_its_promises_and_ends(data):
 
 
 def test_recreate_stops_all_that_run():
-    assert plan_scaling_old_sets_to_zero([replica_set("a", 2), replica_set("b", 0)]) == [ScaleStep("a", 0)]
+    assert plan_scaling_old_sets_to_zero([replica_set("a", 2), replica_set("b", 0)]) == [
+        ReplicaSetScaleAction("a", 0)
+    ]
 
 
 @pytest.mark.parametrize(

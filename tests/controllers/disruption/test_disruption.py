@@ -22,7 +22,7 @@ from kube.api.types.policy_v1 import (
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.cache.store import Indexer
 from kube.client.errors import ConnectionFailedError
 from kube.client.keys import meta_namespace_key
@@ -70,7 +70,13 @@ def test_a_budget_allows(spec, ready, ill, allowed):
 
 
 def test_an_evicted_pod_counts_again_if_nothing_deletes_it():
-    held = budget({"p0": from_seconds(NOW - 30), "p1": from_seconds(NOW - 200), "gone": from_seconds(NOW)})
+    held = budget(
+        {
+            "p0": time_from_unix_seconds(NOW - 30),
+            "p1": time_from_unix_seconds(NOW - 200),
+            "gone": time_from_unix_seconds(NOW),
+        }
+    )
     found = find_disrupted_pods(held, pods(3), NOW)
     assert (list(found.pods), found.wait) == (["p0"], 90)
     assert [pod.metadata.name for pod in found.late] == ["p1"]

@@ -9,9 +9,9 @@ from kube.api.types.discovery_v1 import EndpointConditions, EndpointHints, Endpo
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
 from kube.controllers.endpointslice.endpoint import (
-    address_types,
-    endpoint_ports,
+    build_endpoint_ports,
     get_pod_addresses,
+    get_service_ip_families,
     pod_to_endpoint,
 )
 from kube.controllers.endpointslice.membership import (
@@ -79,12 +79,12 @@ def test_hints(distribution, hints):
 
 
 def test_named_ports_are_each_pods_own():
-    assert endpoint_ports(service(), pod("a", port=9090)) == (
+    assert build_endpoint_ports(service(), pod("a", port=9090)) == (
         EndpointPort(name="http", port=9090, protocol="TCP"),
     )
     unknown = ServicePort(name="metrics", port=1, target_port="metrics", protocol="TCP")
     number = ServicePort(port=53, target_port=5353, protocol="UDP")
-    assert endpoint_ports(service(ports=(unknown, number)), pod("a")) == (
+    assert build_endpoint_ports(service(ports=(unknown, number)), pod("a")) == (
         EndpointPort(name="", port=5353, protocol="UDP"),
     )
 
@@ -93,8 +93,8 @@ def test_families():
     dual = pod("a", ip="10.244.0.1,fd00::1")
     assert get_pod_addresses(dual, "IPv4") == ("10.244.0.1",)
     assert get_pod_addresses(dual, "IPv6") == ("fd00::1",)
-    assert address_types(service(ip_families=(), cluster_ip="fd00::9")) == ("IPv6",)
-    assert address_types(service(ip_families=(), cluster_ip="None")) == ("IPv4", "IPv6")
+    assert get_service_ip_families(service(ip_families=(), cluster_ip="fd00::9")) == ("IPv6",)
+    assert get_service_ip_families(service(ip_families=(), cluster_ip="None")) == ("IPv4", "IPv6")
 
 
 @pytest.mark.parametrize(
@@ -171,12 +171,14 @@ def test_trigger_times():
     times = TriggerTimeTracker()
     web = replace(service(), metadata=replace(service().metadata, creation_timestamp="2026-01-01T00:00:00Z"))
     first = [pod("a", since="2026-01-01T00:00:05Z")]
-    assert times.compute("k", web, first) == "2026-01-01T00:00:00Z"
-    assert times.compute("k", web, first) == "2026-01-01T00:00:00Z"  # the first has not been written
-    times.mark_written("k")
-    assert times.compute("k", web, first) == ""
-    times.mark_written("k")
+    assert times.compute_trigger_time("k", web, first) == "2026-01-01T00:00:00Z"
+    assert (
+        times.compute_trigger_time("k", web, first) == "2026-01-01T00:00:00Z"
+    )  # the first has not been written
+    times.mark_trigger_time_written("k")
+    assert times.compute_trigger_time("k", web, first) == ""
+    times.mark_trigger_time_written("k")
     later = [pod("a", since="2026-01-01T00:00:09Z"), pod("b", since="2026-01-01T00:00:07Z")]
-    assert times.compute("k", web, later) == "2026-01-01T00:00:07Z"
+    assert times.compute_trigger_time("k", web, later) == "2026-01-01T00:00:07Z"
     times.forget("k")
-    assert times.compute("k", web, later) == "2026-01-01T00:00:00Z"
+    assert times.compute_trigger_time("k", web, later) == "2026-01-01T00:00:00Z"

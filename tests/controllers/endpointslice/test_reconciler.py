@@ -14,8 +14,8 @@ from kube.controllers.endpointslice.reconciler import (
     MANAGED_BY,
     SERVICE_NAME,
     TRIGGER_TIME,
+    build_endpoint_slice_labels,
     plan_slices,
-    slice_labels,
     with_trigger_time,
 )
 
@@ -142,12 +142,12 @@ def test_a_service_that_goes_gets_no_new_slices():
 
 
 def test_labels_are_the_services_and_our_own():
-    assert slice_labels(WEB) == {
+    assert build_endpoint_slice_labels(WEB) == {
         "tier": "front",
         SERVICE_NAME: "web",
         MANAGED_BY: "endpointslice-controller.k8s.io",
     }
-    assert slice_labels(service(cluster_ip="None"))[HEADLESS] == ""
+    assert build_endpoint_slice_labels(service(cluster_ip="None"))[HEADLESS] == ""
     api = Api()
     api.sync({PORTS: [endpoint(1)]})
     (made,) = api.slices.values()

@@ -12,9 +12,9 @@ from kube.controllers.framework.ownership import (
     BY_CONTROLLER,
     INDEXES,
     ORPHANS,
-    adoption_patch,
+    build_adoption_patch,
+    build_owner_ref_removal_patch,
     plan_ownership,
-    release_patch,
     resolve_controller_ref,
 )
 
@@ -85,10 +85,10 @@ def test_patches_name_the_object_by_uid():
         "controller": True,
         "blockOwnerDeletion": True,
     }
-    assert adoption_patch(OWNER, ORPHAN, ("a/b",)) == {
+    assert build_adoption_patch(OWNER, ORPHAN, ("a/b",)) == {
         "metadata": {"uid": "uid-orphan", "ownerReferences": [reference], "finalizers": ["a/b"]}
     }
-    assert release_patch(OWNER, MINE, ("a/b",)) == {
+    assert build_owner_ref_removal_patch(OWNER, MINE, ("a/b",)) == {
         "metadata": {
             "uid": "uid-mine",
             "ownerReferences": [{"$patch": "delete", "uid": "u1"}],

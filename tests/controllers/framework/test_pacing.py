@@ -38,5 +38,5 @@ def test_what_a_burst_has_left_does_not_wait(pacing):
 
 def test_no_rest_is_longer_than_the_longest(clock):
     pacing = ReconcileThrottle(clock.monotonic, pace=1.0, longest=2.0)
-    pacing.record_scan("a", 1, 1000)
+    pacing.delay_by_scanned_pod_count("a", 1, 1000)
     assert pacing.defer_if_throttled("a", 1).requeue_after == pytest.approx(2.0)

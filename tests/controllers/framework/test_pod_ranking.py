@@ -2,7 +2,7 @@ import pytest
 from objects import meta
 
 from kube.api.types.core_v1 import ContainerStatus, Pod, PodCondition, PodSpec, PodStatus
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.controllers.framework.pod_ranking import log2_age, pods_to_delete
 
 NOW = 1_700_000_000.0
@@ -12,10 +12,12 @@ def pod(name, *, node="n1", phase="Running", ready=None, created=NOW - 10_000, c
     annotations = {} if cost is None else {"controller.kubernetes.io/pod-deletion-cost": str(cost)}
     conditions = ()
     if ready is not None:
-        since = from_seconds(ready)
+        since = time_from_unix_seconds(ready)
         conditions = (PodCondition(type="Ready", status="True", last_transition_time=since),)
     return Pod(
-        metadata=meta(name, uid=name, annotations=annotations, creation_timestamp=from_seconds(created)),
+        metadata=meta(
+            name, uid=name, annotations=annotations, creation_timestamp=time_from_unix_seconds(created)
+        ),
         spec=PodSpec(node_name=node),
         status=PodStatus(
             phase=phase,
@@ -67,8 +69,10 @@ def test_all_go_when_as_many_are_asked_for():
     ],
 )
 def test_ages_differ_by_their_logarithm(one, other, same):
-    assert (log2_age(from_seconds(one), NOW) == log2_age(from_seconds(other), NOW)) is same
+    assert (
+        log2_age(time_from_unix_seconds(one), NOW) == log2_age(time_from_unix_seconds(other), NOW)
+    ) is same
 
 
 def test_no_age():
-    assert log2_age(None, NOW) == log2_age(from_seconds(NOW + 5), NOW) == -1
+    assert log2_age(None, NOW) == log2_age(time_from_unix_seconds(NOW + 5), NOW) == -1

@@ -181,7 +181,7 @@ def test_what_is_forgotten_and_observed_again_is_as_it_was(history, name):
     for each, owners in objects.items():
         see(fresh, each, *(reference(owner) for owner in owners))
     assert list(graph.differences(fresh)) == []
-    graph.forget(f"uid-{name}")
+    graph.reset_to_virtual_node(f"uid-{name}")
     assert (list(graph.differences(fresh)) != []) == (name in objects)
     if name in objects:
         see(graph, name, *(reference(owner) for owner in objects[name]))
@@ -204,9 +204,9 @@ def test_owners_that_are_linked_one_by_one_are_the_same_in_the_end(history):
                     found = graph.observe_deletion(f"uid-{name}")
                 else:
                     found = see(graph, name, *map(reference, owners))
-            reported |= {*found, *(slow.link_next_owners(f"uid-{continued}") or ())}
+            reported |= {*found, *(slow.link_next_owner_reference_batch(f"uid-{continued}") or ())}
         for name in "abcde":
-            while (found := slow.link_next_owners(f"uid-{name}")) is not None:
+            while (found := slow.link_next_owner_reference_batch(f"uid-{name}")) is not None:
                 reported.update(found)
     assert list(slow.differences(at_once)) == []
     assert {uid for uid, node in slow.nodes.items() if node.virtual} <= reported

@@ -27,7 +27,7 @@ from kube.api.types.core_v1 import (
     PodStatus,
     PodTemplateSpec,
 )
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.controllers.job.backoff import BackoffRecord, pod_finish_time, remaining_backoff
 from kube.controllers.job.conditions import new_job_condition
 from kube.controllers.job.decision import decide_pod_actions, desired_active_pod_count
@@ -38,7 +38,7 @@ from kube.controllers.job.tracking import (
     MAX_UNCOUNTED,
     build_final_status,
     move_uncounted_pods_to_counters,
-    plan_pod_tracking,
+    plan_finished_pod_accounting,
 )
 
 NOW = 1_700_000_000.0
@@ -50,7 +50,7 @@ def job(restart_policy="Never", status=None, **spec):
     return Job(
         metadata=meta("work", uid="job"),
         spec=JobSpec(template=template, **settings),
-        status=status or JobStatus(start_time=from_seconds(NOW - 100)),
+        status=status or JobStatus(start_time=time_from_unix_seconds(NOW - 100)),
     )
 
 
@@ -62,7 +62,7 @@ def pod(name, phase="Running", *, code=None, index=None, at=NOW - 1, failures=No
     if phase in ("Failed", "Succeeded"):
         ended = 1 if code is None and phase == "Failed" else code or 0
         state = ContainerState(
-            terminated=ContainerStateTerminated(exit_code=ended, finished_at=from_seconds(at))
+            terminated=ContainerStateTerminated(exit_code=ended, finished_at=time_from_unix_seconds(at))
         )
     status = ContainerStatus(name="main", state=state, restart_count=restarts)
     return Pod(
@@ -75,7 +75,7 @@ def see(one, *pods):
     return observe_job(one, pods, BackoffRecord(), NOW)
 
 
-DELETED = from_seconds(NOW - 5)
+DELETED = time_from_unix_seconds(NOW - 5)
 
 
 @pytest.mark.parametrize(
@@ -209,7 +209,7 @@ def test_a_replaced_index_takes_its_failures_over_and_waits():
     assert decide_pod_actions(seen, NOW).wait == pytest.approx(15)
     (made,) = decide_pod_actions(seen, NOW + 16).create
     assert made.metadata.annotations[FAILURE_COUNT] == "2"
-    kept = plan_pod_tracking(seen, seen.job.status, None)
+    kept = plan_finished_pod_accounting(seen, seen.job.status, None)
     assert kept.remove == ()
 
 
@@ -245,7 +245,7 @@ def test_backoff_record(succeeded, failed, record):
 def test_a_pod_has_ended_when_its_sidecar_has():
     one = pod("a", "Failed", at=100)
     (main,) = one.status.container_statuses
-    end = ContainerStateTerminated(exit_code=0, finished_at=from_seconds(130))
+    end = ContainerStateTerminated(exit_code=0, finished_at=time_from_unix_seconds(130))
     sidecar = Container(name="side", image="app", restart_policy="Always")
     statuses = (replace(main, name="side", state=ContainerState(terminated=end)),)
     ended = replace(
@@ -329,7 +329,7 @@ def test_success_policy(rules, succeeded, message):
 
 def tracked(one, *pods, verdict=None, **more):
     seen = see(one, *pods, **more)
-    return plan_pod_tracking(seen, seen.job.status, verdict)
+    return plan_finished_pod_accounting(seen, seen.job.status, verdict)
 
 
 def test_the_ended_are_noted_before_they_are_freed_and_counted_after():
@@ -380,7 +380,7 @@ def test_a_pod_that_is_deleted_once_the_success_policy_is_met_has_not_failed(rea
     met = new_job_condition("SuccessCriteriaMet", reason, "", NOW)
     result = tracked(
         job(status=JobStatus(conditions=(met,))),
-        pod("a", phase, deletion_timestamp=from_seconds(NOW)),
+        pod("a", phase, deletion_timestamp=time_from_unix_seconds(NOW)),
         verdict=met,
     )
     assert result.status.uncounted_terminated_pods.failed == counted
@@ -415,4 +415,4 @@ def test_finished(status, conditions):
     verdict = new_job_condition("SuccessCriteriaMet", "CompletionsReached", "done", NOW)
     result = build_final_status(job(status=status), verdict, NOW)
     assert (None if result is None else [each.type for each in result.conditions]) == conditions
-    assert result is None or result.completion_time == from_seconds(NOW)
+    assert result is None or result.completion_time == time_from_unix_seconds(NOW)

@@ -22,7 +22,7 @@ from kube.api.types.core_v1 import (
     PodSpec,
     PodTemplateSpec,
 )
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.controllers.initializers import INITIALIZERS
 from kube.controllers.job.observation import FINALIZER
 
@@ -78,7 +78,7 @@ async def live(cluster, count):
 
 
 async def end(cluster, pod, code=0):
-    done = ContainerStateTerminated(exit_code=code, finished_at=from_seconds(cluster.clock.now()))
+    done = ContainerStateTerminated(exit_code=code, finished_at=time_from_unix_seconds(cluster.clock.now()))
     status = ContainerStatus(name="main", state=ContainerState(terminated=done))
     phase = "Failed" if code else "Succeeded"
     return await cluster.set_pod(pod, phase=phase, container_statuses=(status,))

@@ -10,13 +10,13 @@ from kube.apimachinery.yaml import yaml_to_json
 from kube.base.chance import SeededRandom
 from kube.controllers.kwok.expressions import CelEvaluator, ExpressionError, evaluate_jq
 from kube.controllers.kwok.lifecycle import (
-    EvaluatedObject,
-    Lifecycle,
+    StageEvaluatedObject,
+    StageLifecycle,
     apply_finalizer_changes,
     compute_stage_delay,
     render_patch,
 )
-from kube.controllers.kwok.stage import Finalizers, Stage, StagePatch, StageSpec
+from kube.controllers.kwok.stage import Stage, StageFinalizerChanges, StagePatch, StageSpec
 
 NOW = 1_700_000_000.0
 CPU = "self.spec.containers[0].resources.requests.cpu"
@@ -40,9 +40,9 @@ def stage(text: str, name: str = "s") -> Stage:
     return Stage(name, spec)
 
 
-def subject(lifecycle: Lifecycle) -> EvaluatedObject:
+def subject(lifecycle: StageLifecycle) -> StageEvaluatedObject:
     encoded, queries = json.dumps(POD).encode(), lifecycle.queries
-    return EvaluatedObject(
+    return StageEvaluatedObject(
         encoded, queries.results_by_expression(evaluate_jq(queries.program, encoded)), CONDITIONS
     )
 
@@ -73,7 +73,7 @@ def expression(key: str, operator: str, *values: str) -> str:
     ],
 )
 def test_selectors(fits, selector):
-    lifecycle = Lifecycle([stage(selector)], CONDITIONS)
+    lifecycle = StageLifecycle([stage(selector)], CONDITIONS)
     assert (lifecycle.select_stage(subject(lifecycle), SeededRandom(1)) is not None) is fits
 
 
@@ -83,7 +83,7 @@ def test_weights():
         "weight: 0",
         "weight: 1\nweightFrom: {expressionFrom: .metadata.annotations.heavy}",
     )
-    lifecycle = Lifecycle(
+    lifecycle = StageLifecycle(
         [stage(f"selector: {{}}\n{text}", str(at)) for at, text in enumerate(texts)], CONDITIONS
     )
     chance, found = SeededRandom(1), subject(lifecycle)
@@ -111,7 +111,7 @@ def test_weights():
     ],
 )
 def test_delays(text, shortest, longest):
-    lifecycle = Lifecycle(
+    lifecycle = StageLifecycle(
         [stage(f"selector: {{}}\ndelay:\n  {text or 'durationMilliseconds: 0'}")], CONDITIONS
     )
     chance, found = SeededRandom(1), subject(lifecycle)
@@ -121,16 +121,16 @@ def test_delays(text, shortest, longest):
 
 
 def test_patches_and_finalizers():
-    found = subject(Lifecycle([], CONDITIONS))
+    found = subject(StageLifecycle([], CONDITIONS))
     patch = StagePatch("phase: {{ upper .metadata.name }}", root="status")
     assert render_patch(patch, found, {}) == {"status": {"phase": "WEB"}}
     patch = StagePatch("[{op: add, path: /a, value: 1}]", root="spec", type="json")
     assert render_patch(patch, found, {}) == [{"op": "add", "path": "/spec/a", "value": 1}]
     change = msgspec.convert(
-        {"add": [{"value": "a"}, {"value": "b"}], "remove": [{"value": "c"}]}, Finalizers
+        {"add": [{"value": "a"}, {"value": "b"}], "remove": [{"value": "c"}]}, StageFinalizerChanges
     )
     assert apply_finalizer_changes(change, ["c", "a", "d"]) == ["a", "d", "b"]
-    assert apply_finalizer_changes(Finalizers(empty=True), ["c"]) == []
+    assert apply_finalizer_changes(StageFinalizerChanges(empty=True), ["c"]) == []
 
 
 @pytest.mark.parametrize(
@@ -143,4 +143,4 @@ def test_patches_and_finalizers():
 )
 def test_an_invalid_expression_is_refused(selector):
     with pytest.raises(ExpressionError):
-        Lifecycle([stage(selector)], CONDITIONS)
+        StageLifecycle([stage(selector)], CONDITIONS)

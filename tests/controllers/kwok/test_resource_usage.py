@@ -2,20 +2,20 @@
 
 import pytest
 
-from kube.api.apiextensions.custom_object import custom_object
+from kube.api.apiextensions.custom_object import build_custom_object
 from kube.api.types.core_v1 import Container, Node, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
-from kube.controllers.kwok.resource_usage import CLUSTER_RESOURCE_USAGES, UsageRules
+from kube.controllers.kwok.resource_usage import CLUSTER_RESOURCE_USAGES, ResourceUsageEvaluator
 
 CONTAINER = Container(name="c", resources=ResourceRequirements(requests={"cpu": "500m"}))
 POD = Pod(metadata=ObjectMeta(name="p", namespace="default"), spec=PodSpec(containers=(CONTAINER,)))
 
 
 def rules(expression):
-    found = UsageRules(lambda: 0.0, SeededRandom(1))
+    found = ResourceUsageEvaluator(lambda: 0.0, SeededRandom(1))
     spec = {"usages": [{"usage": {"cpu": {"expression": expression}}}]}
-    obj = custom_object(
+    obj = build_custom_object(
         "ClusterResourceUsage", "kwok.x-k8s.io/v1alpha1", ObjectMeta(name="u"), {"spec": spec}
     )
     assert found.replace_rules(CLUSTER_RESOURCE_USAGES, [obj]) == []

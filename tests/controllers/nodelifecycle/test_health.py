@@ -17,10 +17,10 @@ from kube.controllers.nodelifecycle.health import (
 )
 from kube.controllers.nodelifecycle.taints import (
     apply_taint_changes,
-    immediate_taint_changes,
+    compute_immediate_taint_changes,
+    compute_readiness_taint_changes,
     plan_no_execute_taints,
     plan_no_schedule_taints,
-    readiness_taint_changes,
     write_taints,
 )
 from kube.controllers.nodelifecycle.zones import (
@@ -29,9 +29,9 @@ from kube.controllers.nodelifecycle.zones import (
     PARTIAL,
     EvictionRates,
     TokenBucket,
-    Zone,
+    ZoneHealthTracker,
+    compute_zone_disruption_state,
     update_zones,
-    zone_state,
 )
 
 NOW = "2026-01-01T00:01:00Z"
@@ -156,8 +156,8 @@ def test_no_execute_taints_exclude_each_other(held, ready, add, remove):
 
 def test_a_node_that_is_ready_again_loses_both_taints_together():
     both = tuple(Taint(key=NOT_READY, effect=effect) for effect in ("NoSchedule", "NoExecute"))
-    assert immediate_taint_changes(node(condition(), taints=both)) == ((), both)
-    assert immediate_taint_changes(node(condition(status="False"), taints=both)) == ((), ())
+    assert compute_immediate_taint_changes(node(condition(), taints=both)) == ((), both)
+    assert compute_immediate_taint_changes(node(condition(status="False"), taints=both)) == ((), ())
 
 
 async def test_a_node_that_became_ready_meanwhile_is_not_tainted():
@@ -170,7 +170,7 @@ async def test_a_node_that_became_ready_meanwhile_is_not_tainted():
         async def get(self, *_):
             return now
 
-    assert await write_taints(Client(), was, readiness_taint_changes, NOW) is now
+    assert await write_taints(Client(), was, compute_readiness_taint_changes, NOW) is now
 
 
 @pytest.mark.parametrize(
@@ -187,7 +187,7 @@ async def test_a_node_that_became_ready_meanwhile_is_not_tainted():
     ],
 )
 def test_zone_states(ready, unhealthy, state):
-    assert zone_state([True] * ready + [False] * unhealthy, EvictionRates()) == state
+    assert compute_zone_disruption_state([True] * ready + [False] * unhealthy, EvictionRates()) == state
 
 
 def test_rates_by_state():
@@ -206,7 +206,7 @@ def test_rates_by_state():
 
 
 def test_a_zones_nodes_are_given_up_one_by_one():
-    zone = Zone(EvictionRates(normal=0.5), 0.0)
+    zone = ZoneHealthTracker(EvictionRates(normal=0.5), 0.0)
     assert [zone.enqueue_node(name) for name in ("a", "b", "a")] == [True, True, False]
     assert [
         zone.pop_node_if_allowed(0.0),
@@ -238,7 +238,7 @@ def test_a_limiter_never_gives_more_than_its_rate(steps, rate):
 
 
 def test_when_everything_looks_dead_nothing_is():
-    zones = {"a": Zone(EvictionRates(), 0.0), "b": Zone(EvictionRates(), 0.0)}
+    zones = {"a": ZoneHealthTracker(EvictionRates(), 0.0), "b": ZoneHealthTracker(EvictionRates(), 0.0)}
     fine, dead = [True, True], [False, False]
     assert not update_zones(zones, {"a": fine, "b": dead}, EvictionRates(), 0.0).entered_full
     assert zones["b"].limiter.rate == 0.1

@@ -6,7 +6,7 @@ import pytest
 from nodes import QUICK, UNREACHABLE, heartbeat, taints
 from running import namespace, start
 
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.controllers.nodelifecycle.controller import NodeLifecycleController
 
 
@@ -26,7 +26,7 @@ class StoppedHost(SystemClock):
 
 @pytest.fixture
 async def clock():
-    guard = StallGuard(StoppedHost(), limit=0.2)
+    guard = StallTolerantClock(StoppedHost(), limit=0.2)
     guard.start()
     yield guard
     guard.stop()

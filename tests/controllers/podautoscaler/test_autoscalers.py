@@ -18,7 +18,7 @@ from kube.api.types.metrics_v1beta1 import ContainerMetrics, PodMetrics
 from kube.apimachinery.errors import generic_server_response
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.quantity import Quantity
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.client.interface import ObjectList
 from kube.controllers.initializers import INITIALIZERS
 from kube.controllers.podautoscaler import controller
@@ -43,7 +43,7 @@ class Metered:
             raise generic_server_response(404, "")
         pods = await self.cluster.pods(request.options.label_selector)
         used = (ContainerMetrics(name="main", usage={"cpu": Quantity(self.cpu)}),)
-        time = from_seconds(self.cluster.clock.now() + 120)
+        time = time_from_unix_seconds(self.cluster.clock.now() + 120)
         return ObjectList(
             tuple(PodMetrics(metadata=pod.metadata, timestamp=time, containers=used) for pod in pods), ""
         )
@@ -107,7 +107,7 @@ async def test_more_pods_come_when_they_work_hard(cluster):
     await deployment(cluster, 2)
     for pod in await cluster.pods_become(2):
         await cluster.ready(pod)
-        await cluster.set_pod(pod, start_time=from_seconds(cluster.clock.now()))
+        await cluster.set_pod(pod, start_time=time_from_unix_seconds(cluster.clock.now()))
     await autoscaler(cluster, max_replicas=3)
     held = await condition(cluster, "ScalingActive", "ValidMetricFound")
     (metric,) = held.status.current_metrics

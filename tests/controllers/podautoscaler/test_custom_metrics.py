@@ -23,8 +23,8 @@ from kube.client.http.codec import encode_request
 from kube.client.interface import ObjectList
 from kube.client.typed import TypedClient
 from kube.controllers.podautoscaler.sources import (
+    MetricEvaluationContext,
     MetricEvaluationError,
-    MetricQuery,
     TargetPods,
     compute_replicas_for_metric,
 )
@@ -88,7 +88,7 @@ def external_metric(target):
 
 async def answer(metric, answers, existing=2):
     server = Server(answers)
-    question = MetricQuery(
+    question = MetricEvaluationContext(
         TypedClient(server),
         HorizontalPodAutoscaler(metadata=meta()),
         TargetPods(PODS, "app=web", 2, existing),

@@ -13,16 +13,16 @@ from kube.api.types.core_v1 import (
     ResourceRequirements,
 )
 from kube.apimachinery.quantity import Quantity
-from kube.apimachinery.time import from_seconds
-from kube.controllers.podautoscaler.metrics import MetricError, Usage
-from kube.controllers.podautoscaler.replicas import ScalingTarget, propose_replicas
+from kube.apimachinery.time import time_from_unix_seconds
+from kube.controllers.podautoscaler.metrics import MetricError, PodMetricSample
+from kube.controllers.podautoscaler.replicas import MetricTargetWithTolerance, propose_replicas
 
 NOW = 1_700_000_000.0
-HALF = ScalingTarget("cpu", utilization=50)
+HALF = MetricTargetWithTolerance("cpu", utilization=50)
 
 
 def pods(count, phase="Running", ready="True", age=3600):
-    started = from_seconds(NOW - age)
+    started = time_from_unix_seconds(NOW - age)
     requests = ResourceRequirements(requests={"cpu": Quantity("1")})
     condition = PodCondition(type="Ready", status=ready, last_transition_time=started)
     return [
@@ -36,7 +36,7 @@ def pods(count, phase="Running", ready="True", age=3600):
 
 
 def used(found, value):
-    return {pod.metadata.name: Usage(value, NOW) for pod in found}
+    return {pod.metadata.name: PodMetricSample(value, NOW) for pod in found}
 
 
 READY = pods(4)
@@ -44,8 +44,13 @@ PROPOSALS = {
     "as wanted": (READY, used(READY, 520), HALF, 4),
     "more": (READY, used(READY, 1000), HALF, 8),
     "fewer": (READY, used(READY, 250), HALF, 2),
-    "an average": (READY, used(READY, 300), ScalingTarget("cpu", average=100), 12),
-    "a smaller tolerance": (READY, used(READY, 520), ScalingTarget("cpu", utilization=50, up=0.01), 5),
+    "an average": (READY, used(READY, 300), MetricTargetWithTolerance("cpu", average=100), 12),
+    "a smaller tolerance": (
+        READY,
+        used(READY, 520),
+        MetricTargetWithTolerance("cpu", utilization=50, up=0.01),
+        5,
+    ),
     "starting pods will help": (READY + pods(4, "Pending"), used(READY, 1000), HALF, 4),
     "unready pods will help": (
         READY + pods(4, ready="False"),

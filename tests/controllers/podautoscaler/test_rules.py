@@ -78,5 +78,5 @@ def test_windows_hold_both_directions():
     assert stabilize_recommendation(history, 3, 1, of, NOW)[0] == 1, "at once"
     assert history_retention_seconds(of) == 300
     assert history_retention_seconds(spec(down=rules(window=900))) == 900
-    history.drop_before(NOW)
+    history.drop_history_before(NOW)
     assert [number for _, number in history.recommendations] == [8, 1]

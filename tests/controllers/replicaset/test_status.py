@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import (
     ReplicationController,
     ReplicationControllerSpec,
 )
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.controllers.replicaset.kinds import REPLICA_SET, REPLICATION_CONTROLLER
 from kube.controllers.replicaset.status import calculate_status
 
@@ -32,7 +32,9 @@ def replica_set(replicas=3, min_ready=0):
 def pod(ready=None, **labels):
     conditions = ()
     if ready is not None:
-        conditions = (PodCondition(type="Ready", status="True", last_transition_time=from_seconds(ready)),)
+        conditions = (
+            PodCondition(type="Ready", status="True", last_transition_time=time_from_unix_seconds(ready)),
+        )
     return Pod(metadata=meta("p", labels=labels or {"app": "web"}), status=PodStatus(conditions=conditions))
 
 

@@ -16,12 +16,12 @@ from kube.api.types.apps_v1 import (
 )
 from kube.api.types.core_v1 import PodCondition, PodStatus
 from kube.apimachinery.meta.v1 import OwnerReference
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.controllers.statefulset.identity import build_pod
 from kube.controllers.statefulset.plan import (
     StatefulSetSnapshot,
     calculate_status,
-    plan_next_step,
+    plan_next_pod_actions,
     seconds_until_available,
 )
 from kube.controllers.statefulset.retention import desired_owner_references
@@ -61,10 +61,10 @@ def view(of, pods):
             pod = build_pod(of, of.spec.template, "old" if letter in "oO" else "new", number)
             conditions = ()
             if letter in "NOx":
-                since = from_seconds(NOW - 10)
+                since = time_from_unix_seconds(NOW - 10)
                 conditions = (PodCondition(type="Ready", status="True", last_transition_time=since),)
             phase = {"f": "Failed", "n": "Pending", "o": "Pending"}.get(letter, "Running")
-            gone = from_seconds(NOW) if letter == "x" else None
+            gone = time_from_unix_seconds(NOW) if letter == "x" else None
             metadata = replace(pod.metadata, uid=f"uid-{number}", deletion_timestamp=gone)
             found[number] = replace(
                 pod, metadata=metadata, status=PodStatus(phase=phase, conditions=conditions)
@@ -73,7 +73,7 @@ def view(of, pods):
 
 
 def step(of, pods):
-    found = plan_next_step(view(of, pods))
+    found = plan_next_pod_actions(view(of, pods))
     gone = [int(pod.metadata.name.rpartition("-")[2]) for pod in (*found.ended, *found.delete, *found.revise)]
     return found.create, gone
 

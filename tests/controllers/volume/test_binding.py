@@ -36,7 +36,7 @@ from kube.controllers.volume.migration import (
     with_pvc_migration_annotation,
     with_volume_migration_metadata,
 )
-from kube.controllers.volume.pods import is_terminated
+from kube.controllers.volume.pods import is_pod_terminated
 
 DONE = {BIND_COMPLETED: "yes"}
 STANDARD = storage_class()
@@ -251,7 +251,7 @@ def test_a_pod_is_over_when_it_is_deleted_and_nothing_runs():
         ContainerState(running=ContainerStateRunning()),
         {"deletion_timestamp": "2026-01-01T00:00:00Z"},
     )
-    assert not is_terminated(pod(ended))
-    assert not is_terminated(pod(ended, runs, **leaving))
-    assert is_terminated(pod(ended, **leaving))
-    assert is_terminated(pod(**leaving))
+    assert not is_pod_terminated(pod(ended))
+    assert not is_pod_terminated(pod(ended, runs, **leaving))
+    assert is_pod_terminated(pod(ended, **leaving))
+    assert is_pod_terminated(pod(**leaving))

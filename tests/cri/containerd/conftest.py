@@ -10,7 +10,7 @@ from kube.base.clock import SystemClock
 from kube.cri.host.finding import is_root
 from kube.cri.interface import ContainerConfig, ImageSpec, PodSandboxConfig
 from kube.cri.linux import LinuxPodSandboxConfig
-from kube.cri.node_runtime import NodeOptions
+from kube.cri.node_runtime import NodeRuntimeOptions
 from tests.cri.gate import refuse
 
 PAUSE_SECONDS = 0.01
@@ -101,19 +101,19 @@ class Pod:
 @pytest.fixture
 async def node(real_node, tmp_path):
     pytest.importorskip("grpc")
-    from kube.cri.containerd.engine import missing_programs
+    from kube.cri.containerd.engine import find_missing_executables
     from kube.cri.containerd.node import ContainerdNode
     from kube.cri.machine import MachineError
     from kube.cri.network.node_network import NodeNetwork
 
     if not is_root():
         refuse("containerd needs root")
-    if missing := missing_programs():
+    if missing := find_missing_executables():
         refuse(f"this host lacks {', '.join(missing)}")
     root = tmp_path / "node"
     network = NodeNetwork(tmp_path / "network")
     node = ContainerdNode(
-        NodeOptions(
+        NodeRuntimeOptions(
             name="node-1", root=root, clock=SystemClock(), images=tmp_path / "images", network=network
         )
     )

@@ -12,7 +12,7 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from kube.cri.images.documents import OCI_MANIFEST, Descriptor, ImageError
-from kube.cri.images.registry import connect
+from kube.cri.images.registry import open_repository
 from kube.cri.interface import AuthConfig
 from kube.cri.registries import RegistrySettings
 from tests.client.proxies import HTTPProxy, SOCKS5Proxy
@@ -97,7 +97,7 @@ def challenge(text):
 async def pull(host, auth=None, clock=None, plain_http=(), mirrors=()):
     """Fetch the manifest and the layer, and compare them."""
     settings = RegistrySettings.from_options(plain_http, {host: mirrors})
-    async with connect(f"{host}/team/app", settings, clock or Clock(), auth) as repository:
+    async with open_repository(f"{host}/team/app", settings, clock or Clock(), auth) as repository:
         assert await repository.fetch_manifest(await repository.resolve("1")) == IMAGE.manifest
         (content,) = IMAGE.layers
         async with repository.stream_blob(Descriptor(digest(content), len(content)), 0) as chunks:

@@ -5,10 +5,10 @@ import pytest
 from kube.cri.images.documents import (
     Descriptor,
     ImageError,
-    Index,
+    ImageIndex,
     Platform,
-    read_configuration,
-    read_manifest,
+    parse_image_configuration,
+    parse_manifest_or_index,
     select_platform_manifest,
     verify_content,
 )
@@ -22,7 +22,7 @@ def index(*platforms):
         os, architecture, variant = (*text.split("/"), "", "")[:3]
         platform = Platform(architecture, os, variant) if text else None
         manifests.append(Descriptor(digest(text.encode()), place, platform=platform))
-    return Index(tuple(manifests))
+    return ImageIndex(tuple(manifests))
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_content_is_compared_with_its_descriptor():
 )
 def test_malformed_manifests_are_refused(document):
     with pytest.raises(ImageError):
-        read_manifest(json.dumps(document).encode())
+        parse_manifest_or_index(json.dumps(document).encode())
 
 
 @pytest.mark.parametrize(
@@ -81,4 +81,4 @@ def test_malformed_manifests_are_refused(document):
 )
 def test_malformed_configurations_are_refused(content):
     with pytest.raises(ImageError):
-        read_configuration(content)
+        parse_image_configuration(content)

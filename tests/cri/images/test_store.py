@@ -194,7 +194,7 @@ async def test_a_store_of_an_earlier_release_opens_and_lends_its_layers_to_new_i
     assert await store.list_images() == (
         Image(f"sha256:{image}", ("localhost/app:1",), (), 2048444, username="web"),
     )
-    root = await store.rootfs(f"sha256:{image}")
+    root = await store.acquire_rootfs(f"sha256:{image}")
     assert root.layers == tuple(tmp_path / "layers" / name / "fs" for name in unpacked)
     assert (root.config.cmd, root.config.env, root.config.working_dir) == (
         ("sleep", "1000"),

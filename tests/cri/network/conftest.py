@@ -58,7 +58,7 @@ class Hosts:
 
 @pytest.fixture
 async def hosts(real_node, tmp_path):
-    from kube.cri.machine import Machine, MachineError
+    from kube.cri.machine import MachineError, NodeLinuxNamespaces
     from kube.cri.network.node_network import NodeNetwork
     from kube.cri.network.pod_network import PodNetwork
 
@@ -70,7 +70,9 @@ async def hosts(real_node, tmp_path):
         try:
             await between.start()
             for number in (1, 2):
-                machine = Machine(f"node-{number}", tmp_path / f"node-{number}", within=between.router)
+                machine = NodeLinuxNamespaces(
+                    f"node-{number}", tmp_path / f"node-{number}", within=between.router
+                )
                 stack.push_async_callback(machine.close)
                 await machine.start()
                 node_ips = await between.connect_node(machine, number - 1)

@@ -9,7 +9,7 @@ import pytest
 HOST = """
 import asyncio, sys
 from pathlib import Path
-from kube.cri.machine import Machine
+from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.network.node_network import NodeNetwork
 from kube.cri.network.packets import ICMP, ICMP6, REPLY, REQUEST, build_echo_message
 from kube.cri.network.pod_network import PodNetwork
@@ -24,7 +24,7 @@ async def main(folder, number, own, other):
     nodes, pods = ranges(number)[:2], ranges(number)[2:]
     network = NodeNetwork(folder / "router", ("172.31.0.0/24", "fd31::/64"))
     await network.start()
-    node = Machine("node", folder / "node", within=network.router)
+    node = NodeLinuxNamespaces("node", folder / "node", within=network.router)
     await node.start()
     ips = await network.connect(node, number)
     assert ips == nodes

@@ -10,8 +10,8 @@ from kube.cri.network.packets import (
     ICMP6,
     REQUEST,
     UDP,
-    Address,
     Packet,
+    PacketAddress,
     build_echo_message,
     build_reply_packet,
     parse_packet,
@@ -38,7 +38,9 @@ def words(data):
 )
 def test_an_answer_has_valid_checksums(protocol, pod, server, size):
     payload = bytes(number % 251 for number in range(size))
-    request = Packet(protocol, Address(pod, 4321), Address(server, 53 if protocol == UDP else 0), b"")
+    request = Packet(
+        protocol, PacketAddress(pod, 4321), PacketAddress(server, 53 if protocol == UDP else 0), b""
+    )
     sent = build_reply_packet(request, payload, 7)
     start = 40 if ":" in pod else 20
     addresses = ip_address(server).packed + ip_address(pod).packed
@@ -56,7 +58,7 @@ def test_echo_requests_are_read_and_other_packets_ignored():
     ping = build_echo_message(REQUEST[ICMP], 99, b"\0\1data")
     head = bytes.fromhex("4500 0022 0000 0000 4001 0000 0af40002 c0000201".replace(" ", ""))
     assert parse_packet(head + ping) == Packet(
-        ICMP, Address("10.244.0.2", 99), Address("192.0.2.1", 0), b"\0\1data"
+        ICMP, PacketAddress("10.244.0.2", 99), PacketAddress("192.0.2.1", 0), b"\0\1data"
     )
     assert parse_packet(head[:6] + b"\x20\x00" + head[8:] + ping) is None, "the first fragment"
     assert parse_packet(head[:9] + bytes([6]) + head[10:] + ping) is None, "TCP"

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from kube.cri.network.nftables import EMPTY, update_table_script
+from kube.cri.network.nftables import EMPTY, build_table_update_script
 from kube.cri.network.policy import NetworkPolicyTableBuilder
 from tests.cri.network.objects import namespace, pod, policy
 
@@ -165,7 +165,7 @@ def test_changes_one_by_one_give_the_same_rules_as_all_at_once(seed):
         after = table.build_table()
         assert content(after) == content(fresh.build_table()), f"seed {seed}"
         assert (
-            bool(update_table_script("inet t", before, after)) is (content(before) != content(after))
+            bool(build_table_update_script("inet t", before, after)) is (content(before) != content(after))
             or before is EMPTY
         )
         before = after

@@ -2,7 +2,7 @@
 
 import asyncio
 
-from kube.cri.network.nftables import replace_table_script, update_table_script
+from kube.cri.network.nftables import build_table_update_script, replace_table_script
 from kube.cri.network.policy import NetworkPolicyTableBuilder
 from tests.cri.network.objects import namespace, pod, policy
 
@@ -48,7 +48,9 @@ async def test_policies_decide_who_connects(hosts):
         await hosts.serve(places[name], 80)
         if spec is not None:
             table.set_policy(policy(name, {"server": name}, **spec))
-    await one.run("nft", "-f", "-", stdin=update_table_script(TABLE, before, table.build_table()).encode())
+    await one.run(
+        "nft", "-f", "-", stdin=build_table_update_script(TABLE, before, table.build_table()).encode()
+    )
 
     async def clients(server, address):
         asked = {name: hosts.ask(places[name], address, 80) for name in CLIENTS}

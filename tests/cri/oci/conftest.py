@@ -54,11 +54,11 @@ class BusyboxImages:
         (upper / "etc/passwd").write_text("root:x:0:0::/:/bin/sh\nweb:x:1000:1001::/:/bin/sh\n")
         (upper / "etc/group").write_text("root:x:0:\nmore:x:50:web\n")
 
-    async def rootfs(self, image_id, holder=""):
+    async def acquire_rootfs(self, image_id, holder=""):
         self.holders.add(holder)
         return ImageRoot(ImageConfig(cmd=("sleep", "100"), env=("COLOR=blue",)), tuple(self.layers))
 
-    async def release(self, holder):
+    async def release_rootfs_for_holder(self, holder):
         self.holders.discard(holder)
 
 

@@ -6,9 +6,9 @@ from kube.cri.images.image_root import ImageConfig
 from kube.cri.interface import ContainerConfig
 from kube.cri.linux import LinuxContainerResources, LinuxContainerUser
 from kube.cri.oci import cgroups
-from kube.cri.oci.spec import NodeSpecInputs, build_runtime_spec
+from kube.cri.oci.spec import OciSpecNodeInputs, build_runtime_spec
 from kube.cri.stats import CpuUsage, DiskIo, PsiData, PsiStats, SwapUsage
-from kube.kubelet.containers.cgroups import Cgroups
+from kube.kubelet.containers.cgroups import CgroupManager
 
 V1 = {
     "cpuacct/pod/c/cpuacct.usage": "2500000000",
@@ -46,11 +46,11 @@ def test_both_versions_say_the_same(tmp_path, monkeypatch, files):
     monkeypatch.setattr("kube.cri.host.cgroups.ROOT", tmp_path)
     assert cgroups.count_oom_kills("/pod/c") == 1
     assert cgroups.cpu_usage("/pod/c", 1.0) == CpuUsage(1.0, 2_500_000_000, None, 9, 3, 4_000_000)
-    usage = cgroups.memory_usage("/pod/c", 1.0)
+    usage = cgroups.read_memory_usage("/pod/c", 1.0)
     assert (usage.working_set_bytes, usage.available_bytes, usage.rss_bytes) == (5000, 5000, 3000)
     assert (usage.page_faults, usage.major_page_faults, usage.cache_bytes) == (7, 2, 5000)
     assert cgroups.swap_usage("/pod/c", 1.0) == SwapUsage(1.0, 1000, 500)
-    assert cgroups.disk_io("/pod/c") == (DiskIo("0:0", 3, 4, 30, 40),)
+    assert cgroups.read_disk_io_counters("/pod/c") == (DiskIo("0:0", 3, 4, 30, 40),)
 
 
 def test_groups_of_version_2_say_how_long_their_processes_have_waited(tmp_path, monkeypatch):
@@ -69,7 +69,7 @@ def test_without_a_limit_nothing_is_available(tmp_path, monkeypatch):
     for name, content in {"cgroup.controllers": "", "c/memory.max": "max", "c/memory.current": "5"}.items():
         (tmp_path / name).write_text(content)
     monkeypatch.setattr("kube.cri.host.cgroups.ROOT", tmp_path)
-    assert cgroups.memory_usage("/c", 1.0).available_bytes is None
+    assert cgroups.read_memory_usage("/c", 1.0).available_bytes is None
 
 
 @pytest.mark.parametrize(
@@ -81,20 +81,20 @@ def test_a_pods_group_of_version_2(tmp_path, shares, weight):
     limits = LinuxContainerResources(
         cpu_shares=shares, cpu_quota=50_000, cpu_period=100_000, memory_limit_in_bytes=1 << 20
     )
-    Cgroups(tmp_path).create("/kubepods/pod1", limits)
+    CgroupManager(tmp_path).create("/kubepods/pod1", limits)
     written = {
         name: (tmp_path / "kubepods/pod1" / name).read_text()
         for name in ("cpu.weight", "cpu.max", "memory.max")
     }
     assert written == {"cpu.weight": str(weight), "cpu.max": "50000 100000", "memory.max": str(1 << 20)}
     assert (tmp_path / "kubepods/cgroup.subtree_control").exists()
-    Cgroups(tmp_path).create("/kubepods/pod1", LinuxContainerResources())
+    CgroupManager(tmp_path).create("/kubepods/pod1", LinuxContainerResources())
     assert (tmp_path / "kubepods/pod1/cpu.max").read_text() == "max 100000"
     assert (tmp_path / "kubepods/pod1/memory.max").read_text() == "max"
 
 
 def test_a_container_of_version_2_has_a_namespace_for_its_groups_and_dies_as_a_whole():
-    place = NodeSpecInputs(hostname="h", rootfs="r", namespaces={}, cgroup="/c", is_unified=True)
+    place = OciSpecNodeInputs(hostname="h", rootfs="r", namespaces={}, cgroup="/c", is_unified=True)
     config = ContainerConfig("c", "i", "i", command=("true",))
     linux = build_runtime_spec(config, ImageConfig(), LinuxContainerUser(0, 0), place)["linux"]
     assert {"type": "cgroup"} in linux["namespaces"]

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from kube.cri.oci.raw_bytes import wrap_in_shell
+from kube.cri.oci.raw_bytes import wrap_in_byte_decoding_shell
 
 ALL = bytes(range(1, 256)) + b" '\"$(false) %s \\n \xc3\xa9\n\n"
 
@@ -15,7 +15,9 @@ ALL = bytes(range(1, 256)) + b" '\"$(false) %s \\n \xc3\xa9\n\n"
 def test_a_shell_restores_every_byte():
     text = ALL.decode("utf-8", "surrogateescape")
     command = ["/bin/sh", "-c", 'printf %s "$KEY|$0|$PLAIN|$KUBE_RAW_BYTES"', text]
-    process = wrap_in_shell({"args": command, "env": [f"KEY={text}", "PLAIN=é", f"PATH={os.defpath}"]})
+    process = wrap_in_byte_decoding_shell(
+        {"args": command, "env": [f"KEY={text}", "PLAIN=é", f"PATH={os.defpath}"]}
+    )
     arguments = [each.encode() for each in process["args"]]  # which fails for surrogates
     variables = dict(each.encode().split(b"=", 1) for each in process["env"])
     output = subprocess.run(arguments, env=variables, capture_output=True, check=True).stdout
@@ -24,4 +26,4 @@ def test_a_shell_restores_every_byte():
 
 def test_no_shell_gets_a_variable_that_it_may_drop():
     process = {"args": ["true"], "env": ["KEY=\udcff", "discovery.type=single-node"]}
-    assert wrap_in_shell(process) == process
+    assert wrap_in_byte_decoding_shell(process) == process

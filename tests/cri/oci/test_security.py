@@ -7,7 +7,7 @@ import pytest
 from kube.cri.interface import ContainerConfig, Device, RuntimeServiceError
 from kube.cri.linux import LinuxContainerConfig, LinuxContainerSecurityContext, ProfileType, SecurityProfile
 from kube.cri.oci.devices import container_devices
-from kube.cri.oci.profiles import apparmor_profile, seccomp_profile
+from kube.cri.oci.profiles import apparmor_profile, resolve_seccomp_profile
 
 DEFAULT, UNCONFINED, LOCALHOST = (
     ProfileType.RUNTIME_DEFAULT,
@@ -58,7 +58,7 @@ def test_seccomp_profiles_of_the_host(tmp_path):
 
     def load(type_, path="", **fields):
         context = LinuxContainerSecurityContext(seccomp=SecurityProfile(type_, path), **fields)
-        return seccomp_profile(context, "x86_64", [])
+        return resolve_seccomp_profile(context, "x86_64", [])
 
     assert load(LOCALHOST, str(tmp_path / "good")) == profile
     assert load(UNCONFINED) is None

@@ -14,16 +14,16 @@ from kube.cri.linux import (
 )
 from kube.cri.oci.spec import (
     CAPABILITIES,
-    NodeSpecInputs,
+    OciSpecNodeInputs,
     build_resources_spec,
     build_runtime_spec,
-    container_capabilities,
-    stop_signal,
+    compute_container_capabilities,
+    resolve_stop_signal,
 )
 from kube.cri.oci.users import resolve_container_user
 
 IMAGE = ImageConfig(entrypoint=("run",), cmd=("fast",), env=("A=1", "B=2"), working_dir="/srv")
-PLACE = NodeSpecInputs(hostname="web-0", rootfs="rootfs", namespaces={}, cgroup="/pod/c")
+PLACE = OciSpecNodeInputs(hostname="web-0", rootfs="rootfs", namespaces={}, cgroup="/pod/c")
 PASSWD = "root:x:0:0::/:/bin/sh\nweb:x:1000:1001::/:/bin/sh\nbroken\n"
 GROUP = "root:x:0:\nweb:x:1001:\nmore:x:50:root,web\n"
 
@@ -59,7 +59,7 @@ def test_the_command_replaces_all_of_the_images_and_arguments_only_its_own(comma
     ],
 )
 def test_real_time_stop_signals_become_numbers(given, sent):
-    assert stop_signal(ContainerConfig("c", "i", "i"), ImageConfig(stop_signal=given)) == sent
+    assert resolve_stop_signal(ContainerConfig("c", "i", "i"), ImageConfig(stop_signal=given)) == sent
 
 
 def test_a_container_without_a_command_is_refused():
@@ -92,7 +92,7 @@ def test_variables_of_the_container_win_over_those_of_the_image():
 )
 def test_capabilities(context, has, lacks):
     config = ContainerConfig("c", "i", "i", linux=LinuxContainerConfig(security_context=context))
-    names = set(container_capabilities(config, CAPABILITIES))
+    names = set(compute_container_capabilities(config, CAPABILITIES))
     assert has <= names
     assert not lacks & names
 

@@ -5,8 +5,8 @@ import pytest
 from kube.cri.interface import ContainerConfig, Mount, RuntimeServiceError
 from kube.cri.oci.host_files import find_data_mount_points
 from kube.cri.process.containers import build_program_config
-from kube.cri.programs.references import is_program_reference
-from kube.cri.programs.rules import ImageRule, find_rule, parse_rule_shorthand
+from kube.cri.programs.references import is_host_program_image
+from kube.cri.programs.rules import ImageRule, find_image_rule, parse_rule_shorthand
 
 MOUNTS = """\
 21 1 259:2 / / rw shared:1 - ext4 /dev/nvme0n1p2 rw
@@ -31,20 +31,20 @@ def test_a_pod_names_only_programs_that_a_rule_allows():
         ImageRule(image="host:///usr/bin/*"),
         ImageRule(image=f"python://{__name__}:answer"),
     ]
-    found = find_rule(rules, "host:///usr/bin/date")
+    found = find_image_rule(rules, "host:///usr/bin/date")
     assert found is not None
     assert found.argv == ["/usr/bin/date"]
-    found = find_rule(rules, f"python://{__name__}:answer")
+    found = find_image_rule(rules, f"python://{__name__}:answer")
     assert found is not None
     assert found.run is answer
     for image in ("host:///bin/date", "host:///usr/bin/../../bin/date", f"python://{__name__}:other"):
-        assert find_rule(rules, image) is None or not is_program_reference(image)
-    assert find_rule([], "host:///usr/bin/date") is None
+        assert find_image_rule(rules, image) is None or not is_host_program_image(image)
+    assert find_image_rule([], "host:///usr/bin/date") is None
 
 
 def test_a_coroutine_that_does_not_exist():
     with pytest.raises(RuntimeServiceError, match="failed to resolve reference"):
-        find_rule([ImageRule(image="python://*")], "python://absent:main")
+        find_image_rule([ImageRule(image="python://*")], "python://absent:main")
 
 
 @pytest.mark.parametrize(
@@ -61,7 +61,7 @@ def test_a_coroutine_that_does_not_exist():
     ],
 )
 def test_references(image, is_readable):
-    assert is_program_reference(image) is is_readable
+    assert is_host_program_image(image) is is_readable
 
 
 def test_rules_of_the_command_line():

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
-from kube.cri.programs.rules import ImageRule, find_rule, parse_rule_shorthand, parse_rules
+from kube.cri.programs.rules import ImageRule, find_image_rule, parse_rule_shorthand, parse_rules
 
 
 @pytest.mark.parametrize(
@@ -21,7 +21,7 @@ from kube.cri.programs.rules import ImageRule, find_rule, parse_rule_shorthand, 
     ],
 )
 def test_which_images_a_rule_is_for(rule, image, fits):
-    assert (find_rule([ImageRule(image=rule, command="x")], image) is not None) is fits
+    assert (find_image_rule([ImageRule(image=rule, command="x")], image) is not None) is fits
 
 
 def test_rules_in_a_file_and_on_the_command_line():

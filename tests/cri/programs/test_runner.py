@@ -107,9 +107,9 @@ async def test_only_ports_of_the_program_are_forwarded(kube_cluster: Cluster):
         server = kube_cluster.nodes["node-0"].server
         assert server is not None
         port = int(await anext(follow(kube_cluster)))
-        assert await server.port_address("default", "web", port) == ("127.0.0.1", port)
+        assert await server.resolve_pod_port_address("default", "web", port) == ("127.0.0.1", port)
         with pytest.raises(RuntimeServiceError, match="no program of the pod listens"):
-            await server.port_address("default", "web", other.getsockname()[1])
+            await server.resolve_pod_port_address("default", "web", other.getsockname()[1])
 
 
 @pytest.mark.kube_cluster(programs=[ImageRule(image="shell", command=[sys.executable, "-c"])])

@@ -7,18 +7,18 @@ import pytest
 from kube.cri.simulated.annotation_values import FOREVER
 from kube.cri.simulated.behaviour import (
     PREFIX,
-    Behaviour,
     BehaviourError,
+    ContainerRunBehaviour,
     default_behaviour,
     has_readiness_annotation,
     resolve_behaviour,
     resolve_pull_behaviour,
-    update_behaviour,
+    update_behaviour_from_annotations,
     validate_annotation_keys,
 )
-from kube.cri.simulated.timelines import Phase, Timeline, constant_timeline
+from kube.cri.simulated.timelines import NumericTimeline, Phase, constant_timeline
 
-PLAIN = Behaviour()
+PLAIN = ContainerRunBehaviour()
 
 
 def read(annotations, container="web", attempt=0):
@@ -44,7 +44,7 @@ def pulls(annotations):
         ({"exit-code": "3"}, {"exit_code": 3}),
         ({"stop-delay": "500ms", "stop-exit-code": "0"}, {"stop_delay": 0.5, "stop_exit_code": 0}),
         ({"readiness": "false"}, {"readiness": constant_timeline(False)}),
-        ({"liveness": "true for 1m, false"}, {"liveness": Timeline((Phase(True, 60), Phase(False)))}),
+        ({"liveness": "true for 1m, false"}, {"liveness": NumericTimeline((Phase(True, 60), Phase(False)))}),
         ({"exit-code": "SIGKILL, 0"}, {"exit_code": 137}),
         ({"memory-usage": "64Mi"}, {"memory_usage": constant_timeline(64 << 20)}),
         ({"readiness": "true"}, {}),
@@ -58,7 +58,7 @@ def pulls(annotations):
     ids=str,
 )
 def test_each_key(annotations, changes):
-    assert read(annotations) == Behaviour(**changes)
+    assert read(annotations) == ContainerRunBehaviour(**changes)
 
 
 @pytest.mark.parametrize(("attempt", "code"), [(0, 1), (1, 2), (2, 0), (7, 0)])
@@ -205,8 +205,13 @@ def test_other_annotations_change_only_their_own_values():
     before = {f"{PREFIX}run-time": "1s..1h", f"{PREFIX}exit-code": "3"}
     chance = random.Random(1)
     old = resolve_behaviour(before, "web", 0, PLAIN, chance)
-    new = update_behaviour(
+    new = update_behaviour_from_annotations(
         old, PLAIN, before, {f"{PREFIX}run-time": "1s..1h"}, container="web", attempt=0, chance=chance
     )
     assert (new.run_time, new.exit_code) == (old.run_time, 0)
-    assert update_behaviour(new, PLAIN, before, before, container="web", attempt=0, chance=chance) is new
+    assert (
+        update_behaviour_from_annotations(
+            new, PLAIN, before, before, container="web", attempt=0, chance=chance
+        )
+        is new
+    )

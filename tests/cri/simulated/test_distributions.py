@@ -11,9 +11,9 @@ from kube.cri.simulated.distributions import (
     Normal,
     Uniform,
     Weighted,
+    draw_if_distribution,
     parse_distribution,
     parse_duration_range,
-    sample_value,
 )
 
 FORMS = [
@@ -39,7 +39,7 @@ def test_texts_and_objects_mean_the_same(text, expected):
 )  # fmt: skip
 def test_the_middle_of_many_values(distribution, middle):
     chance = random.Random(3)
-    values = [sample_value(distribution, chance) for _ in range(4000)]
+    values = [draw_if_distribution(distribution, chance) for _ in range(4000)]
     assert min(values) >= 0
     assert median(values) == pytest.approx(middle, rel=0.1)
 

@@ -152,7 +152,7 @@ async def test_a_node_forgets_the_images_that_were_asked_for_least_recently(rig:
 async def test_logs_are_the_annotations(rig: Rig):
     container = await rig.container(await rig.sandbox(logs="hello"))
     log = rig.streams.container_log(container)
-    assert [log.read_line(number).text for number in log.line_numbers()] == [b"hello\n"]
+    assert [log.read_line(number).text for number in log.available_line_range()] == [b"hello\n"]
 
 
 def test_names_and_digests_follow_from_the_image_alone():

@@ -29,15 +29,15 @@ async def test_lines_over_time(rig: Rig, script, after, expected):
     await rig.advance(after)
     log = rig.streams.container_log(container)
     assert read(log) == expected.split()
-    assert [log.read_line(number).time for number in log.line_numbers()] == sorted(
-        log.read_line(number).time for number in log.line_numbers()
+    assert [log.read_line(number).time for number in log.available_line_range()] == sorted(
+        log.read_line(number).time for number in log.available_line_range()
     )
 
 
 async def test_old_lines_go(rig: Rig):
     container = await rig.container(await rig.sandbox(logs="a", log_interval="1ms", log_repeat="forever"))
     await rig.advance(3600)
-    lines = rig.streams.container_log(container).line_numbers()
+    lines = rig.streams.container_log(container).available_line_range()
     assert len(lines) == MAX_LINES
     assert lines.stop == 3_600_001
 

@@ -5,7 +5,7 @@ from math import inf
 import pytest
 
 from kube.cri.simulated.annotation_values import parse_whole_quantity
-from kube.cri.simulated.timelines import Phase, Timeline, parse_timeline
+from kube.cri.simulated.timelines import NumericTimeline, Phase, parse_timeline
 
 RAMP = parse_timeline("10 for 10s, 10..30 for 10s, 5", parse_whole_quantity)
 SQUARE = parse_timeline("1 for 2s, 3 for 1s, repeat", parse_whole_quantity)
@@ -38,7 +38,7 @@ def test_when_a_value_exceeds_a_limit(limit, age):
 def test_phases_have_the_form_of_texts():
     assert parse_timeline(
         f"{Phase('64Mi', 30)}, {Phase('64Mi', 60, to='1Gi')}, repeat", parse_whole_quantity
-    ) == Timeline((Phase(64 << 20, 30), Phase(64 << 20, 60, to=1 << 30)), repeats=True)
+    ) == NumericTimeline((Phase(64 << 20, 30), Phase(64 << 20, 60, to=1 << 30)), repeats=True)
 
 
 @pytest.mark.parametrize(

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.cri.simulated.scripted_commands import run_command
+from kube.cri.simulated.scripted_commands import replay_scripted_command
 from kube.cri.simulated.transcript import parse_transcript
 
 SCRIPT = """
@@ -43,7 +43,7 @@ async def run(command, terminal, slept=None):
     async def sleep(seconds):
         slept.append(seconds)
 
-    return await run_command(parse_transcript(SCRIPT), command, terminal, sleep)
+    return await replay_scripted_command(parse_transcript(SCRIPT), command, terminal, sleep)
 
 
 @pytest.mark.parametrize(

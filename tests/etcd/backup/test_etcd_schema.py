@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from kube.etcd.backup.bolt.reader import CorruptFileError, Database
+from kube.etcd.backup.bolt.reader import BoltDatabase, CorruptFileError
 from kube.etcd.backup.etcd_schema import (
     AuthSummary,
     SchemaError,
@@ -45,7 +45,7 @@ def finished(making: Generator[None, None, T]) -> tuple[int, T]:
 def buckets(state: StateSnapshot) -> Contents:
     _, made = finished(build_buckets(Snapshot(300, 9, ConfState((3, 4), (5,)), state), state))
     found = {bucket.name: dict(bucket.items()) for bucket in made}
-    sizes = {bucket.name: list(bucket.sizes()) for bucket in made}
+    sizes = {bucket.name: list(bucket.iter_key_and_value_sizes()) for bucket in made}
     assert sizes == {
         name: [(len(key), len(value)) for key, value in entries.items()] for name, entries in found.items()
     }
@@ -54,7 +54,7 @@ def buckets(state: StateSnapshot) -> Contents:
 
 
 def state_of(contents: Contents) -> StateSnapshot:
-    return read_state(Database(memoryview(written(contents)))).state
+    return read_state(BoltDatabase(memoryview(written(contents)))).state
 
 
 def machine() -> StateMachine:
@@ -260,7 +260,7 @@ def test_users_are_counted() -> None:
             b"authUsers": {b"root": b"\x0a", b"bob": b"\x0a"},
             b"authRoles": {b"root": b"\x0a"},
         }
-        return read_state(Database(memoryview(written(contents)))).users
+        return read_state(BoltDatabase(memoryview(written(contents)))).users
 
     assert users({b"authEnabled": b"\x01"}) == AuthSummary(enabled=True, users=2, roles=1)
     assert users({b"authEnabled": b"\0"}) == AuthSummary(enabled=False, users=2, roles=1)
@@ -323,7 +323,7 @@ def test_a_damaged_database_is_refused_or_read(changes: list[tuple[int, bytes]])
         place = 12_288 + at % (len(data) - 12_288)
         data[place : place + len(value)] = value
     try:
-        found = read_state(Database(memoryview(data)))
+        found = read_state(BoltDatabase(memoryview(data)))
     except (CorruptFileError, SchemaError):
         return
     StateMachine.restore(found.state, lambda: 0.0)

@@ -17,7 +17,7 @@ from kube.etcd.backup.file import (
     encode_backup,
     read_backup,
     read_backup_size,
-    replay_storage,
+    rebuild_snapshot_from_storage,
 )
 from kube.store.administration import Alarm, AlarmType
 from kube.store.apply import StateMachine, StateSnapshot
@@ -217,7 +217,7 @@ def test_a_members_state_is_its_snapshot_and_all_of_its_log() -> None:
     for each in requests:
         if not isinstance(each, ConfChange | None):
             made.apply(each)  # a request with a missing lease is refused again, as it was the first time
-    found = replay_storage(storage)
+    found = rebuild_snapshot_from_storage(storage)
     assert (found.index, found.term, found.conf) == (306, 10, ConfState((3, 4)))
     assert isinstance(found.data, StateSnapshot)
     again = StateMachine.restore(found.data, lambda: 0.0)

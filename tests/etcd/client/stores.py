@@ -5,7 +5,7 @@ from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
 from kube.etcd.client.config import Etcd3Config
@@ -32,7 +32,7 @@ async def member() -> AsyncIterator[tuple[LocalStore, str]]:
         parts.push_async_callback(store.aclose)
         system = ActorSystem(clock=clock, chance=SeededRandom(1))
         parts.push_async_callback(system.stop)
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         server = await parts.enter_async_context(EtcdServer(store, clock))
         host, port = await server.listen("127.0.0.1", 0)
         yield store, f"{host}:{port}"

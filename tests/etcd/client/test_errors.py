@@ -7,7 +7,7 @@ import pytest
 from kube.etcd.client.errors import (
     AccessDeniedError,
     ConnectionLostError,
-    RequestContext,
+    RequestErrorContext,
     StaleTokenError,
     UnexpectedError,
     UnreachableError,
@@ -37,7 +37,9 @@ def test_every_error_is_recognized_by_its_message(kind: type[errors.StoreError])
 
 
 def test_errors_contain_the_arguments_of_the_request() -> None:
-    asked = RequestContext(b"k", revision=7, lease=3, ttl=9, member=5, current_revision=6, compact_revision=8)
+    asked = RequestErrorContext(
+        b"k", revision=7, lease=3, ttl=9, member=5, current_revision=6, compact_revision=8
+    )
     compacted = error_from_message(errors.CompactedError.message, asked)
     assert isinstance(compacted, errors.CompactedError)
     assert (compacted.revision, compacted.compact_revision) == (7, 8)
@@ -55,7 +57,7 @@ def test_errors_contain_the_arguments_of_the_request() -> None:
 def test_a_write_to_a_full_key_space_may_have_been_applied() -> None:
     """etcd applies a write that reaches the quota, and still answers that there is no space."""
     error = error_from_rpc(
-        "RESOURCE_EXHAUSTED", errors.NoSpaceError.message, RequestContext(b"k"), "127.0.0.1:1"
+        "RESOURCE_EXHAUSTED", errors.NoSpaceError.message, RequestErrorContext(b"k"), "127.0.0.1:1"
     )
     assert isinstance(error, errors.NoSpaceError)
     assert error.maybe_applied
@@ -119,7 +121,7 @@ CODES: list[Any] = [
 
 @pytest.mark.parametrize(("code", "detail", "kind", "maybe"), CODES)
 def test_status_codes(code: str, detail: str, kind: type[errors.StoreError], maybe: bool) -> None:
-    error = error_from_rpc(code, detail, RequestContext(), "host:1")
+    error = error_from_rpc(code, detail, RequestErrorContext(), "host:1")
     assert type(error) is kind
     assert error.maybe_applied is maybe
     assert str(error)

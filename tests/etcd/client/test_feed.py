@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube.etcd.client import feed as module
-from kube.etcd.client.feed import Feed, FeedSubscription
+from kube.etcd.client.feed import SharedFeedWatch, WatchEventFeed
 from kube.store.errors import CompactedError, StoppedError
 from kube.store.kv import Event, EventType, KeyValue, WatchBatch, WatchFilter, prefix_end
 
@@ -34,7 +34,7 @@ class Receiver:
         self.batches: list[WatchBatch] = []
         self.start = start
         self.filters = filters
-        self.subscription = FeedSubscription(
+        self.subscription = SharedFeedWatch(
             key,
             end,
             start,
@@ -45,7 +45,7 @@ class Receiver:
         )
         self._target = target
 
-    def _ask(self, subscription: FeedSubscription) -> None:
+    def _ask(self, subscription: SharedFeedWatch) -> None:
         assert subscription.feed is not None
         subscription.feed.request_progress(subscription, self._target)
 
@@ -102,7 +102,7 @@ def test_every_watch_gets_its_part_of_history(
 ) -> None:
     history = [[event(key, number, kind) for key, kind in keys] for number, keys in enumerate(shape, 1)]
     position = min(position, len(history))
-    feed = Feed(position)
+    feed = WatchEventFeed(position)
     receivers: list[Receiver] = []
     pending = sorted(wanted)
     while True:
@@ -135,7 +135,7 @@ def test_every_watch_gets_its_part_of_history(
 
 
 def test_progress_waits_for_the_requested_revision() -> None:
-    feed, receiver = Feed(5), Receiver(b"a", b"", 6)
+    feed, receiver = WatchEventFeed(5), Receiver(b"a", b"", 6)
     feed.add(receiver.subscription)
     receiver.ask(5)
     assert [(batch.events, batch.revision) for batch in receiver.batches] == [((), 5)]
@@ -150,7 +150,7 @@ def test_progress_waits_for_the_requested_revision() -> None:
 
 def test_a_history_that_overtakes_the_feed_answers_a_request_for_progress() -> None:
     """etcd sends the history and the feed on different streams, so either can be ahead."""
-    feed, receiver = Feed(5), Receiver(b"a", b"", 5)
+    feed, receiver = WatchEventFeed(5), Receiver(b"a", b"", 5)
     assert not feed.add(receiver.subscription)
     receiver.ask(5)
     assert feed.deliver_history(receiver.subscription, [event(b"b", 6)], 6)
@@ -160,12 +160,12 @@ def test_a_history_that_overtakes_the_feed_answers_a_request_for_progress() -> N
 
 
 def test_recent_events_are_bounded_by_number_and_by_size() -> None:
-    feed = Feed(0)
+    feed = WatchEventFeed(0)
     for revision in range(1, module.RECENT + 11):
         feed.receive([event(b"a", revision)], revision)
     assert feed.add(Receiver(b"a", b"", 11).subscription)
     assert not feed.add(Receiver(b"a", b"", 10).subscription)
-    large = Feed(0)
+    large = WatchEventFeed(0)
     for revision in range(1, 5):
         large.receive([event(b"a", revision, value=b"x" * (module.RECENT_BYTES // 2))], revision)
     assert large.add(Receiver(b"a", b"", 3).subscription)
@@ -173,7 +173,7 @@ def test_recent_events_are_bounded_by_number_and_by_size() -> None:
 
 
 def test_after_a_gap_each_watch_gets_the_revision_where_it_stopped() -> None:
-    feed = Feed(5)
+    feed = WatchEventFeed(5)
     joined, behind, ahead = Receiver(b"a", b"", 6), Receiver(b"a", b"", 3), Receiver(b"a", b"", 20)
     assert feed.add(joined.subscription)
     assert not feed.add(behind.subscription)
@@ -192,7 +192,7 @@ def test_after_a_gap_each_watch_gets_the_revision_where_it_stopped() -> None:
 
 
 def test_the_end_is_reported_once() -> None:
-    feed, receiver = Feed(0), Receiver(b"a", b"", 1)
+    feed, receiver = WatchEventFeed(0), Receiver(b"a", b"", 1)
     feed.add(receiver.subscription)
     feed.close(StoppedError())
     feed.close(StoppedError())

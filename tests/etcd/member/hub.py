@@ -11,16 +11,16 @@ from kube.actors.runtime.ref import Ref
 from kube.actors.runtime.system import ActorSystem
 from kube.actors.store_member import StoreMember
 from kube.base.chance import SeededRandom
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.etcd.member.reconfiguration import StandaloneStore
-from kube.etcd.member.standalone import StandaloneFrontend, memory_storage
+from kube.etcd.member.standalone import StandaloneFrontend, create_memory_storage
 from kube.etcd.peer.network import NonRaftMessage, PeerDisconnected
 from kube.store.administration import MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import InstallSnapshot, Message
 from kube.store.raft.storage import StableStorage
-from kube.store.transport import Inbox, PeerUnreachable, SnapshotReported
+from kube.store.transport import Inbox, PeerUnreachable, SnapshotDeliveryReport
 
 CLUSTER = 0xC1
 
@@ -79,7 +79,7 @@ class HubNetwork:
             if inbox is None:
                 continue
             if type(message) is InstallSnapshot:
-                inbox(SnapshotReported(message.to, reaches))
+                inbox(SnapshotDeliveryReport(message.to, reaches))
             elif not reaches:
                 inbox(PeerUnreachable(message.to))
 
@@ -100,7 +100,7 @@ class HubNetwork:
 class World:
     def __init__(self) -> None:
         self.hub = Hub()
-        self.guard = StallGuard(SystemClock())
+        self.guard = StallTolerantClock(SystemClock())
         self.system = ActorSystem(clock=self.guard, chance=SeededRandom(1))
         self.stores: dict[int, StandaloneStore] = {}
         self.refs: dict[int, Ref[Any]] = {}
@@ -124,7 +124,7 @@ class World:
             member=member,
             cluster=CLUSTER,
             network=network,
-            storage=storage or memory_storage(table),
+            storage=storage or create_memory_storage(table),
             on_removed=lambda: self.removed.append(member),
         )
         store = StandaloneStore(

@@ -11,15 +11,15 @@ import pytest
 from kube.base.clock import SystemClock
 from kube.etcd.member.bootstrap import (
     BootstrapError,
-    InitialCluster,
+    InitialClusterFlags,
+    MemberBootstrapState,
     MemberTableClient,
-    NewMember,
-    announce_incarnation,
+    announce_member_incarnation,
     bootstrap_new_cluster,
     check_not_bootstrapped,
     join_existing_cluster,
 )
-from kube.etcd.peer.handshake import Channel, Hello
+from kube.etcd.peer.handshake import Hello, PeerConnectionPurpose
 from kube.etcd.peer.tcp import TCPNetwork
 from kube.etcd.urls import AddressError, parse_initial_cluster
 from kube.store.administration import MemberInfo
@@ -29,10 +29,10 @@ from kube.store.raft.messages import Snapshot
 CLUSTER = 0xC1
 
 
-def initial(name: str, text: str, **options: str) -> InitialCluster:
+def initial(name: str, text: str, **options: str) -> InitialClusterFlags:
     members = parse_initial_cluster(text)
     advertised = options.get("advertised")
-    return InitialCluster(
+    return InitialClusterFlags(
         name=name,
         members=members,
         token=options.get("token", "t"),
@@ -110,8 +110,8 @@ async def begin(
         waiting(url)
 
     async with asyncio.timeout(10):
-        await announce_incarnation(
-            NewMember(cluster, peers[number].member, Snapshot()),
+        await announce_member_incarnation(
+            MemberBootstrapState(cluster, peers[number].member, Snapshot()),
             "name",
             [peer.info for peer in peers if peer is not peers[number]],
             MemberTableClient(None, SystemClock()),
@@ -140,7 +140,7 @@ async def test_a_caller_that_only_asks_does_not_count_as_a_member(peers: list[Pe
     """
     for member in (3, 4):
         await MemberTableClient(None, SystemClock()).fetch_members(
-            peers[0].url, Hello(0, member, 0, Channel.MEMBERS, incarnation=5, applied=9)
+            peers[0].url, Hello(0, member, 0, PeerConnectionPurpose.MEMBERS, incarnation=5, applied=9)
         )
     assert not peers[0].network._incarnations
     await asyncio.gather(*(begin(peers, number, seed=number) for number in range(3)))
@@ -208,8 +208,10 @@ async def test_a_member_that_has_published_its_name_is_not_started_as_new_again(
     ):
         await join_existing_cluster(initial("two", text), asker)
     with pytest.raises(BootstrapError, match="was started before"):
-        await check_not_bootstrapped(NewMember(CLUSTER, 2, Snapshot()), initial("two", text), asker)
-    await check_not_bootstrapped(NewMember(CLUSTER, 1, Snapshot()), initial("one", text), asker)
+        await check_not_bootstrapped(
+            MemberBootstrapState(CLUSTER, 2, Snapshot()), initial("two", text), asker
+        )
+    await check_not_bootstrapped(MemberBootstrapState(CLUSTER, 1, Snapshot()), initial("one", text), asker)
     with pytest.raises(BootstrapError, match="was started before"):  # a restored store has another ID
-        await check_not_bootstrapped(NewMember(0xBAD, 2, Snapshot()), initial("two", text), asker)
-    await check_not_bootstrapped(NewMember(0xBAD, 1, Snapshot()), initial("one", text), asker)
+        await check_not_bootstrapped(MemberBootstrapState(0xBAD, 2, Snapshot()), initial("two", text), asker)
+    await check_not_bootstrapped(MemberBootstrapState(0xBAD, 1, Snapshot()), initial("one", text), asker)

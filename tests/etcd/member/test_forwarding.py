@@ -10,7 +10,7 @@ from kube.etcd.member.forwarding import MAX_FORWARD_BYTES, ProposalForwarder
 from kube.etcd.peer.messages import Forward, Forwarded, serialize_error
 from kube.store.errors import NoSpaceError, RequestTimeoutError
 from kube.store.kv import Put
-from kube.store.proposals import PendingProposals, Proposal
+from kube.store.proposals import PendingProposal, PendingProposals
 from kube.store.raft.messages import ConfChange
 from kube.store.requests import Request
 
@@ -23,7 +23,7 @@ class World:
     def __init__(self) -> None:
         self.said: list[Forward] = []
         self.reachable = True
-        self.retried: list[Proposal] = []
+        self.retried: list[PendingProposal] = []
         self.proposals = PendingProposals(self.retried.append)
         self.forwarding = ProposalForwarder(OWN, self.say, self.proposals, self._retry, 0)
 
@@ -32,14 +32,14 @@ class World:
             self.said.append(message)
         return self.reachable
 
-    def _retry(self, proposals: Sequence[Proposal]) -> None:
+    def _retry(self, proposals: Sequence[PendingProposal]) -> None:
         self.retried.extend(proposals)
 
-    def proposal(self, request: Request | ConfChange | None = None, size: int = 66) -> Proposal:
+    def proposal(self, request: Request | ConfChange | None = None, size: int = 66) -> PendingProposal:
         future = asyncio.get_running_loop().create_future()
-        return Proposal(request or Put(b"k", b"v"), size, None, future, 0)
+        return PendingProposal(request or Put(b"k", b"v"), size, None, future, 0)
 
-    def send(self, *proposals: Proposal) -> list[Proposal]:
+    def send(self, *proposals: PendingProposal) -> list[PendingProposal]:
         self.forwarding.send(proposals, LEADER, TERM)
         return list(proposals)
 

@@ -70,9 +70,9 @@ async def test_an_answer_to_an_abandoned_request_is_ignored() -> None:
 async def test_a_lost_request_is_sent_again() -> None:
     world = Questions()
     (reader,) = await world.readers(1)
-    world.reads.check_timeouts(NoLeaderError)
+    world.reads.retry_or_fail_timed_out_reads(NoLeaderError)
     assert world.asked == [101]  # the request may have been sent just before
-    world.reads.check_timeouts(NoLeaderError)
+    world.reads.retry_or_fail_timed_out_reads(NoLeaderError)
     assert world.asked == [101, 102]
     world.reads.on_read_index_ready(102, MEMBER)
     assert await reader is MEMBER
@@ -82,7 +82,7 @@ async def test_a_read_that_waits_too_long_fails_and_the_others_continue() -> Non
     world = Questions()
     (impatient,) = await world.readers(1, sweeps=1)
     (patient,) = await world.readers(1, sweeps=9)
-    world.reads.check_timeouts(RequestTimeoutError)
+    world.reads.retry_or_fail_timed_out_reads(RequestTimeoutError)
     with pytest.raises(RequestTimeoutError):
         await impatient
     assert world.asked == [101, 102]
@@ -95,7 +95,7 @@ async def test_a_cancelled_read_leaves_nothing_behind() -> None:
     (reader,) = await world.readers(1)
     reader.cancel()
     await turns()
-    world.reads.check_timeouts(NoLeaderError)
+    world.reads.retry_or_fail_timed_out_reads(NoLeaderError)
     assert len(world.reads) == 0
     (other,) = await world.readers(1)
     world.reads.on_read_index_ready(world.asked[-1], MEMBER)

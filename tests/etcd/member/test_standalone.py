@@ -109,7 +109,7 @@ async def test_a_single_member_works_alone(one: World) -> None:
     assert (await store.range(b"k")).count == 1
     assert one.hub.said == []
     assert store.cluster_id == CLUSTER
-    assert store.front.get_read_member_nowait() is not None
+    assert store.front.get_linearizable_member_nowait() is not None
 
 
 async def test_a_serializable_read_sends_no_message(three: World) -> None:
@@ -322,7 +322,7 @@ async def test_a_leader_whose_disk_is_full_refuses_what_is_forwarded_and_serves_
 ) -> None:
     leader, follower, _ = await roles(three)
     await follower.put(b"k", b"v")
-    monkeypatch.setattr(leader.front, "_has_room", lambda *_: False)
+    monkeypatch.setattr(leader.front, "_has_inbox_capacity", lambda *_: False)
     with pytest.raises(NoSpaceError):
         await follower.put(b"k", b"w")
     with pytest.raises(NoSpaceError):
@@ -336,7 +336,7 @@ async def test_a_leader_whose_disk_is_full_hands_over_to_one_that_has_space(
     three: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     leader, follower, _ = await roles(three)
-    monkeypatch.setattr(leader.front, "_is_full", lambda: True)
+    monkeypatch.setattr(leader.front, "_would_exceed_pending_limit", lambda: True)
     await until(lambda: leader.leader != leader.member_id != 0)
     await follower.put(b"k", b"v")
     assert (await leader.range(b"k")).kvs[0].value == b"v"
@@ -346,11 +346,11 @@ async def test_leadership_stays_if_all_disks_are_full(three: World, monkeypatch:
     stores = tuple(three.stores.values())
     term = stores[0].front._member.raft.term
     for store in stores:
-        monkeypatch.setattr(store.front, "_is_full", lambda: True)
+        monkeypatch.setattr(store.front, "_would_exceed_pending_limit", lambda: True)
     await until(lambda: stores[0].front._member.raft.term > term)
     for _ in range(100):
         for store in stores:
-            store.front._after_sweep()
+            store.front._after_timeout_sweep()
         await asyncio.sleep(0)
     assert stores[0].front._member.raft.term - term <= len(stores)
 

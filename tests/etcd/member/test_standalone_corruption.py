@@ -10,7 +10,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from kube.etcd.member.standalone import StandaloneFrontend, memory_storage
+from kube.etcd.member.standalone import StandaloneFrontend, create_memory_storage
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.config import StoreConfig
 from kube.store.errors import CorruptError
@@ -64,7 +64,7 @@ class World:
                 member=number,
                 cluster=7,
                 network=Net(inboxes),
-                storage=memory_storage(table),
+                storage=create_memory_storage(table),
             )
             for number in (1, 2, 3)
         }

@@ -2,25 +2,30 @@
 
 import pytest
 
-from kube.etcd.peer.handshake import AdmissionPolicy, Channel, Hello, RejectionReason
+from kube.etcd.peer.handshake import Hello, PeerConnectionPurpose, PeerHandshakePolicy, RejectionReason
 
-HERE = AdmissionPolicy(cluster=0xC, member=2, members=(1, 2, 3), removed=(9,), applied=10)
+HERE = PeerHandshakePolicy(cluster=0xC, member=2, members=(1, 2, 3), removed=(9,), applied=10)
 
 
 @pytest.mark.parametrize(
     "hello",
     [
-        pytest.param(Hello(0xC, 1, 2, Channel.MESSAGES), id="a member"),
+        pytest.param(Hello(0xC, 1, 2, PeerConnectionPurpose.MESSAGES), id="a member"),
         pytest.param(
-            Hello(0xC, 1, 0, Channel.MESSAGES), id="a member that does not know whose address it is"
+            Hello(0xC, 1, 0, PeerConnectionPurpose.MESSAGES),
+            id="a member that does not know whose address it is",
         ),
-        pytest.param(Hello(0xC, 1, 2, Channel.SNAPSHOT), id="a member with a snapshot"),
+        pytest.param(Hello(0xC, 1, 2, PeerConnectionPurpose.SNAPSHOT), id="a member with a snapshot"),
         pytest.param(
-            Hello(0xC, 7, 2, Channel.MESSAGES, applied=11),
+            Hello(0xC, 7, 2, PeerConnectionPurpose.MESSAGES, applied=11),
             id="one that may have joined in an entry yet to come",
         ),
-        pytest.param(Hello(0, 0, 0, Channel.MEMBERS), id="whoever asks for the members and knows nothing"),
-        pytest.param(Hello(0xC, 3, 0, Channel.MEMBERS), id="a member that asks for the members"),
+        pytest.param(
+            Hello(0, 0, 0, PeerConnectionPurpose.MEMBERS), id="whoever asks for the members and knows nothing"
+        ),
+        pytest.param(
+            Hello(0xC, 3, 0, PeerConnectionPurpose.MEMBERS), id="a member that asks for the members"
+        ),
     ],
 )
 def test_accepted_handshakes(hello: Hello) -> None:
@@ -31,46 +36,49 @@ def test_accepted_handshakes(hello: Hello) -> None:
     ("hello", "reason", "detail"),
     [
         pytest.param(
-            Hello(0xD, 1, 2, Channel.MESSAGES),
+            Hello(0xD, 1, 2, PeerConnectionPurpose.MESSAGES),
             RejectionReason.CLUSTER,
             "its cluster id is d, the one here is c",
             id="another cluster's",
         ),
         pytest.param(
-            Hello(0, 1, 2, Channel.MESSAGES), RejectionReason.CLUSTER, "is 0", id="no cluster's, for messages"
+            Hello(0, 1, 2, PeerConnectionPurpose.MESSAGES),
+            RejectionReason.CLUSTER,
+            "is 0",
+            id="no cluster's, for messages",
         ),
         pytest.param(
-            Hello(0xD, 1, 0, Channel.MEMBERS),
+            Hello(0xD, 1, 0, PeerConnectionPurpose.MEMBERS),
             RejectionReason.CLUSTER,
             "is d",
             id="another cluster's, who asks",
         ),
         pytest.param(
-            Hello(0xC, 9, 2, Channel.MESSAGES),
+            Hello(0xC, 9, 2, PeerConnectionPurpose.MESSAGES),
             RejectionReason.REMOVED,
             "member 9 was removed",
             id="a removed one",
         ),
         pytest.param(
-            Hello(0xC, 9, 2, Channel.MESSAGES, applied=99),
+            Hello(0xC, 9, 2, PeerConnectionPurpose.MESSAGES, applied=99),
             RejectionReason.REMOVED,
             "member 9 was removed",
             id="a removed one whose log is ahead",
         ),
         pytest.param(
-            Hello(0xC, 1, 3, Channel.MESSAGES),
+            Hello(0xC, 1, 3, PeerConnectionPurpose.MESSAGES),
             RejectionReason.MEMBER,
             "it looks for member 3, this is 2",
             id="one that looks for another",
         ),
         pytest.param(
-            Hello(0xC, 7, 2, Channel.MESSAGES, applied=10),
+            Hello(0xC, 7, 2, PeerConnectionPurpose.MESSAGES, applied=10),
             RejectionReason.UNKNOWN,
             "member 7 does not belong to the cluster",
             id="a stranger that is not ahead",
         ),
         pytest.param(
-            Hello(0xC, 7, 0, Channel.MEMBERS),
+            Hello(0xC, 7, 0, PeerConnectionPurpose.MEMBERS),
             RejectionReason.UNKNOWN,
             "member 7 does not belong",
             id="a stranger who asks",

@@ -15,7 +15,7 @@ import pytest
 from kube.base.clock import SystemClock
 from kube.etcd.peer import tcp
 from kube.etcd.peer.frames import MAX_HANDSHAKE_FRAME_BYTES, PREAMBLE, FrameKind, encode_frame
-from kube.etcd.peer.handshake import Channel, Hello
+from kube.etcd.peer.handshake import Hello, PeerConnectionPurpose
 from kube.etcd.peer.listener import ListenError, SnapshotHeader
 from kube.etcd.peer.messages import Forward
 from kube.etcd.peer.network import PeerDisconnected
@@ -35,7 +35,7 @@ from kube.store.raft.messages import (
     InstallSnapshot,
     Snapshot,
 )
-from kube.store.transport import PeerUnreachable, SnapshotReported
+from kube.store.transport import PeerUnreachable, SnapshotDeliveryReport
 from tests.etcd.peer.certificates import Authority
 from tests.etcd.peer.proxy import Proxy
 from tests.store.waiting import until
@@ -198,12 +198,12 @@ async def test_a_snapshot_has_its_own_connection_and_its_result_is_reported(pair
     snapshot = Snapshot(3000, 2, ConfState((1, 2)), machine.snapshot())
     one.network.send([InstallSnapshot(2, 1, 3, snapshot)])
     one.network.send([beat(1)])
-    await until(lambda: SnapshotReported(2, True) in one.got)
+    await until(lambda: SnapshotDeliveryReport(2, True) in one.got)
     assert two.of(InstallSnapshot) == [InstallSnapshot(2, 1, 3, snapshot)]
     assert two.of(Heartbeat) == [beat(1)]
     two.network.detach(2)
     one.network.send([InstallSnapshot(2, 1, 3, snapshot)])
-    await until(lambda: SnapshotReported(2, False) in one.got)
+    await until(lambda: SnapshotDeliveryReport(2, False) in one.got)
 
 
 async def test_a_member_that_was_removed_is_told_so(
@@ -297,7 +297,7 @@ async def test_a_malformed_message_of_a_member_ends_its_connection_and_the_next_
     await until(lambda: beat(1) in two.got)
 
 
-HELLO = Hello(CLUSTER, 1, 2, Channel.SNAPSHOT)
+HELLO = Hello(CLUSTER, 1, 2, PeerConnectionPurpose.SNAPSHOT)
 HEADER = (FrameKind.SNAPSHOT, msgspec.msgpack.encode(SnapshotHeader(2, 1, 3)))
 PIECES = [(FrameKind.CHUNK, piece) for piece in encode_snapshot(Snapshot(9, 2, ConfState((1, 2))))]
 END = (FrameKind.END, b"")
@@ -421,7 +421,7 @@ async def test_members_with_certificates_of_one_authority_talk(node: Nodes, tmp_
     await until(lambda: two.got == [beat(1)])
     machine = StateMachine(lambda: 0.0)
     one.network.send([InstallSnapshot(2, 1, 3, Snapshot(9, 2, ConfState((1, 2)), machine.snapshot()))])
-    await until(lambda: SnapshotReported(2, True) in one.got)
+    await until(lambda: SnapshotDeliveryReport(2, True) in one.got)
 
 
 async def test_a_certificate_of_another_authority_is_refused_by_either_side(

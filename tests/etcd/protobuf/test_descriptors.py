@@ -11,7 +11,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from kube.etcd.protobuf import messages
-from kube.etcd.protobuf.descriptors import TABLES, methods_by_path, package_name, parse_file_descriptors
+from kube.etcd.protobuf.descriptors import (
+    TABLES,
+    get_protobuf_package,
+    methods_by_path,
+    parse_file_descriptors,
+)
 from scripts import generate_etcd_messages as generator
 
 
@@ -100,4 +105,4 @@ def test_the_classes_are_not_in_the_default_pool() -> None:
     ],
 )
 def test_package_of(name: str, package: str) -> None:
-    assert package_name(name) == package
+    assert get_protobuf_package(name) == package

@@ -16,9 +16,9 @@ import grpc.aio
 import pytest
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.etcd.protobuf import messages
 from kube.etcd.protobuf.descriptors import methods_by_path
 from kube.etcd.server.server import EtcdServer, EtcdServerConfig
@@ -48,14 +48,14 @@ async def serve() -> AsyncIterator[Serve]:
         async def start(
             replicas: int = 1, config: EtcdServerConfig | None = None, tls: Any = None, **store: Any
         ) -> Serving:
-            guard = StallGuard(SystemClock())
+            guard = StallTolerantClock(SystemClock())
             guard.start()
             parts.callback(guard.stop)
             local = LocalStore(StoreConfig(replicas=replicas, **store), guard, random.Random(1))
             parts.push_async_callback(local.aclose)
             system = ActorSystem(clock=guard, chance=SeededRandom(1))
             parts.push_async_callback(system.stop)
-            await start_members(system, local)
+            await start_store_member_actors(system, local)
             server = await parts.enter_async_context(EtcdServer(local, guard, config))
             host, port = await server.listen("127.0.0.1", 0, tls)
             return Serving(local, server, f"{host}:{port}", system)

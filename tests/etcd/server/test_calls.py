@@ -10,9 +10,9 @@ import pytest
 
 from kube.base.tasks import TaskOwner
 from kube.etcd.protobuf import messages
-from kube.etcd.server.calls import CallAdmission, Dispatcher, Endpoint
+from kube.etcd.server.calls import Dispatcher, GrpcMethod, RpcAdmissionHook
 from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.connection import Connection, Limits
+from kube.etcd.server.http2.connection import Connection, Http2Limits
 from kube.etcd.server.http2.hpack import encode
 
 PATH = "/etcdserverpb.KV/Put"
@@ -33,9 +33,9 @@ async def put_in_frames(value: bytes, size: int) -> tuple[bytes, int]:
     body = b"\0" + len(body).to_bytes(4, "big") + body
     starts = range(0, len(body), size)
     async with TaskOwner("calls") as tasks:
-        endpoint = Endpoint(PATH, messages.PutRequest, put, is_streaming=False)
-        dispatcher = Dispatcher({PATH: endpoint}, tasks, CallAdmission(), max_message=1 << 21)
-        connection = Connection(lambda: None, time.monotonic, Limits())
+        endpoint = GrpcMethod(PATH, messages.PutRequest, put, is_streaming=False)
+        dispatcher = Dispatcher({PATH: endpoint}, tasks, RpcAdmissionHook(), max_message=1 << 21)
+        connection = Connection(lambda: None, time.monotonic, Http2Limits())
         connection.opened = dispatcher.make_stream_handler(connection)
         connection.start()
         connection.receive(frames.PREFACE + frames.encode_settings({}))

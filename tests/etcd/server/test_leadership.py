@@ -4,7 +4,7 @@ import pytest
 
 from kube.etcd.protobuf import messages
 from kube.etcd.protobuf.descriptors import methods_by_path
-from kube.etcd.server.calls import Endpoint, RequestHead
+from kube.etcd.server.calls import GrpcMethod, GrpcRequestHeaders
 from kube.etcd.server.leadership import LeadershipMonitor
 from kube.store.errors import LearnerError, NoLeaderError, StoppedError
 from kube.store.kv import StoreStatus
@@ -25,15 +25,15 @@ class Member:
         return StoreStatus(1, (1,), self.leader, 1, 1, 1, 1, 0, 0, 0, 0, is_learner=self.learner)
 
 
-def endpoint(path: str) -> Endpoint:
-    return Endpoint(
+def endpoint(path: str) -> GrpcMethod:
+    return GrpcMethod(
         path, methods_by_path()[path].request, print, is_streaming=methods_by_path()[path].streams_requests
     )
 
 
 async def look(member: Member) -> LeadershipMonitor:
     leadership = LeadershipMonitor(member, FakeClock())
-    await leadership._poll_status()
+    await leadership._update_leader_health()
     return leadership
 
 
@@ -52,8 +52,8 @@ async def look(member: Member) -> LeadershipMonitor:
 )
 async def test_what_a_learner_serves(path: str, request_: object, served: bool) -> None:
     leadership = await look(Member(learner=True))
-    head = RequestHead(path, None, {})
-    assert leadership.needs_check(head)
+    head = GrpcRequestHeaders(path, None, {})
+    assert leadership.needs_leadership_check(head)
     if served:
         await leadership.check(head, endpoint(path), request_)  # type: ignore[arg-type]  # a message, or none
     else:
@@ -66,16 +66,16 @@ async def test_a_promoted_learner_serves_all_calls_immediately() -> None:
     leadership = await look(member)
     member.learner = False
     path = "/etcdserverpb.KV/Put"
-    await leadership.check(RequestHead(path, None, {}), endpoint(path), messages.PutRequest())
-    assert not leadership.needs_check(RequestHead(path, None, {}))
+    await leadership.check(GrpcRequestHeaders(path, None, {}), endpoint(path), messages.PutRequest())
+    assert not leadership.needs_leadership_check(GrpcRequestHeaders(path, None, {}))
 
 
 async def test_a_voter_checks_only_calls_that_require_a_leader() -> None:
     leadership = await look(Member())
     path = "/etcdserverpb.KV/Put"
-    assert not leadership.needs_check(RequestHead(path, None, {}))
-    asking = RequestHead(path, None, {"hasleader": "true"})
-    assert leadership.needs_check(asking)
+    assert not leadership.needs_leadership_check(GrpcRequestHeaders(path, None, {}))
+    asking = GrpcRequestHeaders(path, None, {"hasleader": "true"})
+    assert leadership.needs_leadership_check(asking)
     await leadership.check(asking, endpoint(path), messages.PutRequest())
 
 
@@ -87,7 +87,7 @@ async def test_without_a_leader(member: Member, value: str, served: bool) -> Non
     leadership = await look(member)
     assert not leadership.healthy
     path = "/etcdserverpb.KV/Put"
-    head = RequestHead(path, None, {"hasleader": value})
+    head = GrpcRequestHeaders(path, None, {"hasleader": value})
     if served:
         await leadership.check(head, endpoint(path), messages.PutRequest())
     else:
@@ -99,9 +99,9 @@ async def test_a_change_of_leadership_is_noticed() -> None:
     member = Member()
     leadership = await look(member)
     changed = leadership.health_changed_future()
-    await leadership._poll_status()
+    await leadership._update_leader_health()
     assert not changed.done()
     member.leader = 0
-    await leadership._poll_status()
+    await leadership._update_leader_health()
     assert changed.done()
     assert not leadership.health_changed_future().done()

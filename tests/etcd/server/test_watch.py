@@ -10,7 +10,12 @@ from kube.etcd.protobuf import messages
 from kube.etcd.server import calls, watch_service
 from kube.etcd.server.http2 import frames
 from kube.etcd.server.http2.hpack import encode
-from kube.etcd.server.watch_service import DUPLICATE_ID, EMPTY_RANGE, encode_fragments, split_into_batches
+from kube.etcd.server.watch_service import (
+    DUPLICATE_ID,
+    EMPTY_RANGE,
+    encode_event_fragments,
+    split_into_batches,
+)
 from kube.store.kv import Event, EventType, KeyValue, Put, Txn
 from tests.etcd.server.conftest import Caller, Serving, Watching
 from tests.store.waiting import until
@@ -429,7 +434,7 @@ def test_portions_keep_revisions_together() -> None:
 
 def test_fragments_are_whole_events() -> None:
     events = tuple(changed(revision) for revision in range(10))
-    pieces = encode_fragments(events, 300, prev_kv=False)
+    pieces = encode_event_fragments(events, 300, prev_kv=False)
     assert all(len(piece) <= 300 for piece in pieces)
     back = [
         event.kv.mod_revision for piece in pieces for event in messages.WatchResponse.FromString(piece).events

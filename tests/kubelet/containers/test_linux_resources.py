@@ -8,8 +8,12 @@ from kube.api.types.core_v1 import Container, Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.cri.linux import LinuxContainerResources
-from kube.kubelet.containers.cgroups import Cgroups
-from kube.kubelet.containers.linux_resources import cgroup_parent, container_resources, pod_resources
+from kube.kubelet.containers.cgroups import CgroupManager
+from kube.kubelet.containers.linux_resources import (
+    build_linux_container_resources,
+    build_pod_cgroup_resources,
+    cgroup_parent,
+)
 
 GIB = 2**30
 
@@ -47,25 +51,27 @@ def pod(*containers: Container) -> Pod:
     ],
 )
 def test_a_container(given: Container, expected: LinuxContainerResources, parent: str | None) -> None:
-    assert container_resources(pod(given), given, 10 * GIB) == expected
+    assert build_linux_container_resources(pod(given), given, 10 * GIB) == expected
     if parent is not None:
         assert cgroup_parent("/n", pod(given)) == parent
 
 
 def test_a_pod_is_limited_only_if_all_containers_are() -> None:
     limited, free = container("a", "1 1Gi", "1 1Gi"), container("b", "1 1Gi")
-    assert pod_resources(pod(limited, limited)) == LinuxContainerResources(100_000, 200_000, 2048, 2 * GIB)
-    assert pod_resources(pod(limited, free)) == LinuxContainerResources(cpu_shares=2048)
+    assert build_pod_cgroup_resources(pod(limited, limited)) == LinuxContainerResources(
+        100_000, 200_000, 2048, 2 * GIB
+    )
+    assert build_pod_cgroup_resources(pod(limited, free)) == LinuxContainerResources(cpu_shares=2048)
 
 
 def test_cgroups_of_both_versions(tmp_path: Path) -> None:
     limits = LinuxContainerResources(100_000, 50_000, 1024, GIB)
-    Cgroups(tmp_path).create("/n/pod1", limits)
+    CgroupManager(tmp_path).create("/n/pod1", limits)
     assert (tmp_path / "cpu/n/pod1/cpu.cfs_quota_us").read_text() == "50000"
     assert (tmp_path / "memory/n/pod1/memory.limit_in_bytes").read_text() == str(GIB)
     unified = tmp_path / "unified"
     unified.mkdir()
     (unified / "cgroup.controllers").touch()
-    Cgroups(unified).create("/n/pod1", limits)
+    CgroupManager(unified).create("/n/pod1", limits)
     assert (unified / "n/pod1/cpu.max").read_text() == "50000 100000"
     assert (unified / "n/pod1/cpu.weight").read_text() == "39"

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.types.core_v1 import PodLogOptions
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.cri.streaming import LogLine
 from kube.kubelet.containers.logs import read_log
 
@@ -18,7 +18,7 @@ class Log:
     def __init__(self, later: int = 0) -> None:
         self.later = later
 
-    def line_numbers(self):
+    def available_line_range(self):
         return range(len(self.texts) - self.later)
 
     def read_line(self, number):
@@ -26,7 +26,7 @@ class Log:
 
     async def wait_for_line(self, number):
         self.later = max(0, self.later - 1)
-        return number in self.line_numbers()
+        return number in self.available_line_range()
 
 
 @pytest.mark.parametrize(
@@ -38,8 +38,8 @@ class Log:
         ({"tail_lines": 99}, "one\ntwothree\nfour\n"),
         ({"since_seconds": 7}, "four\n"),
         ({"since_seconds": 1}, ""),
-        ({"since_time": from_seconds(START + 2)}, "three\nfour\n"),
-        ({"tail_lines": 1, "since_time": from_seconds(START)}, "four\n"),
+        ({"since_time": time_from_unix_seconds(START + 2)}, "three\nfour\n"),
+        ({"tail_lines": 1, "since_time": time_from_unix_seconds(START)}, "four\n"),
         ({"limit_bytes": 6}, "one\ntw"),
         (
             {"timestamps": True, "tail_lines": 3},

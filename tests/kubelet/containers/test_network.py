@@ -6,9 +6,9 @@ from kube.api.types.core_v1 import HostAlias, Pod, PodDNSConfig, PodDNSConfigOpt
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.interface import DNSConfig
 from kube.kubelet.containers.network import (
-    dns_config,
+    build_hosts_file,
+    build_pod_dns_config,
     hostname_and_domain,
-    hosts_file,
     kernel_hostname,
     parse_resolv_conf,
 )
@@ -23,10 +23,12 @@ def pod(**spec: object) -> Pod:
 
 def test_the_hosts_file_names_the_pod_and_its_aliases() -> None:
     alias = HostAlias(ip="192.0.2.9", hostnames=("db", "db.example"))
-    text = hosts_file(pod(subdomain="front", host_aliases=(alias,)), ("10.1.2.3",), DOMAIN, "")
+    text = build_hosts_file(pod(subdomain="front", host_aliases=(alias,)), ("10.1.2.3",), DOMAIN, "")
     assert "10.1.2.3\tweb.front.shop.svc.cluster.local\tweb\n" in text
     assert text.endswith("\n# Entries added by HostAliases.\n192.0.2.9\tdb\tdb.example\n")
-    assert hosts_file(pod(host_network=True), (), DOMAIN, "127.0.0.1 node\n").endswith("127.0.0.1 node\n")
+    assert build_hosts_file(pod(host_network=True), (), DOMAIN, "127.0.0.1 node\n").endswith(
+        "127.0.0.1 node\n"
+    )
 
 
 @pytest.mark.parametrize(
@@ -56,13 +58,13 @@ def test_the_hosts_file_names_the_pod_and_its_aliases() -> None:
     ],
 )
 def test_the_resolver_follows_the_dns_policy(spec: dict[str, object], expected: DNSConfig) -> None:
-    assert dns_config(pod(**spec), ("10.96.0.10",), DOMAIN, NODE) == (expected, "")
+    assert build_pod_dns_config(pod(**spec), ("10.96.0.10",), DOMAIN, NODE) == (expected, "")
 
 
 def test_more_than_three_name_servers_are_reported() -> None:
     servers = tuple(f"192.0.2.{number}" for number in range(5))
     own = PodDNSConfig(nameservers=servers)
-    config, warning = dns_config(pod(dns_policy="None", dns_config=own), (), DOMAIN, NODE)
+    config, warning = build_pod_dns_config(pod(dns_policy="None", dns_config=own), (), DOMAIN, NODE)
     assert config.servers == servers[:3]
     assert warning.startswith("Nameserver limits were exceeded")
 

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.types.core_v1 import Container, EnvVar, ExecAction, Probe
-from kube.kubelet.containers.prober import ContainerProbes, Prober
+from kube.kubelet.containers.prober import ContainerProbes, ProbeState
 
 THRICE = Probe(period_seconds=5, success_threshold=2, failure_threshold=3)
 
@@ -21,7 +21,7 @@ THRICE = Probe(period_seconds=5, success_threshold=2, failure_threshold=3)
     ],
 )
 def test_thresholds_count_results_in_a_row(kind, good, results, expected):
-    prober = Prober(kind, THRICE, 0.0, good)
+    prober = ProbeState(kind, THRICE, 0.0, good)
     for number, result in enumerate(results):
         prober.record_result(result, number * 5.0)
     assert prober.good is expected
@@ -29,7 +29,7 @@ def test_thresholds_count_results_in_a_row(kind, good, results, expected):
 
 
 def test_a_probe_runs_once_a_period_even_after_missed_ones():
-    prober = Prober("Readiness", THRICE, 10.0, good=False)
+    prober = ProbeState("Readiness", THRICE, 10.0, good=False)
     prober.record_result(success=True, now=10.0)
     assert prober.due == 15.0
     prober.record_result(success=True, now=33.0)
@@ -41,10 +41,10 @@ def test_startup_comes_first_and_then_the_others():
     container = Container(name="a", startup_probe=probe, liveness_probe=probe, readiness_probe=probe)
     probes = ContainerProbes(container, 100.0)
     [startup] = probes.active_probers()
-    assert (startup.kind, probes.started, probes.ready) == ("Startup", False, False)
+    assert (startup.kind, probes.has_passed_startup_probe, probes.ready) == ("Startup", False, False)
     startup.record_result(success=True, now=100.0)
     assert [prober.kind for prober in probes.active_probers()] == ["Liveness", "Readiness"]
-    assert probes.started
+    assert probes.has_passed_startup_probe
     assert not probes.ready
 
 
@@ -54,7 +54,7 @@ def test_after_a_fatal_failure_nothing_is_probed():
     probes.active_probers()[0].record_result(success=False, now=0.0)
     assert probes.active_probers() == ()
     assert probes.next_due_time() is None
-    assert probes.health.failed == "failed liveness probe"
+    assert probes.probe_health.failed == "failed liveness probe"
 
 
 def test_the_first_try_is_after_the_initial_delay():

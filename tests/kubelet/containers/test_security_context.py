@@ -16,8 +16,8 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.cri.linux import NamespaceMode, ProfileType
 from kube.kubelet.containers.security_context import (
-    container_security_context,
-    user_namespace,
+    build_container_security_context,
+    build_user_namespace_options,
     verify_run_as_non_root,
 )
 
@@ -43,7 +43,7 @@ def test_a_container_inherits_from_its_pod_what_it_does_not_set() -> None:
         ),
         host_network=True,
     )
-    found = container_security_context(
+    found = build_container_security_context(
         given, given.spec.containers[0], uid=0, username="", profiles=Path("/p")
     )
     assert (found.run_as_user, found.run_as_group, found.supplemental_groups) == (5, 3000, (2000,))
@@ -73,8 +73,8 @@ def test_run_as_non_root(user: int | None, uid: int | None, name: str, fault: st
 
 
 def test_a_pod_without_the_users_of_its_host_has_a_range_of_its_own() -> None:
-    assert user_namespace(pod()).mode is NamespaceMode.NODE
-    found = user_namespace(pod(host_users=False))
+    assert build_user_namespace_options(pod()).mode is NamespaceMode.NODE
+    found = build_user_namespace_options(pod(host_users=False))
     (mapping,) = found.uids
     assert (found.mode, found.gids, mapping.container_id, mapping.length) == (
         NamespaceMode.POD,
@@ -84,4 +84,4 @@ def test_a_pod_without_the_users_of_its_host_has_a_range_of_its_own() -> None:
     )
     assert mapping.host_id % 65_536 == 0
     assert 0 < mapping.host_id < 2**32 - 2 * 65_536
-    assert user_namespace(pod(host_users=False)) == found
+    assert build_user_namespace_options(pod(host_users=False)) == found

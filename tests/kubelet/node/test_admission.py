@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.api.helpers.node_affinity import matches_node
+from kube.api.helpers.node_affinity import matches_node_selector_and_affinity
 from kube.api.types.core_v1 import (
     Affinity,
     Container,
@@ -129,4 +129,4 @@ def test_required_node_affinity(terms, expected):
             required_during_scheduling_ignored_during_execution=NodeSelector(node_selector_terms=terms)
         )
     )
-    assert matches_node(PodSpec(affinity=affinity), NODE) is expected
+    assert matches_node_selector_and_affinity(PodSpec(affinity=affinity), NODE) is expected

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, EmptyDirVolumeSource, Pod, PodSpec, ResourceRequirements, Volume
-from kube.kubelet.node.storage_limits import PodStorage, check_storage_limits, has_storage_limits
+from kube.kubelet.node.storage_limits import PodDiskUsage, describe_exceeded_storage_limit, has_storage_limits
 
 MIB = 2**20
 
@@ -48,7 +48,7 @@ def pod(*limits, size=None):
 )
 def test_limits_of_volumes_pods_and_containers(wanted, volumes, containers, fault):
     assert has_storage_limits(wanted)
-    assert check_storage_limits(wanted, PodStorage(volumes, containers)) == fault
+    assert describe_exceeded_storage_limit(wanted, PodDiskUsage(volumes, containers)) == fault
 
 
 def test_pods_without_limits_are_not_measured():
@@ -58,5 +58,5 @@ def test_pods_without_limits_are_not_measured():
 def test_a_sidecar_has_its_own_limit():
     sidecar, main = pod("5Mi", "100Mi").spec.containers
     spec = PodSpec(init_containers=(replace(sidecar, restart_policy="Always"),), containers=(main,))
-    fault = check_storage_limits(Pod(spec=spec), PodStorage({}, {"c0": 6 * MIB}))
+    fault = describe_exceeded_storage_limit(Pod(spec=spec), PodDiskUsage({}, {"c0": 6 * MIB}))
     assert fault == 'Container c0 exceeded its local ephemeral storage limit "5Mi". '

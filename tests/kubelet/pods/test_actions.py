@@ -11,7 +11,7 @@ from kube.api.types.core_v1 import (
     PodSpec,
 )
 from kube.cri.interface import ContainerState, ContainerStatus, PodSandboxStatus, PodStatus, SandboxState
-from kube.kubelet.pods.actions import Health, compute_pod_actions
+from kube.kubelet.pods.actions import ContainerProbeStatus, compute_pod_actions
 
 CREATED, RUNNING, EXITED = ContainerState.CREATED, ContainerState.RUNNING, ContainerState.EXITED
 
@@ -97,7 +97,7 @@ def test_a_requested_start_is_not_repeated():
 
 def test_containers_after_a_sidecar_wait_until_it_has_started():
     status = runtime(("s", RUNNING))
-    actions = compute_pod_actions(spec(init=("s*",)), status, {"s": Health(started=False)}, {})
+    actions = compute_pod_actions(spec(init=("s*",)), status, {"s": ContainerProbeStatus(started=False)}, {})
     assert summary(actions) == []
 
 
@@ -109,7 +109,7 @@ def test_containers_after_a_sidecar_wait_until_it_has_started():
     ],
 )
 def test_a_failed_probe_kills(policy, message):
-    health = {"a": Health(failed="failed liveness probe")}
+    health = {"a": ContainerProbeStatus(failed="failed liveness probe")}
     actions = compute_pod_actions(spec(policy), runtime(("a", RUNNING)), health, {})
     assert [kill.message for kill in actions.kill] == [message]
 

@@ -14,12 +14,12 @@ from kube.api.types.core_v1 import (
 )
 from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.cri.interface import ContainerState, ContainerStatus, PodSandboxStatus, SandboxState
 from kube.cri.interface import PodStatus as RuntimeStatus
 from kube.kubelet.containers.prober import ContainerProbes
 from kube.kubelet.pods.container_status import PodStatusInputs
-from kube.kubelet.pods.status import generate_pod_status, rejected_status, terminated_status
+from kube.kubelet.pods.status import build_rejected_pod_status, build_terminal_pod_status, generate_pod_status
 
 NOW = 1_700_000_000.0
 LATER = NOW + 60
@@ -68,7 +68,7 @@ def test_a_running_pod():
     assert (status.host_ip, status.pod_ip, status.pod_ips[0].ip) == ("192.168.0.1", "10.0.0.9", "10.0.0.9")
     [container] = status.container_statuses
     assert container.container_id == "containerd://a0"
-    assert container.state.running.started_at == from_seconds(NOW)
+    assert container.state.running.started_at == time_from_unix_seconds(NOW)
 
 
 def test_the_resources_of_the_whole_pod():
@@ -89,8 +89,10 @@ def test_a_condition_keeps_its_time_until_its_status_changes():
     first = generate_pod_status(pod(), PodStatus(), RUNS, NOW)
     crashed = facts(known(ContainerState.EXITED, 1), waiting={"a": ("CrashLoopBackOff", "back-off 10s")})
     second = generate_pod_status(pod(first), first, crashed, LATER)
-    assert find_condition(second.conditions, "Ready").last_transition_time == from_seconds(LATER)
-    assert find_condition(second.conditions, "Initialized").last_transition_time == from_seconds(NOW)
+    assert find_condition(second.conditions, "Ready").last_transition_time == time_from_unix_seconds(LATER)
+    assert find_condition(second.conditions, "Initialized").last_transition_time == time_from_unix_seconds(
+        NOW
+    )
     assert find_condition(second.conditions, "Ready").reason == "ContainersNotReady"
     [container] = second.container_statuses
     assert container.state.waiting.reason == "CrashLoopBackOff"
@@ -134,7 +136,7 @@ def test_readiness_gates_are_others_conditions():
 def test_a_pod_that_has_ended(code, phase):
     old = generate_pod_status(pod(policy="Never"), PodStatus(), RUNS, NOW)
     ended = facts(known(ContainerState.EXITED, code), ready=False, terminal=True)
-    status = terminated_status(generate_pod_status(pod(old, policy="Never"), old, ended, LATER))
+    status = build_terminal_pod_status(generate_pod_status(pod(old, policy="Never"), old, ended, LATER))
     assert status.phase == phase
     assert status.pod_ip == "10.0.0.9"
     assert find_condition(status.conditions, "PodReadyToStartContainers").status == "False"
@@ -148,7 +150,7 @@ def test_a_terminal_phase_never_changes():
 
 def test_containers_that_never_started_stay_waiting_when_the_pod_fails():
     status = generate_pod_status(pod(), PodStatus(), facts(terminal=True), NOW)
-    ended = terminated_status(status)
+    ended = build_terminal_pod_status(status)
     assert ended.phase == "Failed"
     assert ended.container_statuses[0].state.waiting.reason == "ContainerCreating"
 
@@ -158,7 +160,7 @@ def test_a_started_container_that_is_lost_counts_as_terminated():
     status = generate_pod_status(
         pod(containers=two), PodStatus(), facts(known(ContainerState.EXITED), terminal=True), NOW
     )
-    lost = terminated_status(status).container_statuses[1].state.terminated
+    lost = build_terminal_pod_status(status).container_statuses[1].state.terminated
     assert (lost.reason, lost.exit_code) == ("ContainerStatusUnknown", 137)
 
 
@@ -177,10 +179,10 @@ def test_init_containers_hold_up_initialized():
 
 
 def test_a_rejected_pod():
-    status = rejected_status(pod(), "OutOfcpu", "too much", NOW)
+    status = build_rejected_pod_status(pod(), "OutOfcpu", "too much", NOW)
     assert (status.phase, status.reason) == ("Failed", "OutOfcpu")
     assert status.message == "Pod was rejected: too much"
-    assert status.start_time == from_seconds(NOW)
+    assert status.start_time == time_from_unix_seconds(NOW)
 
 
 @pytest.mark.parametrize("supported", [True, False])

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Pod, PodCondition, PodStatus
 from kube.apimachinery.errors import ApiError, conflict, not_found, service_unavailable
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -36,7 +36,7 @@ class Server:
 
 
 def manager(server):
-    return StatusManager(TypedClient(server, resources=builtin_table()))
+    return StatusManager(TypedClient(server, resources=build_builtin_resource_table()))
 
 
 async def test_an_unchanged_status_is_not_written():

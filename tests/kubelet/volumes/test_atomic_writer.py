@@ -4,13 +4,13 @@ from pathlib import Path
 
 import pytest
 
-from kube.kubelet.volumes.atomic_writer import File, Files, write_files
+from kube.kubelet.volumes.atomic_writer import FileProjection, Files, write_files
 
 NOW = 1_700_000_000.0
 
 
 def files(**texts: str) -> Files:
-    return {name.replace("_", "/"): File(text.encode(), 0o640) for name, text in texts.items()}
+    return {name.replace("_", "/"): FileProjection(text.encode(), 0o640) for name, text in texts.items()}
 
 
 def shown(target: Path) -> dict[str, str]:
@@ -37,7 +37,7 @@ def test_one_link_replaces_all_files(tmp_path: Path) -> None:
 
 
 def test_paths_are_cleaned_and_missing_links_are_made(tmp_path: Path) -> None:
-    wanted = {"./a": File(b"1", 0o644), "b//c/": File(b"2", 0o644)}
+    wanted = {"./a": FileProjection(b"1", 0o644), "b//c/": FileProjection(b"2", 0o644)}
     assert write_files(tmp_path, wanted, NOW)
     (tmp_path / "a").unlink()
     assert not write_files(tmp_path, wanted, NOW)
@@ -57,5 +57,5 @@ def test_a_write_that_fails_leaves_nothing(tmp_path: Path) -> None:
 )
 def test_a_path_that_leads_out_or_is_too_long_is_refused(tmp_path: Path, path: str) -> None:
     with pytest.raises(ValueError, match="invalid path"):
-        write_files(tmp_path, {path: File(b"", 0o644)}, NOW)
+        write_files(tmp_path, {path: FileProjection(b"", 0o644)}, NOW)
     assert not list(tmp_path.iterdir())

@@ -12,7 +12,7 @@ from kube import Cluster
 from kube.api.types.certificates_v1 import PodCertificateRequest, PodCertificateRequestStatus
 from kube.api.types.core_v1 import Container, Node, Pod, PodCertificateProjection, PodSpec, ServiceAccount
 from kube.apimachinery.meta.v1 import Condition, ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.kubelet.volumes.pod_certificates import POLL_SECONDS, PodCertificateManager
 
 NOW = datetime.now(UTC).replace(microsecond=0)
@@ -33,14 +33,14 @@ def sign(request: PodCertificateRequest) -> PodCertificateRequestStatus:
     return PodCertificateRequestStatus(
         conditions=(condition("Issued"),),
         certificate_chain=certificate.decode(),
-        not_before=from_seconds(NOW.timestamp()),
-        begin_refresh_at=from_seconds((NOW + DAY / 2).timestamp()),
-        not_after=from_seconds((NOW + DAY).timestamp()),
+        not_before=time_from_unix_seconds(NOW.timestamp()),
+        begin_refresh_at=time_from_unix_seconds((NOW + DAY / 2).timestamp()),
+        not_after=time_from_unix_seconds((NOW + DAY).timestamp()),
     )
 
 
 def condition(kind: str) -> Condition:
-    time = from_seconds(NOW.timestamp())
+    time = time_from_unix_seconds(NOW.timestamp())
     return Condition(type=kind, status="True", reason="Signer", message="as asked", last_transition_time=time)
 
 

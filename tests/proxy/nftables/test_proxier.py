@@ -82,7 +82,7 @@ async def test_ipv6_and_sctp_have_rules_of_every_kind(proxy, node) -> None:
     )
     ports = (("", "SCTP", 8080), ("web", "TCP", 8080))
     endpoints = (endpoint("fd00:2::1", "here"), endpoint("fd00:2::2", "there"))
-    tracker.service_changed(None, made)
+    tracker.on_service_changed(None, made)
     tracker.endpoint_slice_changed(None, endpoint_slice(*endpoints, ports=ports, family="IPv6"))
     try:
         await proxier.sync(tracker.pop_changes(), IPV6_SETTINGS, 0.0)
@@ -90,7 +90,7 @@ async def test_ipv6_and_sctp_have_rules_of_every_kind(proxy, node) -> None:
         for kind in ("service", "local", "external", "firewall"):
             assert f"chain {kind}-default/web/sctp/" in rules
         assert "meta l4proto sctp dnat to [fd00:2::2]:8080" in rules
-        tracker.service_changed(made, None)
+        tracker.on_service_changed(made, None)
         for now in (1.0, 2.0):
             await proxier.sync(tracker.pop_changes(), IPV6_SETTINGS, now)
         assert "default/web" not in node.run("nft", "list", "table", "ip6", "kube-proxy")

@@ -6,7 +6,7 @@ from random import Random
 import pytest
 from msgspec.structs import replace
 
-from kube.cri.network.nftables import replace_table_script, update_table_script
+from kube.cri.network.nftables import build_table_update_script, replace_table_script
 from kube.proxy.change_tracker import ChangeTracker
 from kube.proxy.nftables.ruleset import Ruleset
 from kube.proxy.settings import ProxierSettings
@@ -47,7 +47,7 @@ class World:
         for _ in range(self.random.randint(1, 2)):
             number = self.random.randrange(3)
             if self.random.random() < 0.5:
-                self._set(self.services, f"s{number}", self._service(number), self.tracker.service_changed)
+                self._set(self.services, f"s{number}", self._service(number), self.tracker.on_service_changed)
             else:
                 name = self.random.choice("12")
                 piece = self._slice(f"s{number}", name)
@@ -166,11 +166,11 @@ def test_the_rules_do_what_the_services_say_after_every_change(seed) -> None:
         world.change()
         before = ruleset.table
         ruleset.update(world.tracker.pop_changes(), now * 0.6)
-        kernel.run(update_table_script(NAME, before, ruleset.table))
+        kernel.run(build_table_update_script(NAME, before, ruleset.table))
         for packet in packets(world):
             assert kernel.outcomes(packet) == world.expected(packet), packet
     fresh = Ruleset(SETTINGS)
-    fresh.update(world.tracker.servers(), 0.0)
+    fresh.update(world.tracker.all_virtual_servers(), 0.0)
     other = Kernel({NODE_IP})
     other.run(replace_table_script(NAME, fresh.table))
     assert other.sets == kernel.sets
@@ -179,11 +179,11 @@ def test_the_rules_do_what_the_services_say_after_every_change(seed) -> None:
 
 def test_node_ports_can_be_open_at_some_addresses_only():
     kernel, tracker = Kernel((NODE_IP, "192.0.2.2")), ChangeTracker("IPv4", "here")
-    tracker.service_changed(None, service(ports=(("", "TCP", 80, 30080),)))
+    tracker.on_service_changed(None, service(ports=(("", "TCP", 80, 30080),)))
     tracker.endpoint_slice_changed(None, endpoint_slice(endpoint("10.244.0.2")))
     for ranges, verdict in (((), ("10.244.0.2", 8080)), ((f"{NODE_IP}/32",), "pass")):
         ruleset = Ruleset(replace(SETTINGS, node_port_cidrs=ranges))
-        ruleset.update(tracker.pop_changes() or tracker.servers(), 0.0)
+        ruleset.update(tracker.pop_changes() or tracker.all_virtual_servers(), 0.0)
         kernel.run(replace_table_script(NAME, ruleset.table))
         found = {ip: kernel.outcomes(Packet("192.0.2.9", ip, "tcp", 30080)) for ip in kernel.own_ips}
         assert found == {

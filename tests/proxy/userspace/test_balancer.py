@@ -3,7 +3,7 @@ from random import Random
 import pytest
 
 from kube.proxy.service_port import ServicePort
-from kube.proxy.userspace.balancer import Balancer, Frontend, build_frontends
+from kube.proxy.userspace.balancer import EndpointBalancer, Frontend, build_frontends
 from kube.proxy.virtual_server import VirtualServer
 
 ENDPOINTS = (("10.0.0.1", 80), ("10.0.0.2", 80), ("10.0.0.3", 80))
@@ -11,7 +11,7 @@ ENDPOINTS = (("10.0.0.1", 80), ("10.0.0.2", 80), ("10.0.0.3", 80))
 
 @pytest.fixture
 def balancer():
-    return Balancer(Random(1))
+    return EndpointBalancer(Random(1))
 
 
 def test_every_endpoint_is_tried_once_in_any_order(balancer) -> None:
@@ -31,7 +31,7 @@ def test_affinity_lasts_from_the_last_connection_and_ends_with_the_endpoint(bala
 
 
 def test_the_client_that_was_seen_longest_ago_is_forgotten_first() -> None:
-    balancer = Balancer(Random(1), limit=2)
+    balancer = EndpointBalancer(Random(1), limit=2)
     balancer.affinity_seconds = 1000
     for client in ("first", "second", "first", "third"):
         balancer.order_endpoints(client, ENDPOINTS, 0.0)

@@ -8,7 +8,9 @@ from kube.scheduler.cache.columns import NodeColumns
 def describe_row(columns: NodeColumns, row: int) -> dict[str, Any]:
     """A free row has a description, too."""
     node = columns.nodes[row]
-    amounts = {name: columns.resources.live_amount_views(name) for name in columns.resources.names()}
+    amounts = {
+        name: columns.resources.live_allocatable_and_requested(name) for name in columns.resources.names()
+    }
     labels = columns.labels.labels_on_node(row)
 
     return {
@@ -39,7 +41,7 @@ def describe_row(columns: NodeColumns, row: int) -> dict[str, Any]:
         "host ports": columns.ports.port_counts_on_node(row),
         "images": columns.images.image_names_on_node(row),
         "pod groups": columns.groups.pod_counts_on_node(row),
-        "affinity terms": columns.affinity.pod_counts_on_node(row),
+        "affinity terms": columns.affinity.term_pod_counts_on_node(row),
         "pods with volumes": set(columns.volumes.pods.get(row, ())),
     }
 
@@ -50,5 +52,5 @@ def describe_all(columns: NodeColumns) -> dict[str, Any]:
         "count": columns.count,
         "unschedulable nodes": columns.unschedulable_count,
         "no taints": columns.taints.is_empty,
-        "host ports": columns.ports.totals(),
+        "host ports": columns.ports.total_count_by_host_port(),
     }

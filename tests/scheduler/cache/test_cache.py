@@ -45,8 +45,8 @@ def test_the_log_of_changes_keeps_no_large_pod_that_is_gone(cache, size, is_kept
     each, position = bound(pod(image="x" * size), "a"), cache.columns.position
     cache.put_pod(each)
     cache.remove_pod(each.metadata.uid)
-    assert (cache.columns.changed_since(position) is not None) is is_kept
-    assert cache.columns.changed_since(position + 2) == []
+    assert (cache.columns.changes_since_log_position(position) is not None) is is_kept
+    assert cache.columns.changes_since_log_position(position + 2) == []
 
 
 def test_the_api_server_is_right_about_the_node(cache):

@@ -9,7 +9,7 @@ from scheduler_objects import node, pod
 
 from kube.scheduler.cache.cache import Cache
 from kube.scheduler.cache.resource_columns import FIRST_RESOURCES, ResourceColumns
-from kube.scheduler.scheduler import BindInstruction, FailureInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler, SchedulingFailureReport
 
 OWN = "example.com/gpu"
 
@@ -47,13 +47,17 @@ def test_amounts_stay_when_a_resource_gets_columns():
     resources.set_allocatable(5, (), {OWN: 4})
     resources.add_requested(OWN, 5, 3)
     resources.add_requested(OWN, 6, 1)
-    before = [resources.live_amount_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)]
-    assert resources.ensure_dense(OWN)
-    assert not resources.ensure_dense(OWN)
+    before = [
+        resources.live_allocatable_and_requested(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)
+    ]
+    assert resources.ensure_dense_columns(OWN)
+    assert not resources.ensure_dense_columns(OWN)
     resources.grow(128)
-    assert [resources.live_amount_views(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)] == before
+    assert [
+        resources.live_allocatable_and_requested(OWN)[kind][row] for kind in (0, 1) for row in (5, 6, 7)
+    ] == before
     resources.set_allocatable(5, (OWN,), {})
-    assert resources.live_amount_views(OWN)[0][5] == 0
+    assert resources.live_allocatable_and_requested(OWN)[0][5] == 0
 
 
 @pytest.mark.parametrize("owners", [1, 60])
@@ -64,6 +68,6 @@ def test_a_pod_gets_the_free_node_with_its_resource(owners):
     for i in range(owners + 1):
         scheduler.pod_changed(None, pod(f"p{i}", {OWN: 1}), 0.0)
     decisions = [scheduler.schedule_one(0.0) for _ in range(owners + 1)]
-    assert all(isinstance(each, BindInstruction) for each in decisions[:-1])
+    assert all(isinstance(each, BindPodInstruction) for each in decisions[:-1])
     assert {each.node_name for each in decisions[:-1]} == {f"n{i}" for i in range(owners)}
-    assert isinstance(decisions[-1], FailureInstruction)
+    assert isinstance(decisions[-1], SchedulingFailureReport)

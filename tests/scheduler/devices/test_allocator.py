@@ -26,7 +26,7 @@ from kube.api.types.resource_v1 import (
     DeviceToleration,
 )
 from kube.scheduler.devices.allocated import AllocatedDevices
-from kube.scheduler.devices.allocator import Allocator
+from kube.scheduler.devices.allocator import DeviceAllocator
 from kube.scheduler.devices.pools import DevicePools
 from kube.scheduler.devices.requests import AllocationError, resolve_requests
 from kube.scheduler.devices.result import build_allocation_result
@@ -42,7 +42,7 @@ class Machine:
     """One node, on which claims get devices one after the other."""
 
     def __init__(self, *slices, rules=()):
-        self.allocator = Allocator(DevicePools(slices), AllocatedDevices(), SelectorEvaluator(), rules)
+        self.allocator = DeviceAllocator(DevicePools(slices), AllocatedDevices(), SelectorEvaluator(), rules)
 
     def give(self, *claims):
         """The names of the devices of each claim, with their requests; None if some are lacking."""

@@ -25,7 +25,7 @@ from kube.scheduler.cache.cache import Cache
 from kube.scheduler.cache.columns import RowView
 from kube.scheduler.devices import change_log
 from kube.scheduler.devices.allocated import AllocatedDevices
-from kube.scheduler.devices.allocator import Allocator
+from kube.scheduler.devices.allocator import DeviceAllocator
 from kube.scheduler.devices.answers import AllocationCache
 from kube.scheduler.devices.pools import DevicePools
 from kube.scheduler.devices.requests import AllocationError
@@ -70,7 +70,7 @@ class Devices:
         self.cache, self.slices, self.claims = Cache(), {}, {}
         self.pools, self.allocated = DevicePools(()), AllocatedDevices()
         self.answers = AllocationCache(
-            self.cache.columns, Allocator(self.pools, self.allocated, SelectorEvaluator())
+            self.cache.columns, DeviceAllocator(self.pools, self.allocated, SelectorEvaluator())
         )
         for number in range(6):
             self.cache.put_node(node(f"n{number}", labels={"zone": "aab"[number % 3]}))
@@ -120,12 +120,12 @@ class Devices:
             self.cache.put_node(node(name, labels={"zone": self.chance.choice("ab")}))
 
     def lacking(self, claim):
-        view = RowView.all_rows(self.cache.columns)
-        found = self.answers.get_results([claim], lambda _: CLASS)
+        view = RowView.for_all_nodes(self.cache.columns)
+        found = self.answers.get_or_create_node_results([claim], lambda _: CLASS)
         return self.answers.nodes_lacking_devices([claim], found, view, np.ones(view.size, np.bool_)).tolist()
 
     def memoize(self, claim):
-        found = self.answers.get_results([claim], lambda _: CLASS)
+        found = self.answers.get_or_create_node_results([claim], lambda _: CLASS)
         return [
             None
             if lacks
@@ -137,8 +137,8 @@ class Devices:
         allocated = AllocatedDevices()
         for each in self.claims.values():
             allocated.on_claim_changed(None, each)
-        allocator = Allocator(DevicePools(self.slices.values()), allocated, SelectorEvaluator())
-        requests = self.answers.get_results([claim], lambda _: CLASS).requests
+        allocator = DeviceAllocator(DevicePools(self.slices.values()), allocated, SelectorEvaluator())
+        requests = self.answers.get_or_create_node_results([claim], lambda _: CLASS).requests
         found = [each and allocator.allocate(each, [claim], requests) for each in self.cache.columns.nodes]
         return [None if each is None else [chosen.device.id for chosen in each[0]] for each in found]
 
@@ -196,11 +196,11 @@ def test_a_pod_costs_what_it_can_use():
             devices.pools.on_slice_changed(None, each)
     asked = []
     allocated = devices.answers._allocator.allocated
-    has_owner = allocated.has_owner
-    allocated.has_owner = lambda device: asked.append(device) or has_owner(device)
+    has_owner = allocated.is_device_allocated
+    allocated.is_device_allocated = lambda device: asked.append(device) or has_owner(device)
     for number in range(30):
         asked.clear()
-        found = devices.answers.get_results([WANTED[0]], lambda _: CLASS)
+        found = devices.answers.get_or_create_node_results([WANTED[0]], lambda _: CLASS)
         (chosen,) = devices.answers.allocate_on_node(0, [WANTED[0]], found)[0]
         assert chosen.device.id[1:] == (f"card-{number:02}", "whole-0")
         assert len(asked) <= 4
@@ -264,6 +264,6 @@ def test_a_log_that_is_full_says_what_it_has_forgotten(monkeypatch):
     monkeypatch.setattr(change_log, "MAX_ENTRIES", 2)
     log = change_log.ChangeLog()
     for name in ("a", "b", "a", "c", "d"):
-        log.record(name)
+        log.record_changed_key(name)
     assert [log.is_complete_since(position) for position in range(5)] == [False, False, False, True, True]
     assert list(log.keys_changed_since(3)) == ["d", "c"]

@@ -13,8 +13,8 @@ from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unschedulable
 from kube.scheduler.plugins.registry import IN_TREE
-from kube.scheduler.queue.queued_pod import QueuePart
-from kube.scheduler.scheduler import BindInstruction, FailureInstruction, Scheduler
+from kube.scheduler.queue.queued_pod import SubQueueName
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler, SchedulingFailureReport
 from tests.scheduler.comparer import differences
 
 
@@ -88,17 +88,17 @@ def test_a_plugin_that_raises_fails_one_pod(point, result):
     for each in (pod("first", {"cpu": "1"}), bad, pod("last", {"cpu": "1"})):
         made.pod_changed(None, each, 0.0)
     decided = [made.schedule_one(0.0) for _ in range(3)]
-    (failed,) = (each for each in decided if isinstance(each, FailureInstruction))
-    bound = [confirm(made, each) for each in decided if isinstance(each, BindInstruction)]
+    (failed,) = (each for each in decided if isinstance(each, SchedulingFailureReport))
+    bound = [confirm(made, each) for each in decided if isinstance(each, BindPodInstruction)]
     note = 'plugin "Picky" failed with: ValueError: not this one'
     assert (failed.pod, failed.note, failed.is_error) == (bad, note, True)
     assert failed.condition.reason == "SchedulerError"
     assert {each.metadata.name for each in bound} == {"first", "last"} == plugin.reserved | {"first", "last"}
-    assert made.queue.get(bad.metadata.uid).place is QueuePart.BACKOFF
+    assert made.queue.get(bad.metadata.uid).place is SubQueueName.BACKOFF
     assert made.schedule_one(0.5) is None
     assert differences(made, made.objects, [*bound, bad]) == []
     plugin.cured = True
-    assert isinstance(made.schedule_one(1.0), BindInstruction)
+    assert isinstance(made.schedule_one(1.0), BindPodInstruction)
 
 
 class Crooked:
@@ -115,7 +115,7 @@ class Crooked:
 def test_a_score_that_is_none_fails_the_pod(score):
     made = scheduler(Crooked(score))
     made.pod_changed(None, pod(), 0.0)
-    assert isinstance(made.schedule_one(0.0), FailureInstruction)
+    assert isinstance(made.schedule_one(0.0), SchedulingFailureReport)
 
 
 class Forgetful:
@@ -141,7 +141,7 @@ def test_a_hint_that_raises_queues_the_pod(caplog):
     plugin.fits = True
     with caplog.at_level(logging.ERROR):
         made.pod_changed(other, None, 20.0)
-    assert isinstance(made.schedule_one(20.0), BindInstruction)
+    assert isinstance(made.schedule_one(20.0), BindPodInstruction)
     assert "ZeroDivisionError" in caplog.text
 
 

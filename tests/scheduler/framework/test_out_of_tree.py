@@ -9,7 +9,7 @@ from scheduler_objects import node, pod, preemption, reasons
 from kube.scheduler.framework.profile import DEFAULT_PLUGINS, Profile
 from kube.scheduler.framework.status import SUCCESS, Code, Status, unschedulable
 from kube.scheduler.plugins.registry import IN_TREE
-from kube.scheduler.scheduler import BindInstruction, FailureInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler, SchedulingFailureReport
 
 
 class OddOnly:
@@ -101,7 +101,7 @@ def test_a_rejection_at_permit_takes_everything_back():
     made = scheduler(plugin, nodes=1)
     made.pod_changed(None, pod(), 0.0)
     failed = made.schedule_one(0.0)
-    assert isinstance(failed, FailureInstruction)
+    assert isinstance(failed, SchedulingFailureReport)
     assert failed.note == "0/1 nodes are available: 1 not today."
     assert plugin.calls == [("reserve", "n0"), ("unreserve", "n0")]
     assert made.cache.columns.pod_count[0] == 0
@@ -121,7 +121,7 @@ def test_profiles_are_schedulers_by_name():
     made.pod_changed(None, pod("a", scheduler_name="second"), 0.0)
     made.pod_changed(None, pod("b", scheduler_name="third"), 0.0)
     found = made.schedule_one(0.0)
-    assert isinstance(found, BindInstruction)
+    assert isinstance(found, BindPodInstruction)
     assert found.framework.name == "second"
     assert made.schedule_one(0.0) is None
 
@@ -159,7 +159,7 @@ class Silent:
 def test_no_answer_is_success():
     made = scheduler(Silent(), nodes=1)
     made.pod_changed(None, pod(), 0.0)
-    assert isinstance(made.schedule_one(0.0), BindInstruction)
+    assert isinstance(made.schedule_one(0.0), BindPodInstruction)
 
 
 class Failing:
@@ -186,7 +186,7 @@ def test_another_answer_than_a_status_is_explained():
     made = scheduler(Mistaken(), nodes=1)
     made.pod_changed(None, pod(), 0.0)
     failed = made.schedule_one(0.0)
-    assert isinstance(failed, FailureInstruction)
+    assert isinstance(failed, SchedulingFailureReport)
     why = 'plugin "Mistaken" returned False: filter must return SUCCESS or unschedulable("the reason")'
     assert failed.note == why
 

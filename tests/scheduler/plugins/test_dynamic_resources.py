@@ -30,7 +30,7 @@ from kube.client.cache.store import Indexer
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.devices.extended_resources import build_placeholder_claim
 from kube.scheduler.framework.status import unschedulable
-from kube.scheduler.scheduler import BindInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler
 
 
 class Place:
@@ -53,7 +53,7 @@ class Place:
         found = self.core.schedule_one(0.0)
         if found is None:
             return "gated"
-        if isinstance(found, BindInstruction):
+        if isinstance(found, BindPodInstruction):
             return found.node_name
         return found.note.removeprefix("0/2 nodes are available: ").partition(", preemption")[0]
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from scheduler_objects import node, pod, reasons, term
 
 from kube.api.types.core_v1 import ContainerRestartRule, Toleration
-from kube.scheduler.scheduler import BindInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler
 
 RESTARTS = ("RestartAllContainersOnContainerExits",)
 _RULE = ContainerRestartRule(action="RestartAllContainers")
@@ -22,10 +22,10 @@ def decide(nodes, wanted, *before):
         scheduler.node_changed(None, each, 0.0)
     for each in before:
         scheduler.pod_changed(None, each, 0.0)
-        assert isinstance(scheduler.schedule_one(0.0), BindInstruction)
+        assert isinstance(scheduler.schedule_one(0.0), BindPodInstruction)
     scheduler.pod_changed(None, wanted, 0.0)
     found = scheduler.schedule_one(0.0)
-    return found.node_name if isinstance(found, BindInstruction) else reasons(found)
+    return found.node_name if isinstance(found, BindPodInstruction) else reasons(found)
 
 
 REJECTED = {

@@ -16,7 +16,7 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.meta.v1 import LabelSelector, LabelSelectorRequirement, ObjectMeta
 from kube.scheduler.framework.profile import Profile
 from kube.scheduler.plugins.inter_pod_affinity import InterPodAffinityArgs
-from kube.scheduler.scheduler import FailureInstruction
+from kube.scheduler.scheduler import SchedulingFailureReport
 
 HOST, ZONE = "host", "zone"
 WEB, API = {"app": "web"}, {"app": "api"}
@@ -248,7 +248,7 @@ def test_a_rejected_pod_is_tried_again_when_an_event_may_help(waiting, placed, e
         found.place(labelled(placed, placed.metadata.labels, uid=f"on {name}"), name)
     found.scheduler.pod_changed(None, waiting, 0.0)
     failed = found.scheduler.schedule_one(0.0)
-    assert isinstance(failed, FailureInstruction)
+    assert isinstance(failed, SchedulingFailureReport)
     assert reasons(failed).startswith("0/4 nodes are available: 4 node(s) didn't ")
     assert found.scheduler.queue.counts["unschedulable"] == 1
     event(found)
@@ -262,6 +262,6 @@ def test_a_pod_may_become_the_first_of_its_group():
     for name in ("a1", "a2"):
         found.put_node(node(name, labels={HOST: name, ZONE: "a"}, unschedulable=True))
     found.scheduler.pod_changed(None, made(WEB, near=[term(WEB)]), 0.0)
-    assert isinstance(found.scheduler.schedule_one(0.0), FailureInstruction)
+    assert isinstance(found.scheduler.schedule_one(0.0), SchedulingFailureReport)
     found.remove(found.placed["a1"][0], "a1")
     assert found.scheduler.schedule_one(20.0).node_name == "b1"

@@ -22,7 +22,7 @@ from kube.api.types.core_v1 import (
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta, OwnerReference
 from kube.scheduler.framework.profile import Profile
 from kube.scheduler.plugins.spread_constraints import PodTopologySpreadArgs
-from kube.scheduler.scheduler import BindInstruction, FailureInstruction
+from kube.scheduler.scheduler import BindPodInstruction, SchedulingFailureReport
 
 WEB_PODS = LabelSelector(match_labels={"app": "web"})
 
@@ -131,7 +131,7 @@ def test_a_rejected_pod_is_tried_again_when_an_event_may_help(event):
     each = labelled(pod(topology_spread_constraints=(constraint(min_domains=3),)), WEB)
     cluster.scheduler.pod_changed(None, each, 0.0)
     failed = cluster.scheduler.schedule_one(0.0)
-    assert isinstance(failed, FailureInstruction)
+    assert isinstance(failed, SchedulingFailureReport)
     assert reasons(failed) == f"0/2 nodes are available: 2 {MISMATCH}."
     assert cluster.scheduler.queue.counts["unschedulable"] == 1
     (HELPS | HELPS_NOT)[event](cluster)
@@ -147,6 +147,6 @@ def test_pods_are_spread_one_by_one():
         each = labelled(pod(topology_spread_constraints=(constraint(), constraint(HOST))), WEB)
         cluster.scheduler.pod_changed(None, each, 0.0)
         bind = cluster.scheduler.schedule_one(0.0)
-        assert isinstance(bind, BindInstruction)
+        assert isinstance(bind, BindPodInstruction)
         zones.append(int(bind.node_name[1:]) % 3)
     assert all(sorted(zones[i : i + 3]) == [0, 1, 2] for i in range(0, 12, 3))

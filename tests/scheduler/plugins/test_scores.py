@@ -76,7 +76,7 @@ def test_scores(plugin, requests, there, score):
     each = pod("each", requests)
     info, state = PodInfo(each, cache.facts.get_facts(each)), CycleState()
     assert plugin.score_row(state, info, cache.columns, 0) == score
-    assert plugin.score_all(state, info, RowView.all_rows(cache.columns)).tolist() == [score]
+    assert plugin.score_all(state, info, RowView.for_all_nodes(cache.columns)).tolist() == [score]
 
 
 @pytest.mark.parametrize("strategy", ["LeastAllocated", "MostAllocated", "RequestedToCapacityRatio"])
@@ -95,7 +95,7 @@ def test_a_row_and_all_rows_agree(strategy):
         each = pod("each", {"cpu": "333m", "memory": "12345678"})
         info = PodInfo(each, cache.facts.get_facts(each))
         for one in (plugin, BALANCED):
-            scores = one.score_all(CycleState(), info, RowView.all_rows(cache.columns)).tolist()
+            scores = one.score_all(CycleState(), info, RowView.for_all_nodes(cache.columns)).tolist()
             rows = [one.score_row(CycleState(), info, cache.columns, row) for row in range(300)]
             assert scores == rows
 
@@ -110,7 +110,7 @@ def test_images(holders, nodes, size_mb, containers, score):
         cache.put_node(node(f"n{i}", images={"app:latest": size_mb * 2**20} if i < holders else {}))
     each = pod("each", image="app", containers=containers)
     info = PodInfo(each, cache.facts.get_facts(each))
-    scores = ImageLocality().score_all(CycleState(), info, RowView.all_rows(cache.columns))
+    scores = ImageLocality().score_all(CycleState(), info, RowView.for_all_nodes(cache.columns))
     assert (0 if scores is None else scores[0]) == score
 
 
@@ -136,7 +136,7 @@ def test_an_image_in_a_volume_counts_like_that_of_a_container():
     of_volume = replace(one, spec=replace(one.spec, volumes=(volume,)))
     scores = [
         ImageLocality().score_all(
-            CycleState(), PodInfo(each, cache.facts.get_facts(each)), RowView.all_rows(cache.columns)
+            CycleState(), PodInfo(each, cache.facts.get_facts(each)), RowView.for_all_nodes(cache.columns)
         )[0]
         for each in (of_containers, of_volume)
     ]

@@ -23,7 +23,7 @@ from kube.api.types.policy_v1 import (
 from kube.apimachinery.meta.v1 import LabelSelector, ObjectMeta
 from kube.client.cache.store import Indexer
 from kube.scheduler.preemption.candidates import BY_SCHEDULER
-from kube.scheduler.scheduler import BindInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler
 
 GATES = (PodSchedulingGate(name="wait"),)
 START = "2024-01-01T00:00:0{}Z"
@@ -131,7 +131,7 @@ def test_the_room_is_kept_for_the_pod():
     placed = {}
     for now in (1.0, 2.0, 3.0):
         found = made.schedule_one(now)
-        if isinstance(found, BindInstruction):
+        if isinstance(found, BindPodInstruction):
             placed[found.pod.metadata.name] = found.node_name
     assert placed == {"new": "a"}
     made.pod_changed(None, pod("small", {"cpu": 1}), 3.0)
@@ -154,7 +154,7 @@ def test_only_pods_that_are_not_more_important_respect_a_nomination():
     made.pod_changed(None, nominated("a", requests={"cpu": 3}, priority=5, scheduling_gates=GATES), 0.0)
     for priority, fits in ((4, False), (5, False), (6, True)):
         made.pod_changed(None, pod("p", {"cpu": 2}, priority=priority, preemption_policy="Never"), 0.0)
-        assert isinstance(made.schedule_one(0.0), BindInstruction) is fits
+        assert isinstance(made.schedule_one(0.0), BindPodInstruction) is fits
 
 
 def test_a_nomination_that_is_taken_back_helps_others():
@@ -162,7 +162,7 @@ def test_a_nomination_that_is_taken_back_helps_others():
     waiting = nominated("a", requests={"cpu": 3}, priority=5, scheduling_gates=GATES)
     made.pod_changed(None, waiting, 0.0)
     made.pod_changed(None, pod("other", {"cpu": 2}), 0.0)
-    assert not isinstance(made.schedule_one(0.0), BindInstruction)
+    assert not isinstance(made.schedule_one(0.0), BindPodInstruction)
     made.pod_changed(waiting, replace(waiting, status=replace(waiting.status, nominated_node_name="")), 9.0)
     assert made.schedule_one(9.0).node_name == "a"
 

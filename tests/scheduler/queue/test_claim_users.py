@@ -5,12 +5,12 @@ from scheduler_objects import pod
 
 from kube.api.types.core_v1 import PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Volume
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
 from kube.scheduler.framework.status import SUCCESS, unresolvable
 from kube.scheduler.plugins.queue_sort import PrioritySort
 from kube.scheduler.queue.scheduling_queue import SchedulingQueue
 
-EVENT = ClusterEvent(Resource.PERSISTENT_VOLUME_CLAIM, Action.ADD)
+EVENT = ClusterEvent(Resource.PERSISTENT_VOLUME_CLAIM, ActionType.ADD)
 
 
 def using(claim, found):
@@ -37,7 +37,7 @@ def test_only_users_of_a_claim_are_asked():
     def add(claim):
         asked.clear()
         metadata = ObjectMeta(name=claim, namespace=pod().metadata.namespace)
-        queue.move_all(EVENT, None, PersistentVolumeClaim(metadata=metadata), 0.0)
+        queue.requeue_pods_for_event(EVENT, None, PersistentVolumeClaim(metadata=metadata), 0.0)
         return asked
 
     assert add("claim-b") == ["b"]
@@ -57,5 +57,5 @@ def test_pods_that_a_plugin_keeps_out_are_not_asked_about_what_cannot_help_them(
         {"default-scheduler": {"Volumes": (hint,)}},
     )
     queue.add(pod("a"), 0.0)
-    queue.move_all(EVENT, None, PersistentVolumeClaim(), 0.0)
+    queue.requeue_pods_for_event(EVENT, None, PersistentVolumeClaim(), 0.0)
     assert not asked

@@ -9,7 +9,7 @@ from kube.api.types.core_v1 import PodSchedulingGate
 from kube.scheduler.framework.events import (
     ASSIGNED_POD_DELETE,
     NODE_ADD,
-    Action,
+    ActionType,
     ClusterEvent,
     ClusterEventWithHint,
     Resource,
@@ -17,7 +17,7 @@ from kube.scheduler.framework.events import (
 from kube.scheduler.framework.status import SUCCESS, unresolvable
 from kube.scheduler.plugins.queue_sort import PrioritySort
 from kube.scheduler.plugins.scheduling_gates import SchedulingGates
-from kube.scheduler.queue.queued_pod import QueuePart
+from kube.scheduler.queue.queued_pod import SubQueueName
 from kube.scheduler.queue.scheduling_queue import MAX_EARLY_REJECTIONS, SchedulingQueue
 
 ROOM = frozenset({"Room"})
@@ -71,15 +71,15 @@ def test_only_what_a_hint_says_queues_an_unschedulable_pod(queue):
     queue.add(pod("b"), 0.0)
     for _ in range(2):
         queue.add_unschedulable(queue.pop(0.0), ROOM, 0.0)
-    assert queue.move_all(ASSIGNED_POD_DELETE, None, None, 20.0) == 0
-    assert queue.move_all(NODE_ADD, None, "b", 20.0) == 1
+    assert queue.requeue_pods_for_event(ASSIGNED_POD_DELETE, None, None, 20.0) == 0
+    assert queue.requeue_pods_for_event(NODE_ADD, None, "b", 20.0) == 1
     assert drain(queue, 20.0) == ["b"]
 
 
 def test_a_plugin_without_hints_is_helped_by_every_event(queue):
     queue.add(pod("a"), 0.0)
     queue.add_unschedulable(queue.pop(0.0), frozenset({"Unknown"}), 0.0)
-    assert queue.move_all(NODE_ADD, None, "other", 20.0) == 1
+    assert queue.requeue_pods_for_event(NODE_ADD, None, "other", 20.0) == 1
 
 
 def test_an_idle_scheduler_takes_pods_that_back_off_but_not_those_that_failed_by_an_error(queue):
@@ -87,8 +87,8 @@ def test_an_idle_scheduler_takes_pods_that_back_off_but_not_those_that_failed_by
     queue.add_unschedulable(queue.pop(0.0), ROOM, 0.0)
     queue.add(pod("error"), 0.0)
     queue.add_unschedulable(queue.pop(0.0), frozenset(), 0.0)
-    queue.move_all(NODE_ADD, None, "rejected", 0.1)
-    assert queue.counts[QueuePart.BACKOFF] == 2
+    queue.requeue_pods_for_event(NODE_ADD, None, "rejected", 0.1)
+    assert queue.counts[SubQueueName.BACKOFF] == 2
     assert drain(queue, 0.2) == ["rejected"]
     assert drain(queue, 1.0) == ["error"]
 
@@ -107,9 +107,9 @@ def test_after_many_rejections_an_idle_scheduler_waits_for_the_next_event_or_the
 
     assert reject_all(0.0) == count
     for _ in range(3):
-        queue.move_all(ASSIGNED_POD_DELETE, None, None, 0.1)
+        queue.requeue_pods_for_event(ASSIGNED_POD_DELETE, None, None, 0.1)
         assert reject_all(0.1) == MAX_EARLY_REJECTIONS
-    assert queue.counts[QueuePart.BACKOFF] == MAX_EARLY_REJECTIONS
+    assert queue.counts[SubQueueName.BACKOFF] == MAX_EARLY_REJECTIONS
     assert reject_all(20.0) == MAX_EARLY_REJECTIONS
 
 
@@ -124,10 +124,10 @@ def test_after_five_minutes_an_unschedulable_pod_is_tried_anyway(queue):
 def test_a_gated_pod_moves_only_when_its_gates_are_gone(queue):
     gated = pod("gated", scheduling_gates=(PodSchedulingGate(name="wait"),))
     queue.add(gated, 0.0)
-    assert queue.counts[QueuePart.GATED] == 1
-    queue.move_all(NODE_ADD, None, "gated", 20.0)
+    assert queue.counts[SubQueueName.GATED] == 1
+    queue.requeue_pods_for_event(NODE_ADD, None, "gated", 20.0)
     assert drain(queue, 400.0) == []
-    event = ClusterEvent(Resource.UNSCHEDULED_POD, Action.UPDATE_POD_GATES)
+    event = ClusterEvent(Resource.UNSCHEDULED_POD, ActionType.UPDATE_POD_GATES)
     queue.update(replace(gated, spec=replace(gated.spec, scheduling_gates=())), (event,), 1.0)
     assert drain(queue, 1.0) == ["gated"]
 
@@ -141,37 +141,41 @@ def test_a_gated_pod_hears_the_events_of_its_gate():
         {"default-scheduler": hints},
     )
     queue.add(pod("a"), 0.0)
-    assert queue.move_all(NODE_ADD, None, None, 1.0) == 1
-    assert queue.counts[QueuePart.GATED] == 1, "it was asked again in vain"
+    assert queue.requeue_pods_for_event(NODE_ADD, None, None, 1.0) == 1
+    assert queue.counts[SubQueueName.GATED] == 1, "it was asked again in vain"
     doors["open"] = True
-    assert queue.move_all(ASSIGNED_POD_DELETE, None, None, 1.0) == 0
-    assert queue.move_all(NODE_ADD, None, None, 1.0) == 1
+    assert queue.requeue_pods_for_event(ASSIGNED_POD_DELETE, None, None, 1.0) == 0
+    assert queue.requeue_pods_for_event(NODE_ADD, None, None, 1.0) == 1
     assert drain(queue, 1.0) == ["a"]
 
 
-@pytest.mark.parametrize(("pending", "place"), [(ROOM, QueuePart.ACTIVE), (frozenset(), QueuePart.BACKOFF)])
+@pytest.mark.parametrize(
+    ("pending", "place"), [(ROOM, SubQueueName.ACTIVE), (frozenset(), SubQueueName.BACKOFF)]
+)
 def test_what_a_plugin_has_expected_ends_the_back_off(queue, pending, place):
     queue.add(pod("a"), 0.0)
     queued = queue.pop(0.0)
     queue.add_unschedulable(queued, ROOM, 0.0, pending=pending)
-    queue.move_all(NODE_ADD, None, "a", 0.1)
+    queue.requeue_pods_for_event(NODE_ADD, None, "a", 0.1)
     assert queued.place is place
 
 
-@pytest.mark.parametrize(("name", "place"), [("a", QueuePart.BACKOFF), ("b", QueuePart.UNSCHEDULABLE)])
+@pytest.mark.parametrize(("name", "place"), [("a", SubQueueName.BACKOFF), ("b", SubQueueName.UNSCHEDULABLE)])
 def test_only_a_helpful_event_during_an_attempt_counts(queue, name, place):
     queue.add(pod("a"), 0.0)
     queued = queue.pop(0.0)
-    queue.move_all(NODE_ADD, None, name, 0.0)
+    queue.requeue_pods_for_event(NODE_ADD, None, name, 0.0)
     queue.add_unschedulable(queued, ROOM, 0.0)
     assert queued.place is place
 
 
-@pytest.mark.parametrize(("size", "place"), [(100, QueuePart.UNSCHEDULABLE), (100_000, QueuePart.BACKOFF)])
+@pytest.mark.parametrize(
+    ("size", "place"), [(100, SubQueueName.UNSCHEDULABLE), (100_000, SubQueueName.BACKOFF)]
+)
 def test_an_event_with_a_large_old_object_is_not_kept_and_counts_as_helpful(queue, size, place):
     queue.add(pod("a"), 0.0)
     queued = queue.pop(0.0)
-    queue.move_all(ASSIGNED_POD_DELETE, pod("gone", image="x" * size), None, 0.0)
+    queue.requeue_pods_for_event(ASSIGNED_POD_DELETE, pod("gone", image="x" * size), None, 0.0)
     queue.add_unschedulable(queued, ROOM, 0.0)
     assert queued.place is place
 
@@ -221,7 +225,7 @@ class Model(RuleBasedStateMachine):
         active = [
             q
             for uid in self.waiting
-            if (q := self.queue.get(uid)) is not None and q.place is QueuePart.ACTIVE
+            if (q := self.queue.get(uid)) is not None and q.place is SubQueueName.ACTIVE
         ]
         queued = self.queue.pop(self.now)
         if active:
@@ -246,7 +250,7 @@ class Model(RuleBasedStateMachine):
 
     @rule(event=st.sampled_from([NODE_ADD, ASSIGNED_POD_DELETE]), name=st.sampled_from(["p0", "p1"]))
     def move(self, event, name):
-        self.queue.move_all(event, None, name, self.now)
+        self.queue.requeue_pods_for_event(event, None, name, self.now)
 
     @invariant()
     def nothing_is_lost(self):
@@ -256,7 +260,7 @@ class Model(RuleBasedStateMachine):
         for queued in self.flying:
             uid = queued.pod.metadata.uid
             if self.queue.get(uid) is queued:
-                assert queued.place is QueuePart.IN_FLIGHT
+                assert queued.place is SubQueueName.IN_FLIGHT
 
 
 Model.TestCase.settings = settings(max_examples=60, stateful_step_count=30, deadline=None)

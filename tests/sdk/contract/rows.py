@@ -11,7 +11,7 @@ from typing import NamedTuple
 import pytest
 
 import kube
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.autoscaling_v1 import Scale, ScaleSpec
 from kube.api.types.core_v1 import Binding, ObjectReference
 from kube.api.types.policy_v1 import Eviction
@@ -358,7 +358,7 @@ async def port_forward(client, world, port=80, **options):
 # Opening and closing
 
 
-@row(context=("missing",), resources=(lambda _: builtin_table(),))
+@row(context=("missing",), resources=(lambda _: build_builtin_resource_table(),))
 async def from_kubeconfig(client, world, **options):
     async with kube.Client.from_kubeconfig(world.kubeconfig, **options) as opened:
         return await opened.get("deployment/a"), opened.resources is options.get("resources")

@@ -5,7 +5,7 @@ import time
 from contextlib import asynccontextmanager, suppress
 
 import kube
-from kube.base.wire.certificate_request import parse as parse_request
+from kube.base.wire.certificate_request import parse_certificate_request as parse_request
 from kube.testing import KubeServer
 from tests.e2e import harness
 from tests.real_apiserver import real_apiserver

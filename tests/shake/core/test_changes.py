@@ -4,19 +4,21 @@ from typing import Any
 
 import pytest
 
-from kube.shake.core.changes import Change, Sample, generate_changes
+from kube.shake.core.changes import SampleCustomResource, SampleFieldChange, generate_single_field_changes
 from kube.shake.core.records import ObjectRef
 
 STRING = {"type": "string"}
 NAMED = {"type": "object", "properties": {"name": STRING}, "required": ["name"]}
 
 
-def changes(schema: dict[str, Any], value: Any) -> list[Change]:
+def changes(schema: dict[str, Any], value: Any) -> list[SampleFieldChange]:
     """Those of the field ``a``, which is required if it has a value."""
     spec = {"type": "object", "properties": {"a": schema}, "required": [] if value is None else ["a"]}
     manifest = {} if value is None else {"spec": {"a": value}}
-    return generate_changes(
-        Sample(ObjectRef("Thing", "", "x"), manifest, {"properties": {"spec": spec, "status": NAMED}})
+    return generate_single_field_changes(
+        SampleCustomResource(
+            ObjectRef("Thing", "", "x"), manifest, {"properties": {"spec": spec, "status": NAMED}}
+        )
     )
 
 

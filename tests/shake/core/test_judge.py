@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from kube.shake.core.judge import find_differences
-from kube.shake.core.masks import FieldMasks
+from kube.shake.core.masks import VolatileFieldMasks
 from kube.shake.core.records import ObjectRef, RecordedRun, RecordedWrite
 
 RANGES = ("192.168.0.0/16", "fd00:1::/56")
@@ -27,7 +27,7 @@ def judged(*runs: RecordedRun, ignore: tuple[str, ...] = ()) -> list[str]:
     """The last run is the trial."""
     return [
         f"{each.what}: {each.detail}".removesuffix(": ")
-        for each in find_differences(runs[:-1], runs[-1], FieldMasks(ignore, RANGES))
+        for each in find_differences(runs[:-1], runs[-1], VolatileFieldMasks(ignore, RANGES))
     ]
 
 
@@ -131,7 +131,7 @@ def test_the_user_can_ignore_a_field(pattern: str) -> None:
 @pytest.mark.parametrize("pattern", ["", "Thing:", ":status", "Thing default/a"])
 def test_a_pattern_that_can_match_nothing_is_refused(pattern: str) -> None:
     with pytest.raises(ValueError, match="give a kind, a field or both"):
-        FieldMasks([pattern])
+        VolatileFieldMasks([pattern])
 
 
 def test_deletions_count_even_if_the_end_is_the_same() -> None:

@@ -5,17 +5,17 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from kube.shake.core.injection import FaultInjection
+from kube.shake.core.injection import FaultInjectionState
 from kube.shake.core.machine import (
-    Command,
-    Observation,
-    Phase,
     RunFailedError,
+    TrialCommand,
+    TrialPhase,
     TrialStateMachine,
+    TrialTickObservation,
     TrialTimeouts,
 )
-from kube.shake.core.names import NameNormalizer
-from kube.shake.core.plan import Fault
+from kube.shake.core.names import GeneratedNameNormalizer
+from kube.shake.core.plan import PlannedFault
 from kube.shake.core.records import ObjectRef, OperatorTiming
 
 LIMITS = TrialTimeouts(quiet=1.0, patience=10.0, timeout=60.0)
@@ -23,63 +23,63 @@ LIMITS = TrialTimeouts(quiet=1.0, patience=10.0, timeout=60.0)
 
 def wait(
     machine: TrialStateMachine, *, is_busy: bool = False, changes: int = 0, **seen: Any
-) -> tuple[Command, int]:
+) -> tuple[TrialCommand, int]:
     """The next command, and the seconds until it comes."""
     ticks = 0
-    while (command := machine.advance(Observation(**seen))) is Command.WAIT:
+    while (command := machine.advance(TrialTickObservation(**seen))) is TrialCommand.WAIT:
         machine.tick(changes, is_busy=is_busy)
         ticks += 1
     return command, round(ticks * machine.tick_seconds)
 
 
 def in_test(
-    fault: Fault | None = None, limits: TrialTimeouts = LIMITS
-) -> tuple[TrialStateMachine, FaultInjection]:
-    injection = FaultInjection(fault, NameNormalizer())
+    fault: PlannedFault | None = None, limits: TrialTimeouts = LIMITS
+) -> tuple[TrialStateMachine, FaultInjectionState]:
+    injection = FaultInjectionState(fault, GeneratedNameNormalizer())
     machine = TrialStateMachine(limits, injection)
-    assert wait(machine)[0] is Command.START_TEST
+    assert wait(machine)[0] is TrialCommand.START_TEST
     return machine, injection
 
 
 def test_a_run_settles_at_each_checkpoint_and_at_its_end() -> None:
     machine, _ = in_test()
-    assert wait(machine, is_at_checkpoint=True) == (Command.COMPARE, 1)
-    machine.record_comparison(is_usual=True)
-    assert wait(machine) == (Command.CHECKPOINT, 0)
-    assert wait(machine, test_ending="") == (Command.STOP_TEST, 0)
-    assert wait(machine) == (Command.COMPARE, 1)
-    machine.record_comparison(is_usual=False)
-    assert wait(machine) == (Command.FINISH, 9)
+    assert wait(machine, is_at_checkpoint=True) == (TrialCommand.COMPARE, 1)
+    machine.record_baseline_comparison(is_usual=True)
+    assert wait(machine) == (TrialCommand.CHECKPOINT, 0)
+    assert wait(machine, test_ending="") == (TrialCommand.STOP_TEST, 0)
+    assert wait(machine) == (TrialCommand.COMPARE, 1)
+    machine.record_baseline_comparison(is_usual=False)
+    assert wait(machine) == (TrialCommand.FINISH, 9)
 
 
 def test_a_change_ends_the_doubt() -> None:
     machine, _ = in_test()
     wait(machine, is_at_checkpoint=True)
-    machine.record_comparison(is_usual=False)
-    assert (wait(machine, changes=1), machine.phase) == ((Command.COMPARE, 1), Phase.SETTLING)
+    machine.record_baseline_comparison(is_usual=False)
+    assert (wait(machine, changes=1), machine.phase) == ((TrialCommand.COMPARE, 1), TrialPhase.SETTLING)
 
 
 def test_time_almost_stands_still_while_a_program_is_busy() -> None:
     machine, _ = in_test()
-    assert wait(machine, is_at_checkpoint=True, is_busy=True) == (Command.COMPARE, 10)
+    assert wait(machine, is_at_checkpoint=True, is_busy=True) == (TrialCommand.COMPARE, 10)
 
 
 def test_a_killed_operator_is_started_again_and_waited_for() -> None:
-    machine, injection = in_test(Fault("kill", "create Pod a"))
+    machine, injection = in_test(PlannedFault("kill", "create Pod a"))
     injection.mark_killed()
-    assert wait(machine, operator_ending="signal 9")[0] is Command.RESTART
-    assert wait(machine, is_at_checkpoint=True, has_watches=False) == (Command.COMPARE, 10)
+    assert wait(machine, operator_ending="signal 9")[0] is TrialCommand.RESTART
+    assert wait(machine, is_at_checkpoint=True, has_watches=False) == (TrialCommand.COMPARE, 10)
 
 
 def test_pauses_and_timers_are_waited_for() -> None:
     machine, injection = in_test(
-        Fault("kill", "create Pod a"), replace(LIMITS, pace=OperatorTiming(start=8, period=5))
+        PlannedFault("kill", "create Pod a"), replace(LIMITS, pace=OperatorTiming(start=8, period=5))
     )
     injection.mark_killed()
-    assert wait(machine)[0] is Command.RESTART
-    assert wait(machine, is_at_checkpoint=True) == (Command.COMPARE, 8 + 5 + 1)
-    machine.record_comparison(is_usual=False, timers=100)
-    assert wait(machine) == (Command.CHECKPOINT, 100 + 3 * 5 - 1)
+    assert wait(machine)[0] is TrialCommand.RESTART
+    assert wait(machine, is_at_checkpoint=True) == (TrialCommand.COMPARE, 8 + 5 + 1)
+    machine.record_baseline_comparison(is_usual=False, timers=100)
+    assert wait(machine) == (TrialCommand.CHECKPOINT, 100 + 3 * 5 - 1)
 
 
 @pytest.mark.parametrize(
@@ -89,19 +89,19 @@ def test_a_state_is_hidden_for_longer_than_it_usually_lasts(
     lifetime: int, is_brief: bool, seconds: int
 ) -> None:
     machine, injection = in_test(
-        Fault("hide", "test create Pod a", is_brief), replace(LIMITS, lifetime=lifetime)
+        PlannedFault("hide", "test create Pod a", is_brief), replace(LIMITS, lifetime=lifetime)
     )
-    injection.hold_events("Pod")
+    injection.start_holding_watch_events("Pod")
     injection.hidden = ObjectRef("Pod", "", "a")
-    assert wait(machine) == (Command.CATCH_UP, seconds)
+    assert wait(machine) == (TrialCommand.CATCH_UP, seconds)
 
 
 def test_a_test_that_fails_while_a_state_is_hidden_is_no_finding() -> None:
-    machine, injection = in_test(Fault("hide", "test create Pod a"), replace(LIMITS, lifetime=30))
-    injection.hold_events("Pod")
+    machine, injection = in_test(PlannedFault("hide", "test create Pod a"), replace(LIMITS, lifetime=30))
+    injection.start_holding_watch_events("Pod")
     injection.hidden = ObjectRef("Pod", "", "a")
     for _ in range(50):
-        machine.advance(Observation())
+        machine.advance(TrialTickObservation())
         machine.tick(0, is_busy=False)
     with pytest.raises(RunFailedError, match="gives up"):
         wait(machine, test_ending="exit status 1")
@@ -110,16 +110,16 @@ def test_a_test_that_fails_while_a_state_is_hidden_is_no_finding() -> None:
 def test_a_test_may_take_ten_timeouts_while_the_cluster_changes() -> None:
     machine, _ = in_test()
     for tick in range(5990):
-        assert machine.advance(Observation()) is Command.WAIT
+        assert machine.advance(TrialTickObservation()) is TrialCommand.WAIT
         machine.tick(tick // 100, is_busy=False)
     with pytest.raises(RunFailedError, match="stopped after 600 s"):
         wait(machine)
 
 
 def test_an_operator_may_crash_five_times_after_the_fault() -> None:
-    machine, injection = in_test(Fault("fail", "create Pod a"))
-    injection.begin()
-    assert {wait(machine, operator_ending="exit status 1")[0] for _ in range(5)} == {Command.RESTART}
+    machine, injection = in_test(PlannedFault("fail", "create Pod a"))
+    injection.mark_started()
+    assert {wait(machine, operator_ending="exit status 1")[0] for _ in range(5)} == {TrialCommand.RESTART}
     with pytest.raises(RunFailedError, match="the operator ends"):
         wait(machine, operator_ending="exit status 1")
 

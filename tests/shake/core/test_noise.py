@@ -4,7 +4,7 @@ import pytest
 
 from kube.shake.core.judge import Difference
 from kube.shake.core.noise import NoisyFieldDetector
-from kube.shake.core.plan import Fault
+from kube.shake.core.plan import PlannedFault
 
 FOUND = [
     Difference("Site default/a differs in status.conditions[Ready].reason"),
@@ -15,11 +15,16 @@ FLAG = "--ignore 'Site:status.conditions[Ready].reason'"
 
 @pytest.mark.parametrize(
     ("other", "count"),
-    [(Fault("fail", "b"), 1), (Fault("fail", "a"), 0), (Fault("kill", "b"), 0), (Fault("stale", "b"), 0)],
+    [
+        (PlannedFault("fail", "b"), 1),
+        (PlannedFault("fail", "a"), 0),
+        (PlannedFault("kill", "b"), 0),
+        (PlannedFault("stale", "b"), 0),
+    ],
 )
-def test_only_unrelated_faults_count(other: Fault, count: int) -> None:
+def test_only_unrelated_faults_count(other: PlannedFault, count: int) -> None:
     noise = NoisyFieldDetector()
-    for fault in (Fault("kill", "a"), other):
+    for fault in (PlannedFault("kill", "a"), other):
         noise.add(fault, FOUND)
     assert [each.endswith(FLAG) for each in noise.suggest_ignores()] == [True] * count
 

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from kube.shake.core.pace import OperatorTimingMeter, drop_premature_runs, pending_timer_seconds
+from kube.shake.core.pace import OperatorTimingMeter, drop_premature_runs, estimate_pending_timer_seconds
 from kube.shake.core.records import ObjectRef, OperatorTiming, RecordedRun
 
 
@@ -83,7 +83,7 @@ COMPLETE = {"conditions": [{"type": "Complete", "status": "True"}]}
 )
 def test_short_timers_are_found(kind: str, fields: dict[str, Any], seconds: int) -> None:
     assert (
-        pending_timer_seconds(
+        estimate_pending_timer_seconds(
             [(ObjectRef(kind, "", "a"), json.dumps({"apiVersion": "v1", **fields}).encode())]
         )
         == seconds

@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from kube.shake.core.masks import FieldMasks
-from kube.shake.core.names import NameNormalizer
-from kube.shake.core.plan import Fault, Plan, plan_faults, select_trials
+from kube.shake.core.masks import VolatileFieldMasks
+from kube.shake.core.names import GeneratedNameNormalizer
+from kube.shake.core.plan import FaultTrialPlan, PlannedFault, filter_and_shard_plan, plan_faults
 from kube.shake.core.records import ObjectRef, RecordedRead, RecordedRun, RecordedWrite
 
 
@@ -14,7 +14,7 @@ def write(text: str, **more: Any) -> RecordedWrite:
 
 
 def planned(*runs: RecordedRun) -> tuple[list[str], dict[str, int]]:
-    made = plan_faults(runs, NameNormalizer(runs), FieldMasks())
+    made = plan_faults(runs, GeneratedNameNormalizer(runs), VolatileFieldMasks())
     return [str(fault) for fault in made.faults], made.left_out
 
 
@@ -67,8 +67,11 @@ def test_trials_that_cannot_matter_are_counted() -> None:
 
 
 def test_each_trial_is_in_one_shard_whatever_the_order_of_the_plan() -> None:
-    faults = tuple(Fault("kill", f"create Pod {number}") for number in range(40))
-    shards = [select_trials(Plan(faults[:: (-1) ** number], {}), (), (number, 4)) for number in (1, 2, 3, 4)]
+    faults = tuple(PlannedFault("kill", f"create Pod {number}") for number in range(40))
+    shards = [
+        filter_and_shard_plan(FaultTrialPlan(faults[:: (-1) ** number], {}), (), (number, 4))
+        for number in (1, 2, 3, 4)
+    ]
     assert sorted(str(fault) for each in shards for fault in each.faults) == sorted(map(str, faults))
     assert all(0 < each.left_out["for other shards"] == 40 - len(each.faults) < 40 for each in shards)
 

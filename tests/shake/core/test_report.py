@@ -11,9 +11,9 @@ from kube.shake.core.report import (
     Finding,
     Outcome,
     ShakeResult,
-    add_outcome,
     exit_status,
     format_report,
+    record_trial_outcome,
     shorten_go_stack_traces,
 )
 
@@ -23,7 +23,7 @@ LONG_LINE = f'\x1b[31m{{"controller": "{"x" * 400}", "error": "no luck"}}'
 def result_of(*outcomes: Outcome) -> ShakeResult:
     result = ShakeResult(planned=len(outcomes))
     for outcome in outcomes:
-        add_outcome(result, outcome)
+        record_trial_outcome(result, outcome)
     if trials := [each.trial for each in outcomes if each.verdict == "finding"]:
         finding = Finding(
             trial=trials[0],
@@ -88,7 +88,7 @@ def test_only_new_findings_fail(accepted: known.KnownFindings, status: int) -> N
 
 def test_accepting_forgets_only_the_trials_that_are_clean() -> None:
     old = {"kill:a": ["x"], "fail:d": ["y"], "hold:Other": ["z"]}
-    new = known.parse(known.encode_known_findings(old, result_of(CLEAN, FOUND, *UNDECIDED)))
+    new = known.parse_known_findings(known.encode_known_findings(old, result_of(CLEAN, FOUND, *UNDECIDED)))
     assert new == {"kill:b": ["the test fails"], "fail:d": ["y"], "hold:Other": ["z"]}
 
 

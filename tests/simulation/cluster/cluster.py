@@ -4,10 +4,10 @@ from typing import Any, Final
 
 from kube.actors.cluster.cluster import Cluster
 from kube.actors.node.machine import SimulatedNode, SimulatedNodes
-from kube.actors.runtime.cell import Cell
+from kube.actors.runtime.cell import ActorCell
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
-from kube.apiserver.authentication.interface import node_user
+from kube.apiserver.authentication.interface import build_node_user_info
 from kube.base.chance import SeededRandom
 from kube.base.clock import LoopClock
 from kube.client.event_broadcaster import EventBroadcaster
@@ -56,7 +56,7 @@ class SimulatedCluster(Cluster):
         """Each node has its own client, so that it can be cut off alone, and starts with empty memory."""
         name = config.node_name
         self.machines[name] = config
-        client = TypedClient(self.component_transport(name, node_user(name)))
+        client = TypedClient(self.component_transport(name, build_node_user_info(name)))
         self._starts += 1
         chance = self._chance.fork(f"start {self._starts} of a machine")
         system = self.system
@@ -114,7 +114,7 @@ class SimulatedCluster(Cluster):
             raise LookupError(path)
         return cell.actor
 
-    def _cell(self, path: str) -> Cell | None:
+    def _cell(self, path: str) -> ActorCell | None:
         return next(
             (cell for cell in self.system._walk_cells() if cell.path == path), None
         )  # the system's own view

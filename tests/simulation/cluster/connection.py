@@ -11,7 +11,7 @@ from msgspec import Struct
 
 from kube.apimachinery.errors import ApiError, expired
 from kube.apimachinery.watch import AnyWatchEvent
-from kube.apiserver.testbench.injection import DelayedWatch, Fault, inject
+from kube.apiserver.testbench.injection import DelayedWatch, InjectedRequestFault, send_with_injected_fault
 from kube.base.chance import SeededRandom
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import ObjectList, Request, Transport, WatchHandle, WatchSink
@@ -77,7 +77,7 @@ class Connection:
         """Let everything pass again. The events that watches have missed arrive now."""
         self._healed.set()
         for watch in tuple(self.watches):
-            watch.flush()
+            watch.forward_due_events()
 
     def break_watches(self, share: float) -> int:
         """End some watches as a network error, a time-out or a compaction would, and return their number."""
@@ -122,23 +122,27 @@ class Connection:
     async def _call(self, request: Request) -> Any:
         conditions = self.conditions
         await self._pass(request)
-        fault = Fault() if conditions is CALM else self._draw(conditions, request)
-        answer = await inject(fault, partial(self._inner.call, request))
+        fault = InjectedRequestFault() if conditions is CALM else self._draw(conditions, request)
+        answer = await send_with_injected_fault(fault, partial(self._inner.call, request))
         await self._pass(request)
         return answer
 
-    def _draw(self, conditions: Conditions, request: Request) -> Fault:
+    def _draw(self, conditions: Conditions, request: Request) -> InjectedRequestFault:
         roll = self.chance.random()
         if roll < conditions.lost / 2:
-            return Fault(error=partial(self._refuse, request), is_carried_out=False)
+            return InjectedRequestFault(error=partial(self._refuse, request), is_carried_out=False)
         if roll < conditions.lost:
-            return Fault(error=partial(self._give_up, "request lost", request), is_carried_out=False)
+            return InjectedRequestFault(
+                error=partial(self._give_up, "request lost", request), is_carried_out=False
+            )
         delay = 0.0
         if self.chance.random() < conditions.slow:
             self.trace.fault("request slow")
             delay = self.chance.random()
         is_lost = roll < conditions.lost + conditions.unanswered
-        return Fault(delay=delay, error=partial(self._give_up, "answer lost", request) if is_lost else None)
+        return InjectedRequestFault(
+            delay=delay, error=partial(self._give_up, "answer lost", request) if is_lost else None
+        )
 
     async def _refuse(self, request: Request) -> ApiError:
         self.trace.fault("request refused", self.name, request.verb, request.resource.plural)

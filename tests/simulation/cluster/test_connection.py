@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
 from kube.client.errors import ConnectionFailedError
@@ -17,7 +17,7 @@ from kube.simulation import loop
 from tests.simulation.cluster.connection import Conditions, Connection
 from tests.simulation.trace import Trace
 
-PODS = builtin_table().by_kind("", "v1", "Pod")
+PODS = build_builtin_resource_table().by_kind("", "v1", "Pod")
 assert PODS is not None
 REQUEST = Request(verb="create", resource=PODS)
 

@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable, Sequence
 from math import inf
 from typing import Any, Final
 
-from kube.api.resources import builtin_table
-from kube.apimachinery.errors import ApiError, ignoring, is_already_exists
+from kube.api.resources import build_builtin_resource_table
+from kube.apimachinery.errors import ApiError, ignoring_errors, is_already_exists
 from kube.base.chance import SeededRandom
 from kube.client.typed import PropagationPolicy, TypedClient
 from tests.simulation.cluster.cluster import SimulatedCluster
@@ -41,7 +41,8 @@ class Users:
         """
         self.cluster = cluster
         self.client = TypedClient(
-            cluster.loopback.admin_transport(), resources=builtin_table(cluster.config.runtime_config)
+            cluster.loopback.admin_transport(),
+            resources=build_builtin_resource_table(cluster.config.runtime_config),
         )
         self.chance = chance
         self.trace = trace
@@ -85,7 +86,7 @@ class Users:
     async def ensure(self, *objects: Any) -> None:
         """Create the objects that do not exist yet."""
         for each in objects:
-            with ignoring(is_already_exists):
+            with ignoring_errors(is_already_exists):
                 await self.client.create(each)
 
     async def insist(self, request: Callable[[], Awaitable[Any]]) -> None:

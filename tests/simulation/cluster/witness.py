@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any, Final
 from zlib import crc32
 
-from kube.api.resources import OPTIONAL_VERSIONS, builtin_table
+from kube.api.resources import OPTIONAL_VERSIONS, build_builtin_resource_table
 from kube.api.types.admissionregistration_v1 import ValidatingAdmissionPolicy
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet, StatefulSet
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
@@ -86,10 +86,10 @@ class Witness:
         self.checksum = 0
         self.failure: Exception | None = None
         self._written = written
-        table = builtin_table(dict.fromkeys(OPTIONAL_VERSIONS, True))
+        table = build_builtin_resource_table(dict.fromkeys(OPTIONAL_VERSIONS, True))
         self._codecs = {
             resource.prefix().encode(): Codec(resource.objects)
-            for resource in table.storage_resources()
+            for resource in table.list_storage_version_resources()
             if resource.type in KINDS
         }
         self._stream: WatchStream | None = None

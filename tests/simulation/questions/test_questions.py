@@ -9,16 +9,16 @@ from typing import Any
 import pytest
 
 from kube import Cluster, Snapshot
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Node, Pod
 from kube.client.typed import TypedClient
 from kube.simulation import ClusterScript, LoopClock, NodeGroup, loop
 from kube.simulation.questions import live
-from kube.simulation.questions.answer import Answer
+from kube.simulation.questions.answer import SimulationAnswer
 from kube.simulation.questions.fewest_nodes import find_fewest_nodes
 from kube.simulation.questions.headroom import compute_headroom
-from kube.simulation.questions.survival import check_survival
-from kube.simulation.scenario.inputs.files import load_from_bytes
+from kube.simulation.questions.survival import check_workloads_survive_outages
+from kube.simulation.scenario.inputs.files import load_scenario_from_bytes
 from kube.simulation.scenario.inputs.origin import SourceCluster
 from kube.simulation.scenario.inputs.values import ReadyThreshold
 from kube.simulation.scenario.result import Result
@@ -61,7 +61,9 @@ class Dumped:
                     await asyncio.sleep(5)
                 return (
                     await live.dump_cluster(
-                        TypedClient(cluster.loopback.admin_transport(), resources=builtin_table())
+                        TypedClient(
+                            cluster.loopback.admin_transport(), resources=build_builtin_resource_table()
+                        )
                     )
                 )[0]
 
@@ -70,11 +72,11 @@ class Dumped:
 
     def run(self, name: str, fields: Mapping[str, Any]) -> Result:
         text = json.dumps({"from": "dump.json", "duration": "2h", **fields}).encode()
-        loaded = load_from_bytes(text, Path(name), self.origin)
+        loaded = load_scenario_from_bytes(text, Path(name), self.origin)
         return run_in_virtual_time(ScenarioRun(loaded, ends_with_steps="duration" not in fields))
 
-    def survival(self, needed: str = "1") -> Answer:
-        return check_survival(
+    def survival(self, needed: str = "1") -> SimulationAnswer:
+        return check_workloads_survive_outages(
             self.origin.objects_of_kind(Node),
             self.origin.objects_of_kind(Pod),
             self.run,

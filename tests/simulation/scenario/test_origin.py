@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from kube import Cluster
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery import serializer
 from kube.apimachinery.config_files import ConfigFileError
 from kube.client import manifest
@@ -190,8 +190,8 @@ items:
 
 
 def test_a_copy_renames_references_to_its_own_objects_and_nothing_else() -> None:
-    table = builtin_table()
-    made = rename_objects(manifest.parse(APPLICATION, table), 7, table)
+    table = build_builtin_resource_table()
+    made = rename_objects(manifest.parse_manifest_objects(APPLICATION, table), 7, table)
     _, settings, _, _, _, service, app, autoscaler = made
     assert {(obj.metadata.name, obj.metadata.namespace) for obj in made[1:]} == {("app-7", "app-7")}
     assert serializer.encode(app.spec).count(b'"app-7"') == 6

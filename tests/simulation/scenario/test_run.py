@@ -8,7 +8,7 @@ import pytest
 from kube.apimachinery.config_files import ConfigFileError
 from kube.controllers.initializers import ControllerSettings, controller_factories
 from kube.controllers.names import select_enabled_controllers
-from kube.simulation.scenario.reporting.summary import describe_other_problems, format_key_figures
+from kube.simulation.scenario.reporting.summary import describe_non_availability_problems, format_key_figures
 from kube.simulation.scenario.result import Result
 from kube.simulation.scenario.run import simulate
 from kube.simulation.scenario.virtual_cluster import DISABLED_CONTROLLERS
@@ -67,7 +67,7 @@ def test_the_pods_of_a_dead_zone_are_counted_as_not_ready(result: Result) -> Non
     charted = sum(result.pods["running, but not ready"]) * result.period
     assert web.unready_seconds == pytest.approx(charted, abs=1)
     assert not any(
-        each.startswith("web") for each in describe_other_problems(result)
+        each.startswith("web") for each in describe_non_availability_problems(result)
     )  # they have been replaced
     assert ("pods were not ready", "4") in format_key_figures(result)
 

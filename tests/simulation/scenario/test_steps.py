@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from kube.simulation.scenario.inputs.files import load
+from kube.simulation.scenario.inputs.files import load_scenario
 from kube.simulation.scenario.measuring.pod_log import PodTimeline
 from kube.simulation.scenario.reporting import verdict
 from kube.simulation.scenario.run import ScenarioRun, run_in_virtual_time
@@ -64,7 +64,7 @@ def test_a_drain_takes_single_replicas_down_and_leaves_daemons(tmp_path: Path) -
         expect=[{"workload": "deployment/web", "maxDowntime": 0}],
     )
     log = PodTimeline()
-    result = run_in_virtual_time(ScenarioRun(load(path), log=log))
+    result = run_in_virtual_time(ScenarioRun(load_scenario(path), log=log))
     ends = {each.name: (each.lowest, each.ready) for each in result.availability}
     assert ends == {"deployment/web": (0, 1), "daemonset/agent": (1, 2), "pod/bare": (0, 0)}
     assert result.expectations[0].outcome == "fails"

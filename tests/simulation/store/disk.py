@@ -167,7 +167,7 @@ class Power:
 
 
 class SimulatedFile:
-    """Implements ``kube.store.wal.disk.File``."""
+    """Implements ``kube.store.wal.disk.WalFile``."""
 
     def __init__(self, disk: "SimulatedDisk", name: str, inode: _Inode) -> None:
         self._disk = disk
@@ -218,7 +218,7 @@ class SimulatedFile:
 
 
 class SimulatedDisk:
-    """Implements ``kube.store.wal.disk.Disk``."""
+    """Implements ``kube.store.wal.disk.WalDisk``."""
 
     def __init__(self, name: str, platter: Platter, power: Power, trace: Trace) -> None:
         self.power = power

@@ -9,7 +9,7 @@ from msgspec import Struct
 
 from kube.etcd.peer.network import NonRaftMessage
 from kube.store.raft.messages import AppendEntries, InstallSnapshot, Message
-from kube.store.transport import Delivery, Inbox, PeerUnreachable, SnapshotReported
+from kube.store.transport import Delivery, Inbox, PeerUnreachable, SnapshotDeliveryReport
 from tests.simulation.trace import Trace
 
 LATE = 0.5
@@ -125,13 +125,13 @@ class SimulatedNetwork:
         delivered = inbox is not None and inbox(message)
         self._trace.event("deliver" if delivered else "drop", *brief(message))
         if type(message) is InstallSnapshot:
-            self._report(message.from_, SnapshotReported(message.to, delivered))
+            self._report(message.from_, SnapshotDeliveryReport(message.to, delivered))
         elif not delivered:
             self._lost(message)
 
     def _lost(self, message: Message) -> None:
         if type(message) is InstallSnapshot:
-            self._report(message.from_, SnapshotReported(message.to, False))
+            self._report(message.from_, SnapshotDeliveryReport(message.to, False))
         elif self._rng.random() < self.conditions.told:
             self._report(message.from_, PeerUnreachable(message.to))
 

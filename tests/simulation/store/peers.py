@@ -14,7 +14,7 @@ from msgspec import Struct
 from kube.etcd.peer.network import NonRaftMessage, PeerDisconnected
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import InstallSnapshot, Message
-from kube.store.transport import Inbox, PeerUnreachable, SnapshotReported
+from kube.store.transport import Inbox, PeerUnreachable, SnapshotDeliveryReport
 from tests.simulation.store.network import CALM, Conditions, Tap, brief
 from tests.simulation.trace import Trace
 
@@ -136,7 +136,7 @@ class Fabric:
         link.held.clear()
         self.trace.fault("connection lost", link.sender, link.receiver)
         for snapshot in link.snapshots:
-            self._tell(link.sender, SnapshotReported(snapshot.to, False))
+            self._tell(link.sender, SnapshotDeliveryReport(snapshot.to, False))
         link.snapshots.clear()
         self._tell(link.sender, PeerDisconnected(link.receiver))
         self._tell(link.receiver, PeerDisconnected(link.sender))
@@ -188,14 +188,14 @@ class Fabric:
         self.trace.event("deliver" if taken else "drop", *brief(parcel))
         if type(parcel) is InstallSnapshot and parcel in link.snapshots:
             link.snapshots.remove(parcel)
-            self._tell(link.sender, SnapshotReported(link.receiver, taken))
+            self._tell(link.sender, SnapshotDeliveryReport(link.receiver, taken))
 
-    def _tell(self, member: int, what: "SnapshotReported | PeerDisconnected | PeerUnreachable") -> None:
+    def _tell(self, member: int, what: "SnapshotDeliveryReport | PeerDisconnected | PeerUnreachable") -> None:
         self.loop.call_later(self.conditions.delay[0], self._hand_in, self._endpoints.get(member), what)
 
     @staticmethod
     def _hand_in(
-        endpoint: "PeerEndpoint | None", what: "SnapshotReported | PeerDisconnected | PeerUnreachable"
+        endpoint: "PeerEndpoint | None", what: "SnapshotDeliveryReport | PeerDisconnected | PeerUnreachable"
     ) -> None:
         if endpoint is not None:
             endpoint.take(what)
@@ -233,7 +233,7 @@ class PeerEndpoint:
             if fabric.send(self._member, message.to, message):
                 continue
             if type(message) is InstallSnapshot:
-                self.take(SnapshotReported(message.to, False))
+                self.take(SnapshotDeliveryReport(message.to, False))
             else:
                 self.take(PeerUnreachable(message.to))
 

@@ -21,7 +21,7 @@ from kube.store.member import Input, Member, Tick
 from kube.store.raft.messages import Snapshot
 from kube.store.wal.directory import StoreDirectory
 from kube.store.wal.log import WalOptions
-from kube.store.wal.segment import Identity
+from kube.store.wal.segment import WalIdentity
 from kube.store.wal.storage import StorageOptions
 from tests.simulation.clocks import SkewedClock
 from tests.simulation.store.disk import Platter, Power, PowerLossError, SimulatedDisk, SimulatedSyncer
@@ -181,7 +181,7 @@ class Process:
         storages: dict[int, WitnessedWalStorage] = {}
         for member in self.members:
             disk = SimulatedDisk(f"/member-{member}", self.platters[member], self.power, world.trace)
-            identity = Identity(CLUSTER_ID, member)
+            identity = WalIdentity(CLUSTER_ID, member)
             rng = chance.fork(f"disk {member}")
             if self.starts == 0:
                 first = Snapshot() if self._joins else world.first

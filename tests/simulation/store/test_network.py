@@ -14,7 +14,7 @@ from kube.simulation import loop
 from kube.store.administration import MemberInfo
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import Heartbeat, InstallSnapshot, Snapshot
-from kube.store.transport import PeerUnreachable, SnapshotReported
+from kube.store.transport import PeerUnreachable, SnapshotDeliveryReport
 from tests.simulation.clocks import SkewedClock
 from tests.simulation.store.network import CALM, Conditions, SimulatedNetwork
 from tests.simulation.store.peers import Fabric, PeerEndpoint
@@ -99,7 +99,7 @@ async def test_the_result_of_a_snapshot_is_always_reported() -> None:
             world.network.cut(1, 2)
         world.network.send([InstallSnapshot(2, 1, 1, Snapshot())])
         await asyncio.sleep(1)
-        assert world.got[1].pop() == SnapshotReported(2, not cut)
+        assert world.got[1].pop() == SnapshotDeliveryReport(2, not cut)
 
 
 class Connected:

@@ -11,7 +11,7 @@ from kube.store.config import StoreConfig
 from kube.store.member import Input, Member
 from kube.store.membership import MemberTable
 from kube.store.raft.messages import Message, Snapshot
-from kube.store.wal.storage import first_snapshot
+from kube.store.wal.storage import build_bootstrap_snapshot
 from tests.simulation.store.network import SimulatedNetwork
 from tests.simulation.store.peers import Fabric
 from tests.simulation.store.witness import SimulatedCrashError, Witness
@@ -73,7 +73,7 @@ class World:
             self.first: Snapshot = initial_snapshot(MemberTable.from_members(infos))
         else:
             self.network = SimulatedNetwork(chance.fork("network"), trace, self.tap)
-            self.first = first_snapshot(tuple(self.members))
+            self.first = build_bootstrap_snapshot(tuple(self.members))
         self.tasks = TaskOwner("machines", on_error=lambda _, error: self.failed(error))
         self._pending: dict[int, CrashPoint] = {}
         """The points at which members will crash."""

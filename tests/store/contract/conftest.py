@@ -15,9 +15,9 @@ import pytest
 import pytest_asyncio
 
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.base.chance import SeededRandom
-from kube.base.clock import StallGuard, SystemClock
+from kube.base.clock import StallTolerantClock, SystemClock
 from kube.etcd.client.config import Etcd3Config
 from kube.store.config import StoreConfig
 from kube.store.kv import prefix_end
@@ -86,14 +86,14 @@ Open = Callable[[Servers], AbstractAsyncContextManager[LocalStore | Administrato
 def in_process(replicas: int, *, on_disk: bool = False) -> Open:
     @asynccontextmanager
     async def opened(servers: Servers) -> AsyncIterator[LocalStore | Administrator]:
-        guard = StallGuard(SystemClock())
+        guard = StallTolerantClock(SystemClock())
         guard.start()
         system = ActorSystem(clock=guard, chance=SeededRandom(1))
         directory = None
         if on_disk:
             directory = open_store(servers.directory / f"data-{next(NUMBERS)}", replicas, SeededRandom(2))
         store = LocalStore(StoreConfig(replicas=replicas), guard, random.Random(1), directory=directory)
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         try:
             yield store
         finally:

@@ -61,7 +61,7 @@ class OptimisticDelete(msgspec.Struct, frozen=True):
 
 
 class Lease(msgspec.Struct, frozen=True):
-    """``what`` is the name of a method of ``kv.Leases``."""
+    """``what`` is the name of a method of ``kv.LeaseOperations``."""
 
     what: str
     lease: int

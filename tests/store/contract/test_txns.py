@@ -34,7 +34,7 @@ from kube.store.kv import (
     RangeResult,
     Txn,
     TxnResult,
-    optimistic_put_txn,
+    build_optimistic_put_txn,
 )
 from tests.store.contract.conftest import World
 
@@ -333,7 +333,7 @@ async def test_optimistic_put_and_delete(world: World) -> None:
 
 
 async def test_create_if_absent_as_a_txn(world: World) -> None:
-    txn = optimistic_put_txn(world(b"k"), b"v", 0)
+    txn = build_optimistic_put_txn(world(b"k"), b"v", 0)
     assert (await world.store.txn(txn)).succeeded
     assert not (await world.store.txn(txn)).succeeded
 

@@ -38,10 +38,10 @@ def test_it_is_a_list_whose_positions_outlive_what_is_dropped(steps: list) -> No
                 every.append(change(revision))
                 log.tail.append(every[-1])
         elif kind == "freeze":
-            frozen.append((log.freeze(), every[dropped:]))
+            frozen.append((log.immutable_view(), every[dropped:]))
         else:
             dropped = min(len(every), dropped + argument)
-            log.drop_before(dropped)
+            log.drop_changes_before(dropped)
     left = every[dropped:]
     assert list(log) == left
     assert (len(log), log.end_position) == (len(left), len(every))
@@ -57,9 +57,9 @@ def test_it_is_a_list_whose_positions_outlive_what_is_dropped(steps: list) -> No
 
 def test_frozen_segments_are_shared_until_they_are_dropped() -> None:
     log = ChangeLog([change(2), change(3)])
-    first = log.freeze()
+    first = log.immutable_view()
     log.tail.append(change(4))
-    second = log.freeze()
+    second = log.immutable_view()
     assert [kv.mod_revision for kv in first] == [2, 3]
     assert [kv.mod_revision for kv in second] == [2, 3, 4]
     assert all(one is other for one, other in zip(first, second, strict=False))

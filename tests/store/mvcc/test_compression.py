@@ -99,7 +99,7 @@ def test_a_watch_gets_plain_values_of_the_past(compressed: KVStore) -> None:
     batches: list[WatchBatch] = []
     watches = WatchableStore(compressed)
     watch = watches.watch(b"/registry/", b"/registry0", compressed.compact_revision + 1, (), batches.append)
-    watches.catch_up(watch, 1000)
+    watches.deliver_missed_events(watch, 1000)
     (event,) = batches[0].events
     assert event.prev_kv is not None
     assert (event.prev_kv.value, event.kv.value) == (pod(0, "Pending"), pod(0, "Running"))

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from kube.store.administration import HashKV
 from kube.store.errors import CompactedError, FutureRevisionError
 from kube.store.kv import KeyValue
-from kube.store.mvcc.hashing import KeySpaceHash, hash_kv
+from kube.store.mvcc.hashing import IncrementalKeySpaceHasher, hash_kv
 from kube.store.mvcc.kvstore import KVStore
 
 KEYS = [b"a", b"a/1", b"b", b"c", b"d"]
@@ -46,7 +46,7 @@ def pruned(store: KVStore, portion: int = 3) -> KVStore:
 
 
 def in_steps(store: KVStore, revision: int, work: int) -> tuple[HashKV, int]:
-    making = KeySpaceHash(store, revision)
+    making = IncrementalKeySpaceHasher(store, revision)
     steps = 1
     while (made := making.step(work)) is None:
         steps += 1
@@ -79,7 +79,7 @@ def test_what_comes_later_does_not_change_the_hash_of_a_revision(histories: list
     hashes = {}
     for writes in histories:
         hashes[store.revision] = hash_kv(store)
-        making = KeySpaceHash(store)
+        making = IncrementalKeySpaceHasher(store)
         making.step(work)
         commit(store, writes)
         while (made := making.step(work)) is None:
@@ -137,7 +137,7 @@ def test_portions_are_bounded_by_the_bytes_of_their_values() -> None:
 
 def test_a_compaction_restarts_the_computation() -> None:
     store = filled([[(b"a", b"1")], [(b"a", b"2")], [(b"b", b"3")]])
-    making = KeySpaceHash(store)
+    making = IncrementalKeySpaceHasher(store)
     assert making.step(1) is None
     store.compact(3)
     pruned(store)
@@ -149,7 +149,7 @@ def test_a_compaction_restarts_the_computation() -> None:
 
 def test_a_compaction_of_the_hashed_revision_ends_the_computation() -> None:
     store = filled([[(b"a", b"1")], [(b"a", b"2")], [(b"b", b"3")]])
-    making = KeySpaceHash(store, 3)
+    making = IncrementalKeySpaceHasher(store, 3)
     assert making.step(1) is None
     store.compact(4)
     with pytest.raises(CompactedError):

@@ -52,9 +52,9 @@ class World:
                 self.kv.put(key, value, 0)
                 kind, kv = EventType.PUT, self.kv.live[key]
             self.events.append(Event(kind, kv, old))
-        self.store.collect_events({key: (key, value) for key, value in writes})
+        self.store.queue_journal_as_watch_events({key: (key, value) for key, value in writes})
         if flush:
-            self.store.flush()
+            self.store.deliver_collected_events()
 
     def expected(
         self, key: bytes, end: bytes, start: int, filters: tuple[WatchFilter, ...], through: int
@@ -137,7 +137,7 @@ def check_history(steps: list, patch: pytest.MonkeyPatch) -> None:
             world.store.serve_deferred_watches(first)
         elif kind == "catch up all":
             patch.setattr(watchable, "MAX_UNINDEXED_CHANGES", first)
-            world.store.catch_up_all([watch for watch, *_ in watches])
+            world.store.catch_up_unsynced_watches([watch for watch, *_ in watches])
         elif kind == "compact":
             # compact only revisions that every watch has received; the other case has its own test below
             behind = [watch.next_revision for watch, *_, cancelled in watches if cancelled is None]
@@ -148,19 +148,19 @@ def check_history(steps: list, patch: pytest.MonkeyPatch) -> None:
         elif first < len(watches):
             watch = watches[first][0]
             if kind == "catch up":
-                world.store.catch_up(watch, second)
+                world.store.deliver_missed_events(watch, second)
             elif kind == "progress":
                 world.store.send_progress(watch)
             else:
                 world.store.cancel(watch)
                 watches[first][5] = len(watches[first][1].batches)
-    world.store.flush()
+    world.store.deliver_collected_events()
     while world.store.serve_deferred_watches(3):
         pass
     for watch, recorder, (key, end), start, filters, cancelled in watches:
         check_batches(recorder, start)
         if cancelled is None:
-            while world.store.catch_up(watch, 2):
+            while world.store.deliver_missed_events(watch, 2):
                 pass
             through = world.kv.revision
         else:
@@ -173,10 +173,10 @@ def check_history(steps: list, patch: pytest.MonkeyPatch) -> None:
 def test_previous_values_are_right_live_and_from_history() -> None:
     world = World()
     live, late = Recorder(), Recorder()
-    world.store.catch_up(world.store.watch(b"a", b"", 1, (), live), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 1, (), live), 10)
     for value in (b"1", b"2", None, b"3"):
         world.write([(b"a", value)])
-    world.store.catch_up(world.store.watch(b"a", b"", 1, (), late), 100)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 1, (), late), 100)
     wanted = [(None, True), (b"1", False), (b"2", False), (None, True)]
     for recorder in (live, late):
         assert [
@@ -187,9 +187,9 @@ def test_previous_values_are_right_live_and_from_history() -> None:
 def test_notes_come_with_live_events_only() -> None:
     world = World()
     live, late = Recorder(), Recorder()
-    world.store.catch_up(world.store.watch(b"a", b"", 0, (), live), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 0, (), live), 10)
     world.write([(b"a", b"1")])
-    world.store.catch_up(world.store.watch(b"a", b"", 1, (), late), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 1, (), late), 10)
     assert [event.note for event in live.events] == [(b"a", b"1")]
     assert [event.note for event in late.events] == [None]
 
@@ -198,20 +198,20 @@ def test_the_store_keeps_no_reference_to_a_note() -> None:
     world = World()
     world.write([(b"a", b"1")])
     recorder = Recorder()
-    world.store.catch_up(world.store.watch(b"a", b"", 0, (), recorder), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 0, (), recorder), 10)
     world.write([(b"a", b"2")])
     recorder.batches.clear()
-    world.store.catch_up(world.store.watch(b"a", b"", 1, (), recorder), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 1, (), recorder), 10)
     assert [event.note for event in recorder.events] == [None, None]
 
 
 def test_requests_applied_together_come_as_one_batch() -> None:
     world = World()
     recorder = Recorder()
-    world.store.catch_up(world.store.watch(b"a", b"b", 0, (), recorder), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"b", 0, (), recorder), 10)
     for number in range(5):
         world.write([(b"a", b"%d" % number), (b"a/1", b"x")], flush=False)
-    world.store.flush()
+    world.store.deliver_collected_events()
     assert [len(batch.events) for batch in recorder.batches] == [10]
 
 
@@ -219,7 +219,7 @@ def test_watches_of_one_range_share_their_events() -> None:
     world = World()
     recorders = [Recorder() for _ in range(3)]
     for recorder in recorders:
-        world.store.catch_up(world.store.watch(b"a", b"", 0, (), recorder), 10)
+        world.store.deliver_missed_events(world.store.watch(b"a", b"", 0, (), recorder), 10)
     world.write([(b"a", b"1")])
     first, *others = [recorder.batches[0] for recorder in recorders]
     assert all(other is first for other in others)
@@ -232,7 +232,7 @@ def test_a_compacted_start_ends_the_watch_and_names_the_next_possible_revision()
     recorder = Recorder()
     watch = world.store.watch(b"a", b"", 2, (), recorder)
     world.kv.compact(4)
-    assert not world.store.catch_up(watch, 10)
+    assert not world.store.deliver_missed_events(watch, 10)
     (batch,) = recorder.batches
     assert isinstance(batch.error, CompactedError)
     assert batch.error.compact_revision == 4
@@ -249,14 +249,14 @@ def test_the_compacted_revision_itself_can_be_watched_from() -> None:
     while world.kv.prune(1):
         pass
     recorder = Recorder()
-    world.store.catch_up(world.store.watch(b"a", b"", 4, (), recorder), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 4, (), recorder), 10)
     assert [(event.type, event.kv.mod_revision) for event in recorder.events] == [(EventType.DELETE, 4)]
 
 
 def test_a_start_in_the_future_waits_for_it() -> None:
     world = World()
     recorder = Recorder()
-    world.store.catch_up(world.store.watch(b"a", b"", 4, (), recorder), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 4, (), recorder), 10)
     for value in (b"1", b"2", b"3", b"4"):
         world.write([(b"a", value)])
     assert [event.kv.mod_revision for event in recorder.events] == [4, 5]
@@ -270,7 +270,7 @@ def test_an_exception_in_a_sink_ends_only_its_watch() -> None:
 
     before, after = Recorder(), Recorder()
     for sink in (before, broken, after):
-        world.store.catch_up(world.store.watch(b"a", b"", 0, (), sink), 10)
+        world.store.deliver_missed_events(world.store.watch(b"a", b"", 0, (), sink), 10)
     world.write([(b"a", b"1")])
     world.write([(b"a", b"2")])
     assert [len(before.events), len(after.events)] == [2, 2]
@@ -288,9 +288,9 @@ def test_an_exception_in_a_sink_during_the_history_ends_its_watch(together: bool
 
     watch = world.store.watch(b"a", b"", 2, (), fails)
     if together:
-        world.store.catch_up_all([watch])
+        world.store.catch_up_unsynced_watches([watch])
     else:
-        assert not world.store.catch_up(watch, 10)
+        assert not world.store.deliver_missed_events(watch, 10)
     assert len(world.store.failures) == 1
     world.write([(b"a", b"2")])
     assert len(world.store.failures) == 1
@@ -311,7 +311,7 @@ def test_a_sink_may_end_the_watches_that_caught_up_together_with_its_own() -> No
     for number in range(3):
         sink = lambda _, number=number: ends_the_others(number)  # noqa: E731  # one for each
         watches.append(world.store.watch(b"a", b"", 2, (), sink))
-    world.store.catch_up_all(watches)
+    world.store.catch_up_unsynced_watches(watches)
     assert told == [0]
     assert world.kv.journal is None, "nobody watches"
 
@@ -332,7 +332,7 @@ def test_watches_that_fall_far_behind_read_the_history_once(monkeypatch: pytest.
             yield change
 
     monkeypatch.setattr(KVStore, "changes_from", lambda _, start: counted(start))
-    world.store.catch_up_all(watches)
+    world.store.catch_up_unsynced_watches(watches)
     assert looked == 2 * watchable.MAX_UNINDEXED_CHANGES
     assert [len(each.batches) for each in recorders.values()] == [50, 50, 0]
     first, *others = recorders[b"a"].batches
@@ -351,7 +351,7 @@ def test_a_sink_may_cancel_any_watch_from_within() -> None:
 
     for sink in (cancels, second):
         watches.append(world.store.watch(b"a", b"", 0, (), sink))
-        world.store.catch_up(watches[-1], 10)
+        world.store.deliver_missed_events(watches[-1], 10)
     world.write([(b"a", b"1")])
     assert second.batches == []
     assert world.kv.journal is None
@@ -364,7 +364,7 @@ def test_progress_never_exceeds_the_delivered_revision(synced: bool) -> None:
         world.write([(b"a", b"%d" % number)])
     recorder = Recorder()
     watch = world.store.watch(b"a", b"", 2, (), recorder)
-    world.store.catch_up(watch, 100 if synced else 2)
+    world.store.deliver_missed_events(watch, 100 if synced else 2)
     world.store.send_progress(watch)
     last = recorder.batches[-1]
     assert last.events == ()
@@ -374,7 +374,7 @@ def test_progress_never_exceeds_the_delivered_revision(synced: bool) -> None:
 def test_a_key_without_watches_creates_no_event() -> None:
     world = World()
     recorder = Recorder()
-    world.store.catch_up(world.store.watch(b"a", b"", 0, (), recorder), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 0, (), recorder), 10)
     world.write([(b"b", b"1")])
     assert recorder.batches == []
     world.store.send_progress(next(iter(next(iter(world.store._groups.values())).watches)))
@@ -384,17 +384,17 @@ def test_a_key_without_watches_creates_no_event() -> None:
 def test_a_watch_that_joins_a_group_gets_no_event_twice() -> None:
     world = World()
     first, second = Recorder(), Recorder()
-    world.store.catch_up(world.store.watch(b"a", b"", 0, (), first), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 0, (), first), 10)
     world.write([(b"a", b"1")], flush=False)
-    world.store.catch_up(world.store.watch(b"a", b"", 1, (), second), 10)
-    world.store.flush()
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 1, (), second), 10)
+    world.store.deliver_collected_events()
     assert [len(first.events), len(second.events)] == [1, 1]
 
 
 def crowd(world: World, size: int) -> list[Recorder]:
     recorders = [Recorder() for _ in range(size)]
     for recorder in recorders:
-        world.store.catch_up(world.store.watch(b"a", b"", 0, (), recorder, patient=True), 10)
+        world.store.deliver_missed_events(world.store.watch(b"a", b"", 0, (), recorder, patient=True), 10)
     return recorders
 
 
@@ -402,7 +402,7 @@ def test_many_watches_are_served_in_portions_and_urgent_ones_immediately() -> No
     world = World()
     recorders = crowd(world, 200)
     at_once = Recorder()
-    world.store.catch_up(world.store.watch(b"a", b"", 0, (), at_once), 10)
+    world.store.deliver_missed_events(world.store.watch(b"a", b"", 0, (), at_once), 10)
     world.write([(b"a", b"1")])
     assert len(at_once.events) == 1
     assert not any(recorder.batches for recorder in recorders)

@@ -11,12 +11,12 @@ import pytest
 
 from kube.store.raft.messages import Entry, HardState, Snapshot
 from kube.store.wal.log import WalOptions
-from kube.store.wal.segment import Identity
-from kube.store.wal.storage import StorageOptions, WalStorage, first_snapshot
+from kube.store.wal.segment import WalIdentity
+from kube.store.wal.storage import StorageOptions, WalStorage, build_bootstrap_snapshot
 
 T = TypeVar("T")
 
-IDENTITY = Identity(0xC1, 1)
+IDENTITY = WalIdentity(0xC1, 1)
 SMALL = StorageOptions(
     wal=WalOptions(segment_bytes=400, allocation=128, reserve=64), snapshot_bytes=200, piece_bytes=64
 )
@@ -180,7 +180,9 @@ def disk() -> MemoryDisk:
 
 
 def create(disk: MemoryDisk, seed: int = 1, options: StorageOptions = SMALL) -> WalStorage:
-    return WalStorage.create(disk, IDENTITY, random.Random(seed), first_snapshot((1, 2, 3)), options)
+    return WalStorage.create(
+        disk, IDENTITY, random.Random(seed), build_bootstrap_snapshot((1, 2, 3)), options
+    )
 
 
 def reopen(disk: MemoryDisk, seed: int = 2, options: StorageOptions = SMALL) -> WalStorage:

@@ -16,9 +16,9 @@ STORE = """
 import asyncio, json, os, random, resource, sys
 from pathlib import Path
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
+from kube.actors.store_member import start_store_member_actors
 from kube.base.clock import SystemClock
-from kube.base.clock import StallGuard
+from kube.base.clock import StallTolerantClock
 from kube.store.config import StoreConfig
 from kube.store.errors import DiskFullError
 from kube.store.local import LocalStore
@@ -28,7 +28,7 @@ path, limit, ballast = Path(sys.argv[1]), int(sys.argv[2]), Path(sys.argv[3])
 REPLICAS, WRITERS = 3, int(sys.argv[4])
 
 async def main():
-    guard = StallGuard(SystemClock())
+    guard = StallTolerantClock(SystemClock())
     guard.start()
     directory = open_store(path, REPLICAS, random.Random(1))
     before = resource.getrlimit(resource.RLIMIT_FSIZE)
@@ -36,7 +36,7 @@ async def main():
         resource.setrlimit(resource.RLIMIT_FSIZE, (limit, before[1]))
     async with ActorSystem(clock=guard) as system:
         store = LocalStore(StoreConfig(replicas=REPLICAS), guard, random.Random(1), directory=directory)
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         acknowledged = []
         refusal = ""
         await store.put(b"doomed", b"v")
@@ -69,7 +69,7 @@ async def main():
     directory = open_store(path, REPLICAS, random.Random(1))
     async with ActorSystem(clock=guard) as system:
         store = LocalStore(StoreConfig(replicas=REPLICAS), guard, random.Random(1), directory=directory)
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         reopened = (await store.range(b"k", b"l", count_only=True)).count
         after = (await store.range(b"after")).count
         await store.aclose()

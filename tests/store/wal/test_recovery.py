@@ -13,7 +13,7 @@ from kube.store.errors import CorruptError
 from kube.store.kv import Put
 from kube.store.raft.messages import ConfState, Entry, HardState, Snapshot
 from kube.store.wal.record import DamagedFileError
-from kube.store.wal.segment import SYNCED, Identity
+from kube.store.wal.segment import SYNCED, WalIdentity
 from kube.store.wal.storage import WalStorage
 from kube.store.wal.syncer import InlineSyncer
 from tests.store.wal.conftest import SMALL, MemoryDisk, View, create, reopen, run
@@ -33,7 +33,7 @@ class Writer:
         self.views = [View(self.storage)]
         self.synced = 0
         self.wanted: list[Snapshot] = []
-        self.storage.on_snapshot_due(self.wanted.append)
+        self.storage.set_snapshot_due_callback(self.wanted.append)
 
     def save(self) -> None:
         """Save a batch of entries after the last one, or instead of uncommitted ones."""
@@ -286,17 +286,17 @@ def test_segments_are_removed_once_two_snapshots_cover_them(disk: MemoryDisk) ->
 @pytest.mark.parametrize(
     ("identity", "message"),
     [
-        (Identity(0xC2, 1), "belongs to the store c1, not to c2"),
-        (Identity(0xC1, 2), "belongs to member 1, not to member 2"),
+        (WalIdentity(0xC2, 1), "belongs to the store c1, not to c2"),
+        (WalIdentity(0xC1, 2), "belongs to member 1, not to member 2"),
         (
-            Identity(0xC1, 1, format=0),
+            WalIdentity(0xC1, 1, format=0),
             "was written in format 1, but this version reads only formats up to 0: use a newer version",
         ),
     ],
     ids=["another store", "another member", "a newer format"],
 )
 def test_the_directory_of_another_member_is_refused(
-    disk: MemoryDisk, identity: Identity, message: str
+    disk: MemoryDisk, identity: WalIdentity, message: str
 ) -> None:
     written(disk).close()
     with pytest.raises(CorruptError, match=message):

@@ -36,7 +36,7 @@ def test_data_without_an_encoding_is_refused_and_changes_nothing(disk: MemoryDis
     with pytest.raises(CodecError):
         storage.save(HardState(2, 0, 1), entries(Put(b"k", b"2"), data, first=2), must_sync=True)
     assert vars(View(storage)) == vars(before)
-    assert not storage.unsynced
+    assert not storage.has_unsynced_writes
     storage.save(None, entries(Put(b"k", b"3"), first=2), must_sync=True)
     run(storage.sync_to_disk(SYNCER))
     assert vars(View(reopen(disk.copy()))) == vars(View(storage))
@@ -46,7 +46,7 @@ def test_only_settle_writes_a_snapshot_from_the_leader(disk: MemoryDisk) -> None
     """If two tasks wrote the same file at the same time, each would find it incomplete or missing."""
     storage: WalStorage = create(disk)
     wanted: list[Snapshot] = []
-    storage.on_snapshot_due(wanted.append)
+    storage.set_snapshot_due_callback(wanted.append)
     values = [Put(b"k", random.Random(each).randbytes(SMALL.snapshot_bytes)) for each in range(4)]
     storage.save(HardState(1, 1, 0), entries(*values), must_sync=True)
     run(storage.sync_to_disk(SYNCER))
@@ -62,7 +62,7 @@ def test_without_a_free_descriptor_the_log_continues_in_its_segment(
     """The next segment and the snapshot are tried again later."""
     storage = create(disk)
     wanted: list[Snapshot] = []
-    storage.on_snapshot_due(wanted.append)
+    storage.set_snapshot_due_callback(wanted.append)
 
     def write(first: int) -> None:
         value = random.Random(first).randbytes(SMALL.wal.segment_bytes // 2)

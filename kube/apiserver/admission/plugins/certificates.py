@@ -15,7 +15,12 @@ from kube.apimachinery.gofmt import quote
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, WRITE, Name, forbidden_error
 from kube.apiserver.authentication.interface import MASTERS
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, run_with_authz_webhooks
+from kube.apiserver.authorization.interface import (
+    Attributes,
+    Authorizer,
+    Decision,
+    retry_after_authz_webhooks,
+)
 
 CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client"
 _UPDATE: Final[frozenset[Operation]] = frozenset(("UPDATE",))
@@ -39,7 +44,7 @@ class _SignerPermissionPlugin:
             user=ctx.user, verb=verb, api_group="certificates.k8s.io", api_version="*", resource="signers"
         )
         for name in (signer, f"{signer.partition('/')[0]}/*"):
-            verdict = await run_with_authz_webhooks(
+            verdict = await retry_after_authz_webhooks(
                 partial(self._authorizer.authorize, replace(asked, name=name))
             )
             if verdict.decision is Decision.ALLOW:

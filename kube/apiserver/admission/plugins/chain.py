@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 from typing import Any
 
 from kube.api.resources import ResourceTable
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.admission.plugins import owner_references
 from kube.apiserver.admission.plugins.certificates import (
     CertificateApproval,
@@ -22,8 +22,8 @@ from kube.apiserver.admission.plugins.node_restriction import NodeRestriction
 from kube.apiserver.admission.plugins.nodes import PodTopologyLabels, TaintNodesByCondition
 from kube.apiserver.admission.plugins.pod_groups import PodGroupWorkloadExists
 from kube.apiserver.admission.plugins.pod_resize import PodResizeValidator
-from kube.apiserver.admission.plugins.pod_security import PodSecurity
-from kube.apiserver.admission.plugins.priority import Priority
+from kube.apiserver.admission.plugins.pod_security import PodSecurityAdmissionPlugin
+from kube.apiserver.admission.plugins.priority import PriorityAdmissionPlugin
 from kube.apiserver.admission.plugins.resource_quota import ResourceQuotaAdmission
 from kube.apiserver.admission.plugins.runtime_class import RuntimeClassAdmission
 from kube.apiserver.admission.plugins.service_account import ServiceAccountAdmission
@@ -44,7 +44,7 @@ def default_chain(
     dynamic: Iterable[Any] = (),
     optional: Iterable[Any] = (),
     disabled: Collection[str] = (),
-) -> Chain:
+) -> AdmissionChain:
     """Builds the admission chain. ``stores`` comes from ``registry.table.install_all_resources``, and the
     ``dynamic`` plugins (webhooks and policies) come from ``admission.dynamic``.
     """
@@ -54,8 +54,8 @@ def default_chain(
         ServiceAccountAdmission(stores, clock, chance),
         NodeRestriction(stores, authorizer),
         TaintNodesByCondition(),
-        PodSecurity(stores, metrics or Metrics()),
-        Priority(stores),
+        PodSecurityAdmissionPlugin(stores, metrics or Metrics()),
+        PriorityAdmissionPlugin(stores),
         DefaultTolerationSeconds(),
         DefaultStorageClass(stores),
         StorageObjectInUseProtection(),
@@ -75,7 +75,7 @@ def default_chain(
         ResourceQuotaAdmission(stores),
     )
     plugins = tuple(plugin for plugin in plugins if plugin.name not in disabled)
-    return Chain(
+    return AdmissionChain(
         [plugin for plugin in plugins if hasattr(plugin, "admit")],
         [plugin for plugin in plugins if hasattr(plugin, "validate")],
         metrics=metrics,
@@ -83,7 +83,7 @@ def default_chain(
     )
 
 
-def optional_plugins(
+def build_optional_admission_plugins(
     enabled: Collection[str], table: ResourceTable, authorizer: Authorizer
 ) -> tuple[Any, ...]:
     """Returns the enabled plugins among those that are off by default, to be passed to ``default_chain``."""

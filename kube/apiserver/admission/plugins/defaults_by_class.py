@@ -12,11 +12,11 @@ from kube.api.helpers.default_class import (
     DEFAULT_INGRESS_CLASS,
     DEFAULT_STORAGE_CLASS,
     INGRESS_CLASS_ANNOTATION,
-    default_class,
+    find_default_class_name,
 )
 from kube.api.helpers.volumes import STORAGE_CLASS
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import CREATE, Lookup, Name, Stores
+from kube.apiserver.admission.plugins.lookup import CREATE, CachedObjectReader, Name, Stores
 
 
 class _DefaultClassPlugin:
@@ -31,13 +31,13 @@ class _DefaultClassPlugin:
     marks: tuple[str, ...]
 
     def __init__(self, stores: Stores) -> None:
-        self._classes = Lookup(stores[self.classes])
+        self._classes = CachedObjectReader(stores[self.classes])
 
     async def admit(self, ctx: AdmissionContext) -> Any:
         obj = ctx.object
         if getattr(obj.spec, self.attribute) is not None or self.annotation in obj.metadata.annotations:
             return obj
-        name = default_class((each.metadata for each in await self._classes.list()), self.marks)
+        name = find_default_class_name((each.metadata for each in await self._classes.list()), self.marks)
         return replace(obj, spec=replace(obj.spec, **{self.attribute: name})) if name else obj
 
 

@@ -8,12 +8,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.resources import container_limits, container_requests, to_amounts, to_quantities
+from kube.api.helpers.resources import container_limits, sum_container_requests, to_amounts, to_quantities
 from kube.api.types.core_v1 import Container, LimitRange, LimitRangeItem, PersistentVolumeClaim, Pod
 from kube.apimachinery import field
-from kube.apimachinery.quantity import Quantity, compare, parse_quantity
+from kube.apimachinery.quantity import Quantity, compare_quantities, parse_quantity
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import WRITE, Lookup, Name, Stores, forbidden_error
+from kube.apiserver.admission.plugins.lookup import WRITE, CachedObjectReader, Name, Stores, forbidden_error
 
 ANNOTATION: Final = "kubernetes.io/limit-ranger"
 _CLAIM: Final = "PersistentVolumeClaim"
@@ -28,7 +28,7 @@ class LimitRanger:
     subresources = frozenset(("", "resize"))
 
     def __init__(self, stores: Stores) -> None:
-        self._ranges = Lookup(stores["", "limitranges"])
+        self._ranges = CachedObjectReader(stores["", "limitranges"])
         self.configured_by = stores["", "limitranges"].storage.presence
 
     async def _applicable_limit_ranges(self, ctx: AdmissionContext) -> Sequence[LimitRange]:
@@ -50,9 +50,13 @@ class LimitRanger:
     async def validate(self, ctx: AdmissionContext) -> None:
         obj = ctx.object
         for each in await self._applicable_limit_ranges(ctx):
-            found = list(pod_violations(obj, each) if isinstance(obj, Pod) else pvc_violations(obj, each))
+            found = list(
+                iter_pod_limit_violations(obj, each)
+                if isinstance(obj, Pod)
+                else find_pvc_limit_violations(obj, each)
+            )
             if found:
-                raise forbidden_error(ctx, field.aggregate(found))
+                raise forbidden_error(ctx, field.aggregate_error_messages(found))
 
 
 # Applying defaults
@@ -69,8 +73,8 @@ def apply_limit_range_defaults(pod: Pod, limit_range: LimitRange) -> Pod:
     if not requests and not limits:
         return pod
     notes: list[str] = []
-    containers = _apply_container_defaults(pod.spec.containers, requests, limits, "container", notes)
-    init_containers = _apply_container_defaults(
+    containers = _fill_default_requests_and_limits(pod.spec.containers, requests, limits, "container", notes)
+    init_containers = _fill_default_requests_and_limits(
         pod.spec.init_containers, requests, limits, "init container", notes
     )
     if not notes:
@@ -84,7 +88,7 @@ def apply_limit_range_defaults(pod: Pod, limit_range: LimitRange) -> Pod:
     )
 
 
-def _apply_container_defaults(
+def _fill_default_requests_and_limits(
     containers: Sequence[Container], requests: Quantities, limits: Quantities, kind: str, notes: list[str]
 ) -> tuple[Container, ...]:
     filled = []
@@ -107,7 +111,7 @@ def _apply_container_defaults(
 # Enforcing bounds
 
 
-def pod_violations(pod: Pod, limit_range: LimitRange) -> Iterator[str]:
+def iter_pod_limit_violations(pod: Pod, limit_range: LimitRange) -> Iterator[str]:
     for item in limit_range.spec.limits:
         if item.type == "Container":
             for container in (*pod.spec.containers, *pod.spec.init_containers):
@@ -115,31 +119,31 @@ def pod_violations(pod: Pod, limit_range: LimitRange) -> Iterator[str]:
         elif item.type == "Pod":
             spec = pod.spec
             yield from _limit_violations(
-                item, to_quantities(container_requests(spec)), to_quantities(container_limits(spec))
+                item, to_quantities(sum_container_requests(spec)), to_quantities(container_limits(spec))
             )
 
 
-def pvc_violations(claim: PersistentVolumeClaim, limit_range: LimitRange) -> Iterator[str]:
+def find_pvc_limit_violations(claim: PersistentVolumeClaim, limit_range: LimitRange) -> Iterator[str]:
     requests = claim.spec.resources.requests
     for item in limit_range.spec.limits:
         if item.type != _CLAIM:
             continue
         for name, bound in sorted(item.min.items()):
-            yield from _bound_violations("minimum", item.type, name, bound, request=requests)
+            yield from _iter_min_max_violations("minimum", item.type, name, bound, request=requests)
         for name, bound in sorted(item.max.items()):
-            yield from _bound_violations("maximum", item.type, name, bound, request=requests)
+            yield from _iter_min_max_violations("maximum", item.type, name, bound, request=requests)
 
 
 def _limit_violations(item: LimitRangeItem, requests: Quantities, limits: Quantities) -> Iterator[str]:
     for name, bound in sorted(item.min.items()):
-        yield from _bound_violations("minimum", item.type, name, bound, request=requests, limit=limits)
+        yield from _iter_min_max_violations("minimum", item.type, name, bound, request=requests, limit=limits)
     for name, bound in sorted(item.max.items()):
-        yield from _bound_violations("maximum", item.type, name, bound, limit=limits, request=requests)
+        yield from _iter_min_max_violations("maximum", item.type, name, bound, limit=limits, request=requests)
     for name, bound in sorted(item.max_limit_request_ratio.items()):
         yield from _ratio_violations(item.type, name, bound, requests, limits)
 
 
-def _bound_violations(
+def _iter_min_max_violations(
     extreme: str, kind: str, name: str, bound: Quantity, **given: Quantities
 ) -> Iterator[str]:
     """Yields at most one error for a LimitRange minimum or maximum. ``given`` holds the requests and limits,
@@ -150,7 +154,7 @@ def _bound_violations(
         if name not in values and position == 0:
             yield f"{what}.  No {word} is specified"
             return
-        if name in values and sign * compare(values[name], bound) > 0:
+        if name in values and sign * compare_quantities(values[name], bound) > 0:
             yield f"{what}, but {word} is {values[name]}"
             return
 

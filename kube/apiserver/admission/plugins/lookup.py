@@ -26,32 +26,34 @@ _MAX_MEMOIZED: Final = 16_384
 """The maximum number of memoized results per resource."""
 
 
-class Lookup:
+class CachedObjectReader:
     """Reads the objects of one resource from its watch cache. Results are memoized until the watch cache changes."""
 
     def __init__(self, store: Store) -> None:
         self._storage = store.storage
-        self._key = store.unchecked_key
-        self._memo = store.storage.memo
+        self._key = store.storage_key_without_validation
+        self._memo = store.storage.memoized_results
         self._resource = store.resource.group_resource
 
     def get_if_cached(self, namespace: str, name: str) -> Any:
-        """Returns the object if it is in the watch cache, or None. On a miss, use ``get`` or ``require``."""
+        """Returns the object if it is in the watch cache, or None. On a miss, use ``get`` or
+        ``get_or_raise_not_found``.
+        """
         found = self._memo.get((namespace, name))
-        if found is None and self._storage.is_populated:
-            entry = self._storage.peek(self._key(namespace, name))
+        if found is None and self._storage.is_cache_populated:
+            entry = self._storage.get_cached_entry(self._key(namespace, name))
             if entry is not None:
                 found = self._memoize((namespace, name), entry.object)
         return found
 
-    def list_if_cached(self) -> list[Any] | None:
+    def get_memoized_list(self) -> list[Any] | None:
         """Returns the memoized list of objects in all namespaces, or None. On a miss, use ``list``."""
         return self._memo.get("")
 
     async def get(self, namespace: str, name: str) -> Any:
         """Returns the object from the watch cache, starting the cache if necessary, or None."""
         found = self.get_if_cached(namespace, name)
-        if found is None and not self._storage.is_populated:
+        if found is None and not self._storage.is_cache_populated:
             await self._storage.start()
             found = self.get_if_cached(namespace, name)
         return found
@@ -63,13 +65,13 @@ class Lookup:
         except KeyNotFoundError:
             return None
 
-    async def find(self, namespace: str, name: str) -> Any:
+    async def get_cached_or_live(self, namespace: str, name: str) -> Any:
         """Returns the object from the cache, falling back to the store, or None if it does not exist."""
         return await self.get(namespace, name) or await self.get_live(namespace, name)
 
-    async def require(self, namespace: str, name: str) -> Any:
+    async def get_or_raise_not_found(self, namespace: str, name: str) -> Any:
         """Returns the object from the cache or the store. Raises ApiError (404) if it does not exist."""
-        found = await self.find(namespace, name)
+        found = await self.get_cached_or_live(namespace, name)
         if found is None:
             raise not_found(self._resource, name)
         return found
@@ -78,7 +80,7 @@ class Lookup:
         """Returns the objects in one namespace, or in all of them. The list is shared and must not be modified."""
         found: list[Any] | None = self._memo.get(namespace)
         if found is None:
-            if not self._storage.is_populated:
+            if not self._storage.is_cache_populated:
                 await self._storage.start()
             found = self._memoize(namespace, [entry.object for entry in self._storage.peek_all(namespace)])
             if not found and not self._storage.peek_all():

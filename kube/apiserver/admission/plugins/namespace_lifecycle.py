@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.errors import CAUSE_NAMESPACE_TERMINATING, ApiError, forbidden
 from kube.apimachinery.meta.v1 import StatusCause
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, forbidden_error
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Name, Stores, forbidden_error
 
 IMMORTAL: Final = frozenset(("default", "kube-system", "kube-public"))
 _REVIEW: Final = ("authorization.k8s.io", "localsubjectaccessreviews")
@@ -23,7 +23,7 @@ class NamespaceLifecycle:
     resources: frozenset[Name] | None = None
 
     def __init__(self, stores: Stores) -> None:
-        self._namespaces = Lookup(stores["", "namespaces"])
+        self._namespaces = CachedObjectReader(stores["", "namespaces"])
 
     def admit(self, ctx: AdmissionContext) -> Any:
         namespace, resource = ctx.namespace, ctx.resource
@@ -43,7 +43,9 @@ class NamespaceLifecycle:
         return self._admit_after_lookup(ctx) if found is None else _admit_unless_terminating(found, ctx)
 
     async def _admit_after_lookup(self, ctx: AdmissionContext) -> Any:
-        return _admit_unless_terminating(await self._namespaces.require("", ctx.namespace), ctx)
+        return _admit_unless_terminating(
+            await self._namespaces.get_or_raise_not_found("", ctx.namespace), ctx
+        )
 
 
 def _admit_unless_terminating(namespace: Namespace, ctx: AdmissionContext) -> Any:

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from kube.api.types.core_v1 import Node, Pod, PodSpec
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import PODS, Lookup, Stores, forbidden_error
+from kube.apiserver.admission.plugins.lookup import PODS, CachedObjectReader, Stores, forbidden_error
 
 
 class NodeDeclaredFeatureValidator:
@@ -19,7 +19,7 @@ class NodeDeclaredFeatureValidator:
     subresources = frozenset(("", "resize"))
 
     def __init__(self, stores: Stores) -> None:
-        self._nodes = Lookup(stores["", "nodes"])
+        self._nodes = CachedObjectReader(stores["", "nodes"])
 
     async def validate(self, ctx: AdmissionContext) -> None:
         pod: Pod = ctx.object

@@ -16,8 +16,13 @@ from kube.api.helpers.references import find_api_object_reference
 from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, forbidden_error
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, run_with_authz_webhooks
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Name, Stores, forbidden_error
+from kube.apiserver.authorization.interface import (
+    Attributes,
+    Authorizer,
+    Decision,
+    retry_after_authz_webhooks,
+)
 from kube.apiserver.authorization.node import NODE_LEASE_NAMESPACE, node_name_from_user
 from kube.base.wire import certificate_request
 
@@ -45,10 +50,10 @@ class NodeRestriction:
 
     def __init__(self, stores: Stores, authorizer: Authorizer) -> None:
         self._authorizer = authorizer
-        self._pods = Lookup(stores["", "pods"])
-        self._nodes = Lookup(stores["", "nodes"])
+        self._pods = CachedObjectReader(stores["", "pods"])
+        self._nodes = CachedObjectReader(stores["", "nodes"])
         self._checks: Mapping[Name, Check] = {
-            ("", "pods"): self._check_pod,
+            ("", "pods"): self._admit_pod_write,
             ("", "nodes"): _check_node_write,
             ("", "persistentvolumeclaims"): _check_pvc_write,
             ("", "serviceaccounts"): self._check_token_request,
@@ -67,9 +72,9 @@ class NodeRestriction:
         if not node:
             raise forbidden_error(ctx, f"could not determine node from user {quote(ctx.user.username)}")
         check = self._checks[ctx.resource.group, ctx.resource.plural](ctx, node)
-        return ctx.object if check is None else _admit_after_check(check, ctx)
+        return ctx.object if check is None else _await_check_and_return_object(check, ctx)
 
-    def _check_pod(self, ctx: AdmissionContext, node: str) -> Coroutine[Any, Any, None] | None:
+    def _admit_pod_write(self, ctx: AdmissionContext, node: str) -> Coroutine[Any, Any, None] | None:
         if ctx.subresource != "status":
             return self._check_non_status_pod_write(ctx, node)
         if why := _pod_status_update_error(ctx.object, ctx.old_object, node):
@@ -79,7 +84,7 @@ class NodeRestriction:
     async def _check_non_status_pod_write(self, ctx: AdmissionContext, node: str) -> None:
         shown = quote(node)
         if ctx.subresource == "eviction":
-            if (await self._pods.require(ctx.namespace, ctx.name)).spec.node_name != node:
+            if (await self._pods.get_or_raise_not_found(ctx.namespace, ctx.name)).spec.node_name != node:
                 raise forbidden_error(
                     ctx, f"node {node} can only evict pods with spec.nodeName set to itself"
                 )
@@ -116,7 +121,7 @@ class NodeRestriction:
             )
         if owner.block_owner_deletion:
             raise forbidden_error(ctx, f"{shown} must not set blockOwnerDeletion on an owner reference")
-        uid = (await self._nodes.require("", node)).metadata.uid
+        uid = (await self._nodes.get_or_raise_not_found("", node)).metadata.uid
         if owner.uid != uid:
             raise forbidden_error(ctx, f"node {node} UID mismatch: expected {owner.uid} got {uid}")
         if resource := find_api_object_reference(pod):
@@ -134,7 +139,7 @@ class NodeRestriction:
             raise forbidden_error(ctx, "node requested token not bound to a pod")
         if not bound.uid:
             raise forbidden_error(ctx, "node requested token with a pod binding without a uid")
-        pod: Pod = await self._pods.require(ctx.namespace, bound.name)
+        pod: Pod = await self._pods.get_or_raise_not_found(ctx.namespace, bound.name)
         if pod.metadata.uid != bound.uid:
             why = (
                 f"the UID in the bound object reference ({bound.uid}) does not match the UID in record. "
@@ -160,7 +165,7 @@ class NodeRestriction:
             asked, own = quote(spec.node_name), quote(node)
             why = f"PodCertificateRequest.Spec.NodeName={asked}, which is not the requesting node {own}"
             raise forbidden_error(ctx, why)
-        pod: Pod = await self._pods.require(ctx.namespace, spec.pod_name)
+        pod: Pod = await self._pods.get_or_raise_not_found(ctx.namespace, spec.pod_name)
         if pod.spec.node_name != node:
             why = (
                 f"pod {quote(where)} is not running on node {quote(node)} named in the PodCertificateRequest"
@@ -188,7 +193,7 @@ class NodeRestriction:
             name=ctx.object.spec.service_account_name,
         )
         return (
-            await run_with_authz_webhooks(partial(self._authorizer.authorize, asked))
+            await retry_after_authz_webhooks(partial(self._authorizer.authorize, asked))
         ).decision is Decision.ALLOW
 
 
@@ -220,7 +225,7 @@ def _pod_may_use_audience(pod: Pod, audience: str) -> bool:
     return False
 
 
-async def _admit_after_check(check: Coroutine[Any, Any, None], ctx: AdmissionContext) -> Any:
+async def _await_check_and_return_object(check: Coroutine[Any, Any, None], ctx: AdmissionContext) -> Any:
     await check
     return ctx.object
 
@@ -300,7 +305,7 @@ def _check_csr_write(ctx: AdmissionContext, node: str) -> None:
     if ctx.operation != "CREATE" or ctx.object.spec.signer_name not in _NODE_SIGNERS:
         return
     try:
-        name = certificate_request.parse(ctx.object.spec.request).common_name
+        name = certificate_request.parse_certificate_request(ctx.object.spec.request).common_name
     except ValueError as error:
         raise forbidden_error(ctx, f"unable to parse csr: {error}") from None
     if name != f"system:node:{node}":

@@ -12,7 +12,13 @@ from kube.api.helpers.nodes import is_node_ready, topology_labels
 from kube.api.helpers.taints import has_taint
 from kube.api.types.core_v1 import Binding, Node, Pod, Taint
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, Lookup, Name, Stores
+from kube.apiserver.admission.plugins.lookup import (
+    CREATE,
+    MAIN_RESOURCE_ONLY,
+    CachedObjectReader,
+    Name,
+    Stores,
+)
 from kube.apiserver.authentication.interface import NODE_REGISTRAR
 
 NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule")
@@ -48,7 +54,7 @@ class PodTopologyLabels:
     resources: frozenset[Name] = frozenset((("", "pods"), ("", "bindings")))
 
     def __init__(self, stores: Stores) -> None:
-        self._nodes = Lookup(stores["", "nodes"])
+        self._nodes = CachedObjectReader(stores["", "nodes"])
 
     async def admit(self, ctx: AdmissionContext) -> Any:
         obj = ctx.object

@@ -14,10 +14,10 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import WRITE, forbidden_error
 from kube.apiserver.authorization.interface import (
     Attributes,
+    AuthorizationVerdict,
     Authorizer,
     Decision,
-    Verdict,
-    run_with_authz_webhooks,
+    retry_after_authz_webhooks,
 )
 
 
@@ -61,7 +61,7 @@ class OwnerReferencesPermissionEnforcement:
     async def _require_finalizer_permission(self, ctx: AdmissionContext, owner: OwnerReference) -> None:
         asked = Attributes(user=ctx.user, verb="update", subresource="finalizers")
         anything = replace(asked, api_group="*", api_version="*", resource="*", name="*")
-        if (await self._authorize(anything)).decision is Decision.ALLOW:
+        if (await self._authorize_attributes(anything)).decision is Decision.ALLOW:
             return
         row = self._table.by_api_version(owner.api_version, owner.kind)
         if row is None:
@@ -83,12 +83,12 @@ class OwnerReferencesPermissionEnforcement:
         await self._require_permission(ctx, asked, why)
 
     async def _require_permission(self, ctx: AdmissionContext, asked: Attributes, why: str) -> None:
-        verdict = await self._authorize(asked)
+        verdict = await self._authorize_attributes(asked)
         if verdict.decision is not Decision.ALLOW:
             raise forbidden_error(ctx, f"{why}: {verdict.reason}, {verdict.error or '<nil>'}")
 
-    async def _authorize(self, asked: Attributes) -> Verdict:
-        return await run_with_authz_webhooks(partial(self._authorizer.authorize, asked))
+    async def _authorize_attributes(self, asked: Attributes) -> AuthorizationVerdict:
+        return await retry_after_authz_webhooks(partial(self._authorizer.authorize, asked))
 
 
 def _get_owner_references(obj: object) -> tuple[OwnerReference, ...]:

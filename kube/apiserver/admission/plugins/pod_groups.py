@@ -9,7 +9,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import (
     CREATE,
     MAIN_RESOURCE_ONLY,
-    Lookup,
+    CachedObjectReader,
     Stores,
     forbidden_error,
 )
@@ -25,7 +25,7 @@ class PodGroupWorkloadExists:
     subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores) -> None:
-        self._workloads = Lookup(stores["scheduling.k8s.io", "workloads"])
+        self._workloads = CachedObjectReader(stores["scheduling.k8s.io", "workloads"])
 
     async def validate(self, ctx: AdmissionContext) -> None:
         group: PodGroup = ctx.object
@@ -33,7 +33,7 @@ class PodGroupWorkloadExists:
         if reference is None:
             return
         name, template = reference.workload_name, reference.template_name
-        workload: Workload | None = await self._workloads.find(ctx.namespace, name)
+        workload: Workload | None = await self._workloads.get_cached_or_live(ctx.namespace, name)
         if workload is None:
             raise forbidden_error(ctx, f'PodGroup rejected: Workload "{name}" not found')
         if workload.metadata.deletion_timestamp is not None:

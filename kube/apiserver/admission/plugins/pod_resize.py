@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import PODS, Lookup, Stores, forbidden_error
+from kube.apiserver.admission.plugins.lookup import PODS, CachedObjectReader, Stores, forbidden_error
 
 _SYSTEM: Final = "kubernetes.io/os"
 _MILLI: Final = 10**6
@@ -24,7 +24,7 @@ class PodResizeValidator:
     subresources = frozenset(("resize",))
 
     def __init__(self, stores: Stores) -> None:
-        self._nodes = Lookup(stores["", "nodes"])
+        self._nodes = CachedObjectReader(stores["", "nodes"])
 
     async def validate(self, ctx: AdmissionContext) -> None:
         pod: Pod = ctx.object

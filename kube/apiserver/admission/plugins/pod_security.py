@@ -14,9 +14,13 @@ from kube.apimachinery.field import FieldError, Path
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.accessor import controller_of
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, forbidden_error
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Name, Stores, forbidden_error
 from kube.apiserver.admission.plugins.pod_security_metrics import PodSecurityMetrics
-from kube.apiserver.admission.plugins.pod_security_standards import LEVELS, Standard, describe_violations
+from kube.apiserver.admission.plugins.pod_security_standards import (
+    LEVELS,
+    PodSecurityLevelVersion,
+    describe_violations,
+)
 from kube.base.metrics import Metrics
 
 PREFIX: Final = "pod-security.kubernetes.io/"
@@ -29,7 +33,7 @@ MAX_PODS: Final = 3000
 """The maximum number of existing pods to check when a namespace's labels change."""
 
 _VERSION: Final = re.compile(r"latest|v1\.(0|[1-9][0-9]{0,8})", re.ASCII)
-_PRIVILEGED: Final = Standard()
+_PRIVILEGED: Final = PodSecurityLevelVersion()
 _NAMESPACES: Final = ("", "namespaces")
 _PODS: Final = ("", "pods")
 _WITH_TEMPLATE: Final = frozenset(
@@ -46,7 +50,7 @@ _WITH_TEMPLATE: Final = frozenset(
 )
 
 
-class PodSecurity:
+class PodSecurityAdmissionPlugin:
     name = "PodSecurity"
     operations: frozenset[Operation] = frozenset(("CREATE", "UPDATE"))
     resources: frozenset[Name] = frozenset((_NAMESPACES, _PODS)) | _WITH_TEMPLATE
@@ -54,8 +58,8 @@ class PodSecurity:
 
     def __init__(self, stores: Stores, metrics: Metrics) -> None:
         self._metrics = PodSecurityMetrics(metrics)
-        self._namespaces = Lookup(stores["", "namespaces"])
-        self._pods = Lookup(stores["", "pods"])
+        self._namespaces = CachedObjectReader(stores["", "namespaces"])
+        self._pods = CachedObjectReader(stores["", "pods"])
 
     async def validate(self, ctx: AdmissionContext) -> None:
         """Raises ApiError: 403 for a pod that violates the enforced standard, 422 for invalid namespace labels."""
@@ -76,32 +80,32 @@ class PodSecurity:
         if name == _PODS:
             if ctx.operation == "CREATE" or _is_significant_pod_update(ctx.object, ctx.old_object):
                 if is_audited:
-                    ctx.annotate(f"{PREFIX}enforce-policy", str(_enforce_standard_of(labels)))
+                    ctx.annotate(f"{PREFIX}enforce-policy", str(_enforced_standard_from_labels(labels)))
                 self._audit_violations(ctx, labels, ctx.object)
                 self._enforce_on_pod(ctx, labels)
             return
         template = _extract_pod_template(ctx.object)
         if template is not None:
             self._audit_violations(ctx, labels, template)
-            self._warn_about_violations(ctx, _warn_standard_of(labels), template)
+            self._warn_about_violations(ctx, _warn_standard_from_labels(labels), template)
 
     def _enforce_on_pod(self, ctx: AdmissionContext, labels: Mapping[str, str]) -> None:
         pod: Pod = ctx.object
-        standard = _enforce_standard_of(labels)
-        found = standard.violations(pod.metadata.annotations, pod.spec, ctx.features.minor)
+        standard = _enforced_standard_from_labels(labels)
+        found = standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features.minor)
         self._metrics.record_evaluation(ctx, "enforce", standard, allowed=not found)
         if found:
             raise forbidden_error(
                 ctx, f"violates PodSecurity {quote(str(standard))}: {describe_violations(found)}"
             )
-        warned = _warn_standard_of(labels)
+        warned = _warn_standard_from_labels(labels)
         if warned != standard:
             self._warn_about_violations(ctx, warned, pod)
 
     def _warn_about_violations(
-        self, ctx: AdmissionContext, standard: Standard, pod: Pod | PodTemplateSpec
+        self, ctx: AdmissionContext, standard: PodSecurityLevelVersion, pod: Pod | PodTemplateSpec
     ) -> None:
-        if found := standard.violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
+        if found := standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
             ctx.warn(f"would violate PodSecurity {quote(str(standard))}: {describe_violations(found)}")
             self._metrics.record_evaluation(ctx, "warn", standard, allowed=False)
 
@@ -110,8 +114,10 @@ class PodSecurity:
     ) -> None:
         """Annotate the audit event with the violations of the audited standard."""
         level = labels.get(AUDIT, "privileged")
-        standard = Standard(level if level in LEVELS else "privileged", _version_from_labels(labels, "audit"))
-        if found := standard.violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
+        standard = PodSecurityLevelVersion(
+            level if level in LEVELS else "privileged", _version_from_labels(labels, "audit")
+        )
+        if found := standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
             text = f"would violate PodSecurity {quote(str(standard))}: {describe_violations(found)}"
             ctx.annotate(f"{PREFIX}audit-violations", text)
             self._metrics.record_evaluation(ctx, "audit", standard, allowed=False)
@@ -120,8 +126,8 @@ class PodSecurity:
         """Warns about existing pods that violate a new, stricter level. The pods keep running."""
         if ctx.operation != "UPDATE":
             return
-        new = _enforce_standard_of(ctx.object.metadata.labels)
-        old = _enforce_standard_of(ctx.old_object.metadata.labels)
+        new = _enforced_standard_from_labels(ctx.object.metadata.labels)
+        old = _enforced_standard_from_labels(ctx.old_object.metadata.labels)
         eased = new.version == old.version and LEVELS.index(new.level) <= LEVELS.index(old.level)
         if new.level != "privileged" and not eased:
             for text in _existing_pod_warnings(
@@ -130,12 +136,14 @@ class PodSecurity:
                 ctx.warn(text)
 
 
-def _existing_pod_warnings(namespace: str, standard: Standard, pods: Iterable[Pod], latest: int) -> list[str]:
+def _existing_pod_warnings(
+    namespace: str, standard: PodSecurityLevelVersion, pods: Iterable[Pod], latest: int
+) -> list[str]:
     """Returns one warning per distinct set of violations, naming one of the affected pods."""
     ordered = _sort_one_per_controller_first(pods)
     found: dict[str, list[str]] = {}
     for pod in ordered[:MAX_PODS]:
-        if violations := standard.violations(pod.metadata.annotations, pod.spec, latest):
+        if violations := standard.find_violations(pod.metadata.annotations, pod.spec, latest):
             found.setdefault(", ".join(violations), []).append(pod.metadata.name)
     texts: list[str] = []
     if len(ordered) > MAX_PODS:
@@ -168,23 +176,27 @@ def _summarize_pod_names(names: list[str]) -> str:
     return f"{min(names)} (and {others} other {'pod' if others == 1 else 'pods'})"
 
 
-def _enforce_standard_of(labels: Mapping[str, str]) -> Standard:
+def _enforced_standard_from_labels(labels: Mapping[str, str]) -> PodSecurityLevelVersion:
     """Returns the standard to enforce. An unknown level is treated as restricted."""
     level = labels.get(ENFORCE, "privileged")
-    return Standard(level if level in LEVELS else "restricted", _version_from_labels(labels, "enforce"))
+    return PodSecurityLevelVersion(
+        level if level in LEVELS else "restricted", _version_from_labels(labels, "enforce")
+    )
 
 
-def _warn_standard_of(labels: Mapping[str, str]) -> Standard:
+def _warn_standard_from_labels(labels: Mapping[str, str]) -> PodSecurityLevelVersion:
     """Returns the standard to warn about. It defaults to the enforced one, so that violating pod templates
     get warnings.
     """
     if WARN in labels:
         level = labels[WARN]
-        return Standard(level if level in LEVELS else "privileged", _version_from_labels(labels, "warn"))
+        return PodSecurityLevelVersion(
+            level if level in LEVELS else "privileged", _version_from_labels(labels, "warn")
+        )
     if labels.get(ENFORCE) not in LEVELS:
-        return Standard()
+        return PodSecurityLevelVersion()
     mode = "warn" if f"{WARN}-version" in labels else "enforce"
-    return Standard(labels[ENFORCE], _version_from_labels(labels, mode))
+    return PodSecurityLevelVersion(labels[ENFORCE], _version_from_labels(labels, mode))
 
 
 def _version_from_labels(labels: Mapping[str, str], mode: str) -> str:

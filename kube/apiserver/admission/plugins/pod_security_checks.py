@@ -130,7 +130,7 @@ def _describe_containers(names: Collection[str]) -> str:
     return f"{_pluralize('container', names)} {_join_quoted(names)}"
 
 
-def _conjugate_use(names: Collection[str]) -> str:
+def _choose_use_or_uses(names: Collection[str]) -> str:
     return "uses" if len(names) == 1 else "use"
 
 
@@ -210,7 +210,7 @@ def check_host_ports(judged: PodUnderCheck) -> Violation | None:
     ports = sorted(set().union(*found.values()))
     return (
         "hostPort",
-        f"{_describe_containers(names)} {_conjugate_use(names)} {_pluralize('hostPort', ports)} {', '.join(ports)}",
+        f"{_describe_containers(names)} {_choose_use_or_uses(names)} {_pluralize('hostPort', ports)} {', '.join(ports)}",
     )
 
 
@@ -223,7 +223,7 @@ def check_host_probes(judged: PodUnderCheck) -> Violation | None:
     what = _pluralize("probe or lifecycle host", hosts)
     return (
         "probe or lifecycle host",
-        f"{_describe_containers(names)} {_conjugate_use(names)} {what} {_join_quoted(hosts)}",
+        f"{_describe_containers(names)} {_choose_use_or_uses(names)} {what} {_join_quoted(hosts)}",
     )
 
 
@@ -383,7 +383,7 @@ def check_restricted_volumes(judged: PodUnderCheck) -> Violation | None:
         {str(at) for volume in bad for at, _ in Field().non_null_members(volume, *volume.__struct_fields__)}
         - {"name"}
     )
-    volumes = f"{_pluralize('volume', names)} {_join_quoted(names)} {_conjugate_use(names)}"
+    volumes = f"{_pluralize('volume', names)} {_join_quoted(names)} {_choose_use_or_uses(names)}"
     return (
         "restricted volume types",
         f"{volumes} {_pluralize('restricted volume type', types)} {_join_quoted(types)}",

@@ -3,7 +3,7 @@
 from typing import Final, Literal
 
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.pod_security_standards import Standard
+from kube.apiserver.admission.plugins.pod_security_standards import PodSecurityLevelVersion
 from kube.base.metrics import Metrics
 from kube.base.version import KUBERNETES_MINOR
 
@@ -24,13 +24,13 @@ class PodSecurityMetrics:
         )
         for operation in ("create", "update"):
             for resource in ("pod", "controller"):
-                exemptions.child(operation, resource, "")
+                exemptions.get_or_create_series(operation, resource, "")
 
     def record_evaluation(
-        self, ctx: AdmissionContext, mode: Mode, standard: Standard, *, allowed: bool
+        self, ctx: AdmissionContext, mode: Mode, standard: PodSecurityLevelVersion, *, allowed: bool
     ) -> None:
         """Counts one evaluation. As upstream, callers report only violations in the audit and warn modes."""
-        self._evaluations.child(
+        self._evaluations.get_or_create_series(
             "allow" if allowed else "deny",
             standard.level,
             _version_label(standard),
@@ -41,7 +41,7 @@ class PodSecurityMetrics:
         ).inc()
 
 
-def _version_label(standard: Standard) -> str:
+def _version_label(standard: PodSecurityLevelVersion) -> str:
     if standard.version == "latest" or standard.level == "privileged":
         return "latest"
     return standard.version if int(standard.version[3:]) <= int(KUBERNETES_MINOR) else "future"

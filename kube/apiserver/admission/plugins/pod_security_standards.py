@@ -19,7 +19,7 @@ LATEST: Final = 37
 """The last Kubernetes minor version that changed a check. Later versions use the same checks."""
 
 
-class _Rule(Struct, frozen=True):
+class _VersionedSecurityCheck(Struct, frozen=True):
     """A check, the minor version that introduced it, and the baseline check that it supersedes."""
 
     check: Check
@@ -28,27 +28,27 @@ class _Rule(Struct, frozen=True):
 
 
 _BASELINE: Final = (
-    _Rule(checks.check_app_armor_profile),
-    _Rule(checks.check_capabilities_baseline),
-    _Rule(checks.check_host_namespaces),
-    _Rule(checks.check_host_path_volumes),
-    _Rule(checks.check_host_ports),
-    _Rule(checks.check_host_probes, 34),
-    _Rule(checks.check_privileged),
-    _Rule(checks.check_proc_mount_baseline),
-    _Rule(checks.check_selinux_options),
-    _Rule(checks.check_seccomp_baseline),
-    _Rule(checks.check_sysctls),
-    _Rule(checks.check_windows_host_process),
+    _VersionedSecurityCheck(checks.check_app_armor_profile),
+    _VersionedSecurityCheck(checks.check_capabilities_baseline),
+    _VersionedSecurityCheck(checks.check_host_namespaces),
+    _VersionedSecurityCheck(checks.check_host_path_volumes),
+    _VersionedSecurityCheck(checks.check_host_ports),
+    _VersionedSecurityCheck(checks.check_host_probes, 34),
+    _VersionedSecurityCheck(checks.check_privileged),
+    _VersionedSecurityCheck(checks.check_proc_mount_baseline),
+    _VersionedSecurityCheck(checks.check_selinux_options),
+    _VersionedSecurityCheck(checks.check_seccomp_baseline),
+    _VersionedSecurityCheck(checks.check_sysctls),
+    _VersionedSecurityCheck(checks.check_windows_host_process),
 )
 _RESTRICTED: Final = (
-    _Rule(checks.check_privilege_escalation, 8),
-    _Rule(checks.check_capabilities_restricted, 22, checks.check_capabilities_baseline),
-    _Rule(checks.check_proc_mount_restricted, 35, checks.check_proc_mount_baseline),
-    _Rule(checks.check_restricted_volumes, 0, checks.check_host_path_volumes),
-    _Rule(checks.check_run_as_non_root),
-    _Rule(checks.check_run_as_user, 23),
-    _Rule(checks.check_seccomp_restricted, 19, checks.check_seccomp_baseline),
+    _VersionedSecurityCheck(checks.check_privilege_escalation, 8),
+    _VersionedSecurityCheck(checks.check_capabilities_restricted, 22, checks.check_capabilities_baseline),
+    _VersionedSecurityCheck(checks.check_proc_mount_restricted, 35, checks.check_proc_mount_baseline),
+    _VersionedSecurityCheck(checks.check_restricted_volumes, 0, checks.check_host_path_volumes),
+    _VersionedSecurityCheck(checks.check_run_as_non_root),
+    _VersionedSecurityCheck(checks.check_run_as_user, 23),
+    _VersionedSecurityCheck(checks.check_seccomp_restricted, 19, checks.check_seccomp_baseline),
 )
 
 
@@ -65,7 +65,7 @@ def _checks_for_level(level: str, minor: int) -> tuple[Check, ...]:
     return tuple(rule.check for rule in rules)
 
 
-class Standard(Struct, frozen=True):
+class PodSecurityLevelVersion(Struct, frozen=True):
     """A Pod Security level and its version, which is ``latest`` or ``v1.x``."""
 
     level: str = "privileged"
@@ -74,7 +74,7 @@ class Standard(Struct, frozen=True):
     def __str__(self) -> str:
         return f"{self.level}:{self.version}"
 
-    def violations(
+    def find_violations(
         self, annotations: Mapping[str, str], spec: PodSpec, latest: int = LATEST
     ) -> dict[str, str]:
         """Returns the pod's violations as {reason: detail}, with upstream's wording and order. ``latest`` is

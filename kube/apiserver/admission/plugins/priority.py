@@ -14,7 +14,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import (
     MAIN_RESOURCE_ONLY,
     WRITE,
-    Lookup,
+    CachedObjectReader,
     Name,
     Stores,
     forbidden_error,
@@ -28,7 +28,7 @@ NO_CLASS: Final = PriorityClass(value=0, preemption_policy="PreemptLowerPriority
 """Used for pods that name no PriorityClass when there is no default class."""
 
 
-class Priority:
+class PriorityAdmissionPlugin:
     name = "Priority"
     operations = WRITE
     resources: frozenset[Name] = frozenset(
@@ -37,7 +37,7 @@ class Priority:
     subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores) -> None:
-        self._classes = Lookup(stores["scheduling.k8s.io", "priorityclasses"])
+        self._classes = CachedObjectReader(stores["scheduling.k8s.io", "priorityclasses"])
 
     def admit(self, ctx: AdmissionContext) -> Any:
         if ctx.resource.plural == "podgroups" and ctx.operation == "CREATE":
@@ -47,7 +47,7 @@ class Priority:
         pod: Pod = ctx.object
         if ctx.operation == "UPDATE":
             return _preserve_old_priority(pod, ctx.old_object)
-        classes = self._classes.list_if_cached()
+        classes = self._classes.get_memoized_list()
         if pod.spec.priority_class_name or classes is None:
             return self._admit_pod(ctx)
         return _apply_priority_class(ctx, _find_default_class(classes) or NO_CLASS)
@@ -63,7 +63,7 @@ class Priority:
         """
         if not name:
             return _find_default_class(await self._classes.list()) or NO_CLASS
-        found: PriorityClass | None = await self._classes.find("", name)
+        found: PriorityClass | None = await self._classes.get_cached_or_live("", name)
         if found is None:
             raise forbidden_error(ctx, f"no PriorityClass with name {name} was found")
         return found

@@ -17,24 +17,24 @@ from kube.api.quota import scopes as quota_scopes
 from kube.api.quota.devices import (
     UNKNOWN,
     ExtendedResourceInfo,
-    extended_claim_pod_name,
     extended_resources_by_class,
+    get_extended_claim_owner_pod_name,
     is_extended_claim_for_pod,
 )
 from kube.api.quota.usage import (
+    amounts_to_quantities,
+    compute_object_quota_usage,
     declared_quantities,
     describe_missing_resources,
-    format_amounts,
     is_resource_claim,
     matching_quota_names,
-    object_usage,
     pod_usage,
 )
 from kube.api.types.core_v1 import Pod, ResourceQuota
 from kube.apimachinery.errors import ApiError, is_not_found
 from kube.apimachinery.quantity import Quantity, add
 from kube.apiserver.admission.context import AdmissionContext, Operation
-from kube.apiserver.admission.plugins.lookup import Lookup, Name, Stores, forbidden_error
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Name, Stores, forbidden_error
 from kube.base.logging import get_logger
 
 _LOG: Final = get_logger(__name__)
@@ -50,10 +50,10 @@ class ResourceQuotaAdmission:
 
     def __init__(self, stores: Stores) -> None:
         self._store = stores["", "resourcequotas"]
-        self._quotas = Lookup(self._store)
-        self._classes = Lookup(stores["resource.k8s.io", "deviceclasses"])
-        self._claims = Lookup(stores["resource.k8s.io", "resourceclaims"])
-        self._pods = Lookup(stores["", "pods"])
+        self._quotas = CachedObjectReader(self._store)
+        self._classes = CachedObjectReader(stores["resource.k8s.io", "deviceclasses"])
+        self._claims = CachedObjectReader(stores["resource.k8s.io", "resourceclaims"])
+        self._pods = CachedObjectReader(stores["", "pods"])
         self.configured_by = self._store.storage.presence
 
     async def validate(self, ctx: AdmissionContext) -> None:
@@ -63,11 +63,15 @@ class ResourceQuotaAdmission:
         if not quotas:
             return
         extended = await self._get_extended_resources(ctx) if is_resource_claim(ctx.resource) else UNKNOWN
-        used, old = object_usage(ctx.resource, ctx.object, ctx.now, extended), ctx.old_object
-        growth = used if old is None else _usage_increase(used, object_usage(ctx.resource, old, ctx.now))
+        used, old = compute_object_quota_usage(ctx.resource, ctx.object, ctx.now, extended), ctx.old_object
+        growth = (
+            used
+            if old is None
+            else _usage_increase(used, compute_object_quota_usage(ctx.resource, old, ctx.now))
+        )
         charges: list[tuple[ResourceQuota, list[str], Amounts]] = []
         for quota in quotas:
-            restricted = _limited_resources(quota, ctx, extended)
+            restricted = _quota_names_limiting_request(quota, ctx, extended)
             if not restricted:
                 continue
             # If an update moves the object into the quota's scope, its full usage is charged.
@@ -76,16 +80,16 @@ class ResourceQuotaAdmission:
             if any(delta.get(name) for name in restricted):
                 charges.append((quota, restricted, delta))
         for quota, restricted, delta in charges:
-            await self._charge(ctx, quota, delta, restricted)
+            await self._charge_usage_to_quota(ctx, quota, delta, restricted)
             if not ctx.dry_run:
-                ctx.undo.append(partial(self._refund, ctx, quota, delta, restricted))
+                ctx.undo.append(partial(self._refund_quota_usage, ctx, quota, delta, restricted))
 
     async def _get_extended_resources(self, ctx: AdmissionContext) -> ExtendedResourceInfo:
         """Returns the DeviceClasses' extended resources and, if the ResourceClaim was created for a pod, that
         pod's usage.
         """
         claim, resources = ctx.object, extended_resources_by_class(await self._classes.list())
-        if resources and (name := extended_claim_pod_name(claim)):
+        if resources and (name := get_extended_claim_owner_pod_name(claim)):
             pod = await self._pods.get(ctx.namespace, name)
             if pod is not None and is_extended_claim_for_pod(
                 claim, pod, await self._claims.list(ctx.namespace)
@@ -93,21 +97,21 @@ class ResourceQuotaAdmission:
                 return ExtendedResourceInfo(resources, pod_usage(pod, ctx.now))
         return ExtendedResourceInfo(resources)
 
-    async def _refund(
+    async def _refund_quota_usage(
         self, ctx: AdmissionContext, quota: ResourceQuota, delta: Amounts, restricted: list[str]
     ) -> None:
         back = {name: -value for name, value in delta.items()}
         try:
-            await self._charge(ctx, quota, back, restricted)
+            await self._charge_usage_to_quota(ctx, quota, back, restricted)
         except Exception:  # noqa: BLE001  # the client should see the original write error
             _LOG.exception("failed to refund quota usage", quota=quota.metadata.name)
 
-    async def _charge(
+    async def _charge_usage_to_quota(
         self, ctx: AdmissionContext, quota: ResourceQuota, delta: Amounts, restricted: list[str]
     ) -> None:
         meta = quota.metadata
         try:
-            await self._store.update_directly(
+            await self._store.update_bypassing_admission(
                 ctx, meta.namespace, meta.name, lambda held: _add_usage_to_quota(ctx, held, delta, restricted)
             )
         except ApiError as error:
@@ -137,7 +141,7 @@ def _usage_increase(used: Amounts, before: Amounts) -> Amounts:
     return {name: more for name, value in used.items() if (more := value - before.get(name, 0)) > 0}
 
 
-def _limited_resources(
+def _quota_names_limiting_request(
     quota: ResourceQuota, ctx: AdmissionContext, extended: ExtendedResourceInfo
 ) -> list[str]:
     names = matching_quota_names(ctx.resource, quota.status.hard, extended)
@@ -163,7 +167,7 @@ def _add_usage_to_quota(
     after = dict(used)
     add_amounts(after, asked)
     exceeded = [name for name in asked if asked[name] > 0 and after[name] > hard[name]]
-    more = format_amounts(asked, declared_quantities(ctx.object))
+    more = amounts_to_quantities(asked, declared_quantities(ctx.object))
     if exceeded and ctx.subresource != "status":  # a status update only reports existing usage
         why = (
             f"exceeded quota: {quota.metadata.name}, requested: {_format_quantities(more, exceeded)}, "

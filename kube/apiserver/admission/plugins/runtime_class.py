@@ -17,7 +17,7 @@ from kube.apiserver.admission.plugins.lookup import (
     CREATE,
     MAIN_RESOURCE_ONLY,
     PODS,
-    Lookup,
+    CachedObjectReader,
     Stores,
     forbidden_error,
 )
@@ -30,7 +30,7 @@ class RuntimeClassAdmission:
     subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores) -> None:
-        self._classes = Lookup(stores["node.k8s.io", "runtimeclasses"])
+        self._classes = CachedObjectReader(stores["node.k8s.io", "runtimeclasses"])
 
     def admit(self, ctx: AdmissionContext) -> Any:
         pod: Pod = ctx.object
@@ -39,7 +39,7 @@ class RuntimeClassAdmission:
 
     async def _apply_runtime_class(self, name: str, ctx: AdmissionContext) -> Pod:
         found = await self._get_runtime_class(ctx, name)
-        return _apply_scheduling(ctx, _apply_overhead(ctx, ctx.object, found), found)
+        return _apply_runtime_class_scheduling(ctx, _apply_overhead(ctx, ctx.object, found), found)
 
     def validate(self, ctx: AdmissionContext) -> Coroutine[Any, Any, None] | None:
         spec = ctx.object.spec
@@ -61,7 +61,7 @@ class RuntimeClassAdmission:
     async def _get_runtime_class(self, ctx: AdmissionContext, name: str) -> RuntimeClass:
         if not name:
             raise ApiError(500, "", "resource name may not be empty")
-        found: RuntimeClass | None = await self._classes.find("", name)
+        found: RuntimeClass | None = await self._classes.get_cached_or_live("", name)
         if found is None:
             raise forbidden_error(ctx, f"pod rejected: RuntimeClass {quote(name)} not found")
         return found
@@ -84,7 +84,7 @@ def _apply_overhead(ctx: AdmissionContext, pod: Pod, found: RuntimeClass) -> Pod
     return replace(pod, spec=replace(pod.spec, overhead=fixed))
 
 
-def _apply_scheduling(ctx: AdmissionContext, pod: Pod, found: RuntimeClass) -> Pod:
+def _apply_runtime_class_scheduling(ctx: AdmissionContext, pod: Pod, found: RuntimeClass) -> Pod:
     if found.scheduling is None:
         return pod
     selector = pod.spec.node_selector

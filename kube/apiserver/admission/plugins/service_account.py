@@ -15,7 +15,7 @@ from kube.apiserver.admission.plugins.lookup import (
     CREATE,
     MAIN_RESOURCE_ONLY,
     PODS,
-    Lookup,
+    CachedObjectReader,
     Stores,
     forbidden_error,
 )
@@ -66,7 +66,7 @@ class ServiceAccountAdmission:
     subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores, clock: Clock, chance: SeededRandom) -> None:
-        self._accounts = Lookup(stores["", "serviceaccounts"])
+        self._accounts = CachedObjectReader(stores["", "serviceaccounts"])
         self._clock = clock
         self._chance = chance
         self._completed = memoize_recent_calls(self._apply_service_account)

@@ -9,12 +9,12 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.node_affinity import matches_node
+from kube.api.helpers.node_affinity import matches_node_selector_and_affinity
 from kube.api.helpers.nodes import is_simulated
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.meta.v1 import OwnerReference
 from kube.apiserver.admission.context import AdmissionContext
-from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, Lookup, Stores
+from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, CachedObjectReader, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
 """A function that returns those images of a pod for which a simulated node has no script or program to run."""
@@ -29,7 +29,7 @@ class SimulatedHelmTestWarner:
     subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores, unscripted: Unscripted) -> None:
-        self._nodes = Lookup(stores["", "nodes"])
+        self._nodes = CachedObjectReader(stores["", "nodes"])
         self._unscripted = unscripted
 
     def validate(self, ctx: AdmissionContext) -> Coroutine[Any, Any, None] | None:
@@ -43,7 +43,9 @@ class SimulatedHelmTestWarner:
     async def _warn_if_simulated(self, ctx: AdmissionContext, pod: Pod) -> None:
         nodes, spec = await self._nodes.list(), pod.spec
         fitting = [
-            each for each in nodes if spec.node_name in ("", each.metadata.name) and matches_node(spec, each)
+            each
+            for each in nodes
+            if spec.node_name in ("", each.metadata.name) and matches_node_selector_and_affinity(spec, each)
         ]
         simulated = sum(map(is_simulated, fitting))
         if (simulated or not nodes) and (images := self._unscripted(pod)):

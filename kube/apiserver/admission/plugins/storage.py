@@ -8,14 +8,14 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.volumes import pvc_storage_class, requested_storage
+from kube.api.helpers.volumes import get_pvc_storage_class_name, requested_storage
 from kube.api.types.core_v1 import PersistentVolumeClaim
 from kube.api.types.storage_v1 import StorageClass
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.admission.plugins.lookup import (
     CREATE,
     MAIN_RESOURCE_ONLY,
-    Lookup,
+    CachedObjectReader,
     Name,
     Stores,
     forbidden_error,
@@ -54,7 +54,7 @@ class PersistentVolumeClaimResize:
     subresources = MAIN_RESOURCE_ONLY
 
     def __init__(self, stores: Stores) -> None:
-        self._classes = Lookup(stores["storage.k8s.io", "storageclasses"])
+        self._classes = CachedObjectReader(stores["storage.k8s.io", "storageclasses"])
 
     async def validate(self, ctx: AdmissionContext) -> None:
         new: PersistentVolumeClaim = ctx.object
@@ -63,9 +63,9 @@ class PersistentVolumeClaimResize:
             return
         if old.status.phase != "Bound":
             raise forbidden_error(ctx, "Only bound persistent volume claims can be expanded")
-        name = pvc_storage_class(new)
+        name = get_pvc_storage_class_name(new)
         found: StorageClass | None = (
-            await self._classes.get("", name) if name == pvc_storage_class(old) else None
+            await self._classes.get("", name) if name == get_pvc_storage_class_name(old) else None
         )
         if found is None or not found.allow_volume_expansion:
             why = "only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize"

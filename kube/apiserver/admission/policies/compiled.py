@@ -3,14 +3,14 @@
 from collections.abc import Mapping
 from typing import Any
 
-from kube.api.admission.expressions import CONDITION, Compiler
+from kube.api.admission.expressions import CONDITION, AdmissionCelCompiler
 from kube.api.types.admissionregistration_v1 import MutatingAdmissionPolicySpec, ValidatingAdmissionPolicySpec
 from kube.apiserver.admission.evaluation import CONDITIONS_BUDGET, Activation, meets_conditions
 
 
 class CompiledPolicy:
     def __init__(self, spec: MutatingAdmissionPolicySpec | ValidatingAdmissionPolicySpec) -> None:
-        self.compiler = Compiler(params=spec.param_kind is not None, composed=True)
+        self.compiler = AdmissionCelCompiler(params=spec.param_kind is not None, composed=True)
         self.ignores = spec.failure_policy == "Ignore"
         self.variables = {
             each.name: self.compiler.define_variable(each.name, each.expression) for each in spec.variables

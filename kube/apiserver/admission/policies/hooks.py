@@ -6,7 +6,7 @@ from typing import Any, Final, Generic, TypeVar
 from msgspec import Struct
 
 from kube.api.types import admissionregistration_v1 as admission
-from kube.apiserver.admission.matching import MatchCriteria, criteria_from_rules
+from kube.apiserver.admission.matching import MatchCriteria, match_criteria_from_rules
 
 Policy = admission.ValidatingAdmissionPolicy | admission.MutatingAdmissionPolicy
 Binding = admission.ValidatingAdmissionPolicyBinding | admission.MutatingAdmissionPolicyBinding
@@ -22,7 +22,7 @@ _EVERYTHING: Final = (
 def build_match_criteria(match: admission.MatchResources | None) -> MatchCriteria:
     """Returns the match criteria of a policy or binding. If it has no rules, they match all requests."""
     match = match or admission.MatchResources()
-    return criteria_from_rules(
+    return match_criteria_from_rules(
         match.resource_rules or _EVERYTHING,
         match.match_policy,
         match.namespace_selector,
@@ -47,7 +47,7 @@ class PolicyHookCache(Generic[Compiled]):
         self._compiled: dict[str, tuple[Policy, Compiled]] = {}
         self._hooks: tuple[PolicyHook[Compiled], ...] = ()
 
-    def get_hooks(
+    def get_policies_with_bindings(
         self, policies: Sequence[Policy], bindings: Sequence[Binding]
     ) -> tuple[PolicyHook[Compiled], ...]:
         """Returns the policies that have a binding. The result is reused as long as the caller passes the

@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from kube.api.resources import Resource
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.labels import SelectorError
-from kube.apiserver.admission.attributes import Attributes, to_raw_json
+from kube.apiserver.admission.attributes import AdmissionAttributes, to_raw_json
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
-from kube.apiserver.admission.matching import Matcher, is_exempt_from_dynamic_admission
-from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_dynamic_admission
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.admission.policies.hooks import Binding, PolicyHook
 from kube.apiserver.admission.policies.params import ConfigurationError, ParamResolver
 from kube.apiserver.admission.versions import VersionConverter
@@ -22,7 +22,7 @@ _EXCLUDED: Final = frozenset(("authentication.k8s.io", "authorization.k8s.io"))
 """The API groups of token and access reviews. Policies skip them, because rejecting them would break the cluster."""
 
 
-class Invocation(Struct, frozen=True):
+class PolicyInvocation(Struct, frozen=True):
     """A policy to apply with one set of parameters."""
 
     hook: PolicyHook[Any]
@@ -40,15 +40,15 @@ class MisconfiguredPolicy(Struct, frozen=True):
     why: str
 
 
-class InvocationResolver:
+class PolicyInvocationResolver:
     def __init__(self, parts: AdmissionDependencies, versions: VersionConverter) -> None:
-        self._matcher = Matcher(Lookup(parts.stores["", "namespaces"]), versions)
+        self._matcher = AdmissionRequestMatcher(CachedObjectReader(parts.stores["", "namespaces"]), versions)
         self._params = ParamResolver(parts.registry)
 
     async def resolve_invocations(
-        self, ctx: AdmissionContext, subject: Attributes, hooks: Sequence[PolicyHook[Any]]
-    ) -> list[Invocation | MisconfiguredPolicy]:
-        found: list[Invocation | MisconfiguredPolicy] = []
+        self, ctx: AdmissionContext, subject: AdmissionAttributes, hooks: Sequence[PolicyHook[Any]]
+    ) -> list[PolicyInvocation | MisconfiguredPolicy]:
+        found: list[PolicyInvocation | MisconfiguredPolicy] = []
         if subject.resource.group in _EXCLUDED or is_exempt_from_dynamic_admission(subject):
             return found
         for hook in hooks:
@@ -67,20 +67,20 @@ class InvocationResolver:
                     if await self._matcher.match_resource(constraints, ctx, subject) is None:
                         continue
                     spec = binding.spec
-                    params = await self._params.find(
+                    params = await self._params.find_params(
                         hook.policy.spec.param_kind, spec.param_ref, subject.namespace
                     )
                 except (ConfigurationError, SelectorError, ApiError) as error:
                     found.append(MisconfiguredPolicy(hook, binding, f"failed to configure binding: {error}"))
                     continue
-                found += (Invocation(hook, binding, row, each) for each in params)
+                found += (PolicyInvocation(hook, binding, row, each) for each in params)
         return [
             each
             for each in found
-            if isinstance(each, Invocation) or each.hook.policy.spec.failure_policy != "Ignore"
+            if isinstance(each, PolicyInvocation) or each.hook.policy.spec.failure_policy != "Ignore"
         ]
 
-    async def get_namespace_object(self, subject: Attributes) -> Any:
+    async def get_namespace_object(self, subject: AdmissionAttributes) -> Any:
         """Returns the value of `namespaceObject`, which is null for cluster-scoped objects. Raises ApiError (404)."""
         if not subject.namespace or subject.kind == ("", "v1", "Namespace"):
             return None

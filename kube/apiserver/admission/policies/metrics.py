@@ -29,5 +29,5 @@ class PolicyMetrics:
         if fault:
             found = (kind for start, kind in _ERRORS.items() if fault.startswith(start))
             error = next(found, "invalid_error")
-        self._total.child(policy, binding, error, *labels).inc()
-        self._seconds.child(policy, binding, error, *labels).observe(seconds)
+        self._total.get_or_create_series(policy, binding, error, *labels).inc()
+        self._seconds.get_or_create_series(policy, binding, error, *labels).observe(seconds)

@@ -12,49 +12,55 @@ from kube.apimachinery.errors import ApiError, internal_error
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause
 from kube.apimachinery.serializer import DecodeError, encode
-from kube.apiserver.admission.attributes import Attributes, build_attributes, request_body_resource
+from kube.apiserver.admission.attributes import AdmissionAttributes, build_attributes, request_body_resource
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import GROUP, AdmissionDependencies
 from kube.apiserver.admission.evaluation import ExpressionError, choose_expression_runner
-from kube.apiserver.admission.plugins.lookup import Lookup, forbidden_error
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader, forbidden_error
 from kube.apiserver.admission.policies.hooks import PolicyHookCache
-from kube.apiserver.admission.policies.invocations import Invocation, InvocationResolver, MisconfiguredPolicy
+from kube.apiserver.admission.policies.invocations import (
+    MisconfiguredPolicy,
+    PolicyInvocation,
+    PolicyInvocationResolver,
+)
 from kube.apiserver.admission.policies.metrics import PolicyMetrics
-from kube.apiserver.admission.policies.mutator import Mutator
-from kube.apiserver.admission.reinvocation import get_plugin_calls
+from kube.apiserver.admission.policies.mutator import CompiledMutatingPolicy
+from kube.apiserver.admission.reinvocation import get_plugin_call_record
 from kube.apiserver.admission.versions import VersionConverter
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 
 PLUGIN: Final = "MutatingAdmissionPolicy"
 
 
 class Dispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
-        self._bindings = Lookup(parts.stores[GROUP, "mutatingadmissionpolicybindings"])
-        self._hooks = PolicyHookCache(Mutator)
+        self._bindings = CachedObjectReader(parts.stores[GROUP, "mutatingadmissionpolicybindings"])
+        self._hooks = PolicyHookCache(CompiledMutatingPolicy)
         self._versions = VersionConverter(parts.registry, parts.authorizer)
-        self._invocations = InvocationResolver(parts, self._versions)
+        self._invocations = PolicyInvocationResolver(parts, self._versions)
         self._metrics = PolicyMetrics(parts.metrics, "mutating")
         self._clock = parts.clock
 
     async def admit(self, ctx: AdmissionContext, policies: Sequence[MutatingAdmissionPolicy]) -> Any:
         """Raises ApiError if a policy with failurePolicy Fail cannot be applied."""
-        hooks = await offload(partial(self._hooks.get_hooks, policies, await self._bindings.list()))
+        hooks = await run_in_thread_if_slow(
+            partial(self._hooks.get_policies_with_bindings, policies, await self._bindings.list())
+        )
         subject = build_attributes(ctx)
         invocations = await self._invocations.resolve_invocations(ctx, subject, hooks)
         if not invocations:
             return ctx.object
-        calls = get_plugin_calls(ctx, PLUGIN)
-        calls.begin_round(ctx.object)
+        calls = get_plugin_call_record(ctx, PLUGIN)
+        calls.begin_admission_pass(ctx.object)
         namespace = await self._invocations.get_namespace_object(subject)
-        faults: list[tuple[Invocation | MisconfiguredPolicy, str, str]] = []
+        faults: list[tuple[PolicyInvocation | MisconfiguredPolicy, str, str]] = []
         is_patched = False
         for each in invocations:
             if isinstance(each, MisconfiguredPolicy):
                 faults.append((each, each.why, ""))
                 continue
             name = _invocation_key(each)
-            if not calls.should_call(name):
+            if not calls.should_call_plugin(name):
                 continue
             before = ctx.object
             start = self._clock.monotonic()
@@ -79,12 +85,16 @@ class Dispatcher:
         return ctx.object
 
     async def _apply_policy(
-        self, ctx: AdmissionContext, subject: Attributes, invocation: Invocation, namespace: Any
+        self,
+        ctx: AdmissionContext,
+        subject: AdmissionAttributes,
+        invocation: PolicyInvocation,
+        namespace: Any,
     ) -> tuple[AdmissionContext, list[str] | None]:
         """Applies all mutations of a policy. Returns the context with the mutated object, and a list of
         errors. The list is None if the match conditions exclude the request.
         """
-        mutator: Mutator = invocation.hook.compiled
+        mutator: CompiledMutatingPolicy = invocation.hook.compiled
         row, faults, run = invocation.row, [], choose_expression_runner(asks=mutator.uses_authorizer)
         schema = request_body_resource(row, ctx.subresource).objects.merge_schema
         for index in range(len(mutator.mutations)):
@@ -108,14 +118,14 @@ class Dispatcher:
         return ctx, faults
 
 
-def _invocation_key(invocation: Invocation) -> str:
+def _invocation_key(invocation: PolicyInvocation) -> str:
     meta = (invocation.params or {}).get("metadata", {})
     names = (invocation.hook.policy.metadata.name, invocation.binding.metadata.name)
     return "/".join((*names, meta.get("namespace", ""), meta.get("name", "")))
 
 
 def _denial_error(
-    ctx: AdmissionContext, faults: Sequence[tuple[Invocation | MisconfiguredPolicy, str, str]]
+    ctx: AdmissionContext, faults: Sequence[tuple[PolicyInvocation | MisconfiguredPolicy, str, str]]
 ) -> ApiError:
     """Returns a 403 error with the first failure as its message and all failures as causes."""
     messages = [_denial_message(source, why) for source, why, _ in faults]
@@ -123,7 +133,7 @@ def _denial_error(
     return ApiError(error.code, faults[0][2] or error.reason, messages[0], error.details)
 
 
-def _denial_message(source: Invocation | MisconfiguredPolicy, why: str) -> str:
+def _denial_message(source: PolicyInvocation | MisconfiguredPolicy, why: str) -> str:
     policy = source.hook.policy.metadata.name
     if source.binding is None:
         return f"policy {quote(policy)} denied request: {why}"

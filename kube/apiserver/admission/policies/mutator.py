@@ -3,12 +3,12 @@
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
-from kube.api.admission.expressions import Compiler, Expression
-from kube.api.admission.patches import find_type_name_mismatch, to_json
+from kube.api.admission.expressions import AdmissionCelCompiler, CompiledExpression
+from kube.api.admission.patches import cel_value_to_json, find_type_name_mismatch
 from kube.api.types.admissionregistration_v1 import MutatingAdmissionPolicy, Mutation
 from kube.apimachinery.json.text import JsonTree
-from kube.apimachinery.managedfields.merge import merge
-from kube.apimachinery.managedfields.schema import Node
+from kube.apimachinery.managedfields.merge import merge_applied_into_live
+from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.apimachinery.managedfields.validation import find_schema_errors, format_errors
 from kube.apimachinery.patch import json_patch
 from kube.apimachinery.patch.errors import PatchError, PatchTestError
@@ -18,12 +18,12 @@ from kube.apiserver.admission.policies.compiled import CompiledPolicy
 _APPLY: Final = "ApplyConfiguration"
 
 
-class Mutator(CompiledPolicy):
+class CompiledMutatingPolicy(CompiledPolicy):
     def __init__(self, policy: MutatingAdmissionPolicy) -> None:
         super().__init__(policy.spec)
         self.mutations = list(_compile_mutations(self.compiler, policy.spec.mutations))
 
-    def apply_mutation(self, index: int, values: Mapping[str, Any], schema: Node) -> JsonTree:
+    def apply_mutation(self, index: int, values: Mapping[str, Any], schema: SchemaNode) -> JsonTree:
         """Returns the object after applying the mutation at ``index``. Raises ExpressionError."""
         kind, expression = self.mutations[index]
         if expression.fault:
@@ -34,7 +34,7 @@ class Mutator(CompiledPolicy):
             raise ExpressionError(str(error)) from None
         if expression.program is not None and (why := find_type_name_mismatch(expression.program.tree)):
             raise ExpressionError(f"type mismatch: {why}")
-        patch, live = to_json(found), values["object"]
+        patch, live = cel_value_to_json(found), values["object"]
         return (
             _merge_apply_configuration(patch, live, schema)
             if kind == _APPLY
@@ -42,7 +42,9 @@ class Mutator(CompiledPolicy):
         )
 
 
-def _compile_mutations(compiler: Compiler, mutations: Iterable[Mutation]) -> Iterator[tuple[str, Expression]]:
+def _compile_mutations(
+    compiler: AdmissionCelCompiler, mutations: Iterable[Mutation]
+) -> Iterator[tuple[str, CompiledExpression]]:
     """Compiles a policy's mutations. As in Kubernetes, a mutation is skipped if it lacks the patch that its
     patchType names.
     """
@@ -55,14 +57,14 @@ def _compile_mutations(compiler: Compiler, mutations: Iterable[Mutation]) -> Ite
 def _apply_json_patch(patch: JsonTree, live: JsonTree) -> JsonTree:
     """Applies a JSON patch, or nothing if one of its `test` operations fails. Raises ExpressionError."""
     try:
-        return json_patch.apply(live, patch)
+        return json_patch.apply_json_patch(live, patch)
     except PatchTestError:
         return live
     except PatchError as error:
         raise ExpressionError(f"JSON Patch: {error}") from None
 
 
-def _merge_apply_configuration(patch: JsonTree, live: JsonTree, schema: Node) -> JsonTree:
+def _merge_apply_configuration(patch: JsonTree, live: JsonTree, schema: SchemaNode) -> JsonTree:
     """Merges an ApplyConfiguration into the object. Raises ExpressionError."""
     assert isinstance(patch, dict) and isinstance(live, dict)  # noqa: PT018  # narrows both types
     patch = {**patch, "apiVersion": live["apiVersion"], "kind": live["kind"]}
@@ -73,11 +75,11 @@ def _merge_apply_configuration(patch: JsonTree, live: JsonTree, schema: Node) ->
             f"invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: {', '.join(atomics)}"
         )
     else:
-        return merge(schema, live, patch)
+        return merge_applied_into_live(schema, live, patch)
     raise ExpressionError(f"error applying patch: {why}")
 
 
-def _find_atomic_paths(node: Node, value: JsonTree, path: str) -> Iterator[str]:
+def _find_atomic_paths(node: SchemaNode, value: JsonTree, path: str) -> Iterator[str]:
     """Yields the paths of atomic maps and lists in the patch, which a merge would replace entirely."""
     if isinstance(value, dict) and node.map is not None:
         if node.map.atomic:

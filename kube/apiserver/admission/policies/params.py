@@ -9,7 +9,7 @@ from kube.api.resources import Resource
 from kube.api.types.admissionregistration_v1 import ParamKind, ParamRef
 from kube.apimachinery.labels import from_label_selector
 from kube.apimachinery.serializer import encode
-from kube.apiserver.admission.plugins.lookup import Lookup
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
 from kube.apiserver.registry.rest import Registry
 
 
@@ -30,7 +30,7 @@ class ParamResolver:
             raise ConfigurationError(f"failed to find resource referenced by paramKind: '{text}'")
         return row
 
-    async def find(
+    async def find_params(
         self, kind: ParamKind | None, ref: ParamRef | None, namespace: str
     ) -> Sequence[Mapping[str, Any] | None]:
         """Returns the values of `params`; the policy runs once for each. `namespace` is the request's
@@ -50,7 +50,7 @@ class ParamResolver:
             raise ConfigurationError(
                 "cannot use namespaced paramRef in policy binding that matches cluster-scoped resources"
             )
-        objects = Lookup(self._registry.find(row).rest)
+        objects = CachedObjectReader(self._registry.find_handlers(row).rest)
         if ref.name:
             named = await objects.get(where, ref.name)
             found = [] if named is None else [named]
@@ -59,4 +59,4 @@ class ParamResolver:
             found = [each for each in await objects.list(where) if selector.matches(each.metadata.labels)]
         if not found and ref.parameter_not_found_action == "Deny":
             raise ConfigurationError("no params found for policy binding with `Deny` parameterNotFoundAction")
-        return [json.decode(encode(row.objects.convert(each))) for each in found]
+        return [json.decode(encode(row.objects.convert_to_own_version(each))) for each in found]

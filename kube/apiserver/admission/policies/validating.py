@@ -15,13 +15,21 @@ from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import GROUP, AdmissionDependencies
 from kube.apiserver.admission.evaluation import choose_expression_runner
-from kube.apiserver.admission.plugins.lookup import Lookup, forbidden_error
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader, forbidden_error
 from kube.apiserver.admission.policies.hooks import PolicyHookCache
-from kube.apiserver.admission.policies.invocations import Invocation, InvocationResolver, MisconfiguredPolicy
+from kube.apiserver.admission.policies.invocations import (
+    MisconfiguredPolicy,
+    PolicyInvocation,
+    PolicyInvocationResolver,
+)
 from kube.apiserver.admission.policies.metrics import PolicyMetrics
-from kube.apiserver.admission.policies.validator import Denial, Outcome, Validator
-from kube.apiserver.admission.versions import VersionConverter, VersionedRequest
-from kube.base.offload import offload
+from kube.apiserver.admission.policies.validator import (
+    CompiledValidatingPolicy,
+    Denial,
+    PolicyValidationOutcome,
+)
+from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
+from kube.base.offload import run_in_thread_if_slow
 
 _CODES: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
 _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
@@ -32,23 +40,25 @@ _MAX_AUDITED_FAILURES: Final = 50
 
 class Dispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
-        self._bindings = Lookup(parts.stores[GROUP, "validatingadmissionpolicybindings"])
-        self._hooks = PolicyHookCache(Validator)
+        self._bindings = CachedObjectReader(parts.stores[GROUP, "validatingadmissionpolicybindings"])
+        self._hooks = PolicyHookCache(CompiledValidatingPolicy)
         self._versions = VersionConverter(parts.registry, parts.authorizer)
-        self._invocations = InvocationResolver(parts, self._versions)
+        self._invocations = PolicyInvocationResolver(parts, self._versions)
         self._metrics = PolicyMetrics(parts.metrics, "validating", "enforcement_action")
         self._clock = parts.clock
 
     async def validate(self, ctx: AdmissionContext, policies: Sequence[ValidatingAdmissionPolicy]) -> None:
         """Raises the ApiError of the first policy that denies the request."""
-        hooks = await offload(partial(self._hooks.get_hooks, policies, await self._bindings.list()))
+        hooks = await run_in_thread_if_slow(
+            partial(self._hooks.get_policies_with_bindings, policies, await self._bindings.list())
+        )
         subject = build_attributes(ctx)
         invocations = await self._invocations.resolve_invocations(ctx, subject, hooks)
         if not invocations:
             return
         namespace = await self._invocations.get_namespace_object(subject)
-        versions: dict[tuple[str, str, str], VersionedRequest] = {}
-        denials: list[tuple[Invocation | MisconfiguredPolicy, Denial]] = []
+        versions: dict[tuple[str, str, str], VersionedAdmissionRequest] = {}
+        denials: list[tuple[PolicyInvocation | MisconfiguredPolicy, Denial]] = []
         audited: list[dict[str, object]] = []
         annotations: dict[str, list[str]] = {}
         for each in invocations:
@@ -60,10 +70,10 @@ class Dispatcher:
                 ctx, subject, row
             )
             values = {**versioned.cel_variables, "namespaceObject": namespace, "params": each.params}
-            validator: Validator = each.hook.compiled
+            validator: CompiledValidatingPolicy = each.hook.compiled
             run = choose_expression_runner(asks=validator.uses_authorizer)
             start = self._clock.monotonic()
-            outcome: Outcome = await run(partial(validator.validate, values))
+            outcome: PolicyValidationOutcome = await run(partial(validator.validate, values))
             self._record_metrics(each, outcome, self._clock.monotonic() - start)
             if "Deny" in each.binding.spec.validation_actions:
                 denials += ((each, denial) for denial in outcome.denials)
@@ -83,7 +93,9 @@ class Dispatcher:
         if denials:
             raise _denial_error(ctx, *denials[0])
 
-    def _record_metrics(self, invocation: Invocation, outcome: Outcome, seconds: float) -> None:
+    def _record_metrics(
+        self, invocation: PolicyInvocation, outcome: PolicyValidationOutcome, seconds: float
+    ) -> None:
         """As upstream, only failed checks are counted, once for each validation action of the binding."""
         names = (invocation.hook.policy.metadata.name, invocation.binding.metadata.name)
         for denial in outcome.denials:
@@ -93,7 +105,9 @@ class Dispatcher:
             self._metrics.observe(*names, seconds, fault.message, "deny")
 
 
-def _warn_about_denials(ctx: AdmissionContext, invocation: Invocation, denials: Sequence[Denial]) -> None:
+def _warn_about_denials(
+    ctx: AdmissionContext, invocation: PolicyInvocation, denials: Sequence[Denial]
+) -> None:
     policy, binding = invocation.hook.policy.metadata.name, invocation.binding.metadata.name
     for denial in denials:
         ctx.warn(
@@ -112,7 +126,7 @@ def _audit_failure_record(binding: ValidatingAdmissionPolicyBinding, denial: Den
 
 
 def _denial_error(
-    ctx: AdmissionContext, source: Invocation | MisconfiguredPolicy, denial: Denial
+    ctx: AdmissionContext, source: PolicyInvocation | MisconfiguredPolicy, denial: Denial
 ) -> ApiError:
     where = f"ValidatingAdmissionPolicy '{source.hook.policy.metadata.name}'"
     if source.binding is not None:

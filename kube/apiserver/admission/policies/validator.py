@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.api.admission.expressions import ANNOTATION, CONDITION, MESSAGE, Expression
+from kube.api.admission.expressions import ANNOTATION, CONDITION, MESSAGE, CompiledExpression
 from kube.api.types.admissionregistration_v1 import ValidatingAdmissionPolicy, Validation
 from kube.apiserver.admission.evaluation import BUDGET, Activation, CostBudgetExceededError, ExpressionError
 from kube.apiserver.admission.policies.compiled import CompiledPolicy
@@ -22,7 +22,7 @@ class Denial(Struct, frozen=True):
     """The index of the validation in the policy."""
 
 
-class Outcome(Struct, frozen=True):
+class PolicyValidationOutcome(Struct, frozen=True):
     denials: Sequence[Denial] = ()
     annotations: Sequence[tuple[str, str]] = ()
     """The (key, value) audit annotations."""
@@ -30,11 +30,11 @@ class Outcome(Struct, frozen=True):
     """Errors from evaluating audit annotations. They reject the request regardless of the binding's actions."""
 
 
-class Validator(CompiledPolicy):
+class CompiledValidatingPolicy(CompiledPolicy):
     def __init__(self, policy: ValidatingAdmissionPolicy) -> None:
         super().__init__(policy.spec)
         spec, compiler = policy.spec, self.compiler
-        self._validations: list[tuple[Validation, Expression, Expression | None]] = [
+        self._validations: list[tuple[Validation, CompiledExpression, CompiledExpression | None]] = [
             (
                 each,
                 compiler.compile(each.expression, CONDITION),
@@ -48,16 +48,16 @@ class Validator(CompiledPolicy):
             (each.key, compiler.compile(each.value_expression, ANNOTATION)) for each in spec.audit_annotations
         ]
 
-    def validate(self, values: Mapping[str, Any]) -> Outcome:
+    def validate(self, values: Mapping[str, Any]) -> PolicyValidationOutcome:
         """Evaluates the policy. `values` holds all CEL variables except for the policy's own `variables`."""
         try:
             if not self.matches(values):
-                return Outcome()
+                return PolicyValidationOutcome()
             denials = self._run_validations(Activation(values, BUDGET, self.variables))
             annotations, faults = self._evaluate_audit_annotations(Activation(values, BUDGET, self.variables))
         except (ExpressionError, CostBudgetExceededError) as error:
-            return Outcome(self._denials_for_error(str(error), 0))
-        return Outcome(denials, annotations, faults)
+            return PolicyValidationOutcome(self._denials_for_error(str(error), 0))
+        return PolicyValidationOutcome(denials, annotations, faults)
 
     def _denials_for_error(self, message: str, index: int) -> list[Denial]:
         return [] if self.ignores else [Denial(message, index=index)]
@@ -90,7 +90,9 @@ class Validator(CompiledPolicy):
         return annotations, faults
 
 
-def _failure_message(validation: Validation, expression: Expression | None, activation: Activation) -> str:
+def _failure_message(
+    validation: Validation, expression: CompiledExpression | None, activation: Activation
+) -> str:
     """Returns the failure message: messageExpression if usable, else message, else the failed expression."""
     if expression is not None:
         try:

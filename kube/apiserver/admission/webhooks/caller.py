@@ -8,14 +8,14 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
-from kube.apiserver.admission.versions import VersionedRequest
+from kube.apiserver.admission.versions import VersionedAdmissionRequest
 from kube.apiserver.admission.webhooks import reviews
-from kube.apiserver.admission.webhooks.hooks import Hook
+from kube.apiserver.admission.webhooks.hooks import ConfiguredWebhook
 from kube.apiserver.admission.webhooks.metrics import CALLING_ERROR, NO_ERROR, SERVER_ERROR, WebhookMetrics
 from kube.apiserver.admission.webhooks.reviews import ReviewError, ReviewResult
 from kube.apiserver.webhook.errors import OutgoingRequestError, TrustError, error_from_response
 from kube.base.logging import get_logger
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 
 _LOG: Final = get_logger(__name__)
 _DEFAULT_SECONDS: Final = 10
@@ -34,7 +34,7 @@ class WebhookCaller:
         self._kind = kind
 
     async def call(
-        self, hook: Hook, ctx: AdmissionContext, versioned: VersionedRequest
+        self, hook: ConfiguredWebhook, ctx: AdmissionContext, versioned: VersionedAdmissionRequest
     ) -> ReviewResult | None:
         """Returns the webhook's response if it allows the request, or None if the call failed and
         failurePolicy is Ignore.
@@ -74,13 +74,17 @@ class WebhookCaller:
             self._metrics.observe(labels, seconds, code, error)
         return verdict
 
-    async def _send_review(self, hook: Hook, versioned: VersionedRequest) -> ReviewResult:
+    async def _send_review(
+        self, hook: ConfiguredWebhook, versioned: VersionedAdmissionRequest
+    ) -> ReviewResult:
         """Raises ReviewError, OutgoingRequestError."""
         webhook = hook.webhook
         version = reviews.negotiate_version(webhook.admission_review_versions)
         uid = self._rng.uid()
         seconds = webhook.timeout_seconds or _DEFAULT_SECONDS
-        body = await offload(partial(reviews.encode_review_request, versioned, version=version, uid=uid))
+        body = await run_in_thread_if_slow(
+            partial(reviews.encode_review_request, versioned, version=version, uid=uid)
+        )
         try:
             answer = await self._client.request(
                 hook.target,
@@ -105,7 +109,7 @@ class WebhookCaller:
             why = f"0-length response with status code: {answer.status} and content type: {kind}"
             raise OutgoingRequestError(f"failed to call webhook: {why}")
         is_mutating = self._kind == "admit"
-        verdict: ReviewResult = await offload(
+        verdict: ReviewResult = await run_in_thread_if_slow(
             partial(
                 reviews.decode_review_response, answer.body, version=version, uid=uid, mutating=is_mutating
             )

@@ -13,24 +13,24 @@ from kube.apiserver.admission.evaluation import (
     ExpressionError,
     meets_conditions,
 )
-from kube.apiserver.admission.matching import MatchCriteria, criteria_from_rules
-from kube.apiserver.admission.versions import VersionedRequest
+from kube.apiserver.admission.matching import MatchCriteria, match_criteria_from_rules
+from kube.apiserver.admission.versions import VersionedAdmissionRequest
 from kube.apiserver.webhook.target import Target, target_from_config
 
 if TYPE_CHECKING:
-    from kube.api.admission.expressions import Expression
+    from kube.api.admission.expressions import CompiledExpression
 
 Configuration = admission.MutatingWebhookConfiguration | admission.ValidatingWebhookConfiguration
 
 
-class Hook(Struct, frozen=True):
+class ConfiguredWebhook(Struct, frozen=True):
     uid: str
     """A unique ID built from the configuration name, the webhook name and an index for duplicate names."""
     configuration: str
     webhook: admission.MutatingWebhook | admission.ValidatingWebhook
     criteria: MatchCriteria
     target: Target
-    conditions: "tuple[Expression, ...]"
+    conditions: "tuple[CompiledExpression, ...]"
     asks: bool
     """Whether any match condition calls the authorizer."""
 
@@ -39,11 +39,11 @@ class Hook(Struct, frozen=True):
         return self.webhook.name
 
     @property
-    def is_reinvoked(self) -> bool:
+    def reinvokes_if_needed(self) -> bool:
         """Whether the webhook is reinvoked when a later plugin changes the object."""
         return getattr(self.webhook, "reinvocation_policy", None) == "IfNeeded"
 
-    def matches_conditions(self, versioned: VersionedRequest) -> bool:
+    def matches_conditions(self, versioned: VersionedAdmissionRequest) -> bool:
         """Whether the request meets the match conditions. Raises ApiError (403) if they cannot be evaluated."""
         if not self.conditions:
             return True
@@ -62,10 +62,10 @@ class HookCache:
 
     def __init__(self) -> None:
         self._configurations: Sequence[Configuration] | None = None
-        self._parsed: dict[str, tuple[Configuration, tuple[Hook, ...]]] = {}
-        self._hooks: tuple[Hook, ...] = ()
+        self._parsed: dict[str, tuple[Configuration, tuple[ConfiguredWebhook, ...]]] = {}
+        self._hooks: tuple[ConfiguredWebhook, ...] = ()
 
-    def get_hooks(self, configurations: Sequence[Configuration]) -> tuple[Hook, ...]:
+    def get_hooks(self, configurations: Sequence[Configuration]) -> tuple[ConfiguredWebhook, ...]:
         """Returns the webhooks of all configurations. Callers must pass a new list whenever a configuration changes."""
         if configurations is not self._configurations:
             parsed = {}
@@ -82,18 +82,18 @@ class HookCache:
         return self._hooks
 
 
-def _parse_configuration(configuration: Configuration) -> Iterator[Hook]:
+def _parse_configuration(configuration: Configuration) -> Iterator[ConfiguredWebhook]:
     name = configuration.metadata.name
     numbers: dict[str, int] = {}
     for webhook in configuration.webhooks:
         number = numbers.get(webhook.name, 0)
         numbers[webhook.name] = number + 1
         conditions, asks = _compile_conditions(webhook.match_conditions)
-        yield Hook(
+        yield ConfiguredWebhook(
             uid=f"{name}/{webhook.name}/{number}",
             configuration=name,
             webhook=webhook,
-            criteria=criteria_from_rules(
+            criteria=match_criteria_from_rules(
                 webhook.rules, webhook.match_policy, webhook.namespace_selector, webhook.object_selector
             ),
             target=target_from_config(webhook.client_config),
@@ -104,12 +104,12 @@ def _parse_configuration(configuration: Configuration) -> Iterator[Hook]:
 
 def _compile_conditions(
     conditions: Sequence[admission.MatchCondition],
-) -> "tuple[tuple[Expression, ...], bool]":
+) -> "tuple[tuple[CompiledExpression, ...], bool]":
     """Returns the compiled match conditions, and whether any of them calls the authorizer."""
     if not conditions:
         return (), False
     # Imported lazily because the CEL compiler takes 50 ms to load, and most webhooks have no conditions.
-    from kube.api.admission.expressions import CONDITION, Compiler  # noqa: PLC0415
+    from kube.api.admission.expressions import CONDITION, AdmissionCelCompiler  # noqa: PLC0415
 
-    compiler = Compiler(params=False)
+    compiler = AdmissionCelCompiler(params=False)
     return tuple(compiler.compile(each.expression, CONDITION) for each in conditions), compiler.asks

@@ -39,10 +39,10 @@ class WebhookMetrics:
         rejected.
         """
         shown, rejected = str(min(code, _HIGHEST_CODE)), str(bool(error)).lower()
-        self._seconds.child(*labels, rejected).observe(seconds)
-        self._requests.child(*labels, shown, rejected).inc()
+        self._seconds.get_or_create_series(*labels, rejected).observe(seconds)
+        self._requests.get_or_create_series(*labels, shown, rejected).inc()
         if error:
-            self._rejections.child(*labels, error, shown).inc()
+            self._rejections.get_or_create_series(*labels, error, shown).inc()
 
     def record_fail_open(self, name: str, kind: str) -> None:
-        self._failed_open.child(name, kind).inc()
+        self._failed_open.get_or_create_series(name, kind).inc()

@@ -11,7 +11,7 @@ from kube.api.validation_base.equality import semantic_equal
 from kube.apimachinery.errors import ApiError, internal_error
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import enforce_limits_after_patch
-from kube.apimachinery.json.text import JsonTree, parse
+from kube.apimachinery.json.text import JsonTree, parse_json
 from kube.apimachinery.patch import json_patch
 from kube.apimachinery.patch.errors import PatchError
 from kube.apimachinery.serializer import DecodeError, encode
@@ -19,14 +19,14 @@ from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
 from kube.apiserver.admission.evaluation import choose_expression_runner
-from kube.apiserver.admission.matching import Matcher, is_exempt_from_dynamic_admission
-from kube.apiserver.admission.plugins.lookup import Lookup
-from kube.apiserver.admission.reinvocation import get_plugin_calls
-from kube.apiserver.admission.versions import VersionConverter, VersionedRequest
+from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_dynamic_admission
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
+from kube.apiserver.admission.reinvocation import get_plugin_call_record
+from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
-from kube.apiserver.admission.webhooks.hooks import Configuration, Hook, HookCache
-from kube.base.cost import spend
-from kube.base.offload import offload
+from kube.apiserver.admission.webhooks.hooks import Configuration, ConfiguredWebhook, HookCache
+from kube.base.cost import charge_loop_work_budget
+from kube.base.offload import run_in_thread_if_slow
 
 PLUGIN: Final = "MutatingAdmissionWebhook"
 _MUTATION: Final = "mutation.webhook.admission.k8s.io/"
@@ -37,33 +37,35 @@ class Dispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
         self._hooks = HookCache()
         self._versions = VersionConverter(parts.registry, parts.authorizer)
-        self._matcher = Matcher(Lookup(parts.stores["", "namespaces"]), self._versions)
+        self._matcher = AdmissionRequestMatcher(
+            CachedObjectReader(parts.stores["", "namespaces"]), self._versions
+        )
         self._caller = WebhookCaller(parts, "admit")
 
     async def admit(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> Any:
         subject = build_attributes(ctx)
         if is_exempt_from_dynamic_admission(subject):
             return ctx.object
-        calls = get_plugin_calls(ctx, PLUGIN)
-        calls.begin_round(ctx.object)
+        calls = get_plugin_call_record(ctx, PLUGIN)
+        calls.begin_admission_pass(ctx.object)
         for index, hook in enumerate(self._hooks.get_hooks(configurations)):
             row = await self._matcher.match_resource(hook.criteria, ctx, subject)
             if row is None:
                 continue
             versioned = await self._versions.convert_request(ctx, subject, row)
-            if not calls.should_call(hook.uid) or not await choose_expression_runner(asks=hook.asks)(
+            if not calls.should_call_plugin(hook.uid) or not await choose_expression_runner(asks=hook.asks)(
                 partial(hook.matches_conditions, versioned)
             ):
                 continue
             place = f"round_{int(calls.reinvocation.is_second)}_index_{index}"
             new, changed = await self._call_webhook(hook, ctx, versioned, place)
             ctx = replace(ctx, object=new)
-            calls.record_call(hook.uid, changed=changed, again=hook.is_reinvoked)
+            calls.record_call(hook.uid, changed=changed, again=hook.reinvokes_if_needed)
         calls.last = ctx.object
         return ctx.object
 
     async def _call_webhook(
-        self, hook: Hook, ctx: AdmissionContext, versioned: VersionedRequest, place: str
+        self, hook: ConfiguredWebhook, ctx: AdmissionContext, versioned: VersionedAdmissionRequest, place: str
     ) -> tuple[Any, bool]:
         """Calls the webhook and returns the resulting object and whether it changed. Raises ApiError."""
         verdict = await self._caller.call(hook, ctx, versioned)
@@ -75,7 +77,7 @@ class Dispatcher:
                 why = "attempted to modify the object, which is not supported for this operation"
                 raise internal_error(f"admission webhook {quote(hook.name)} {why}")
             try:
-                patched = await offload(
+                patched = await run_in_thread_if_slow(
                     partial(
                         _apply_patch,
                         bytes(versioned.encoded_object),
@@ -98,8 +100,8 @@ class Dispatcher:
 
 def _apply_patch(data: bytes, patch: list[JsonTree], max_objects: int) -> bytes:
     """Raises PatchError, or DecodeError if the patched object is too large to decode."""
-    spend(2 * len(data))
-    patched = encode(json_patch.apply(parse(data), patch))
+    charge_loop_work_budget(2 * len(data))
+    patched = encode(json_patch.apply_json_patch(parse_json(data), patch))
     try:
         enforce_limits_after_patch(patched, data, max_objects)
     except ApiError as error:
@@ -107,6 +109,6 @@ def _apply_patch(data: bytes, patch: list[JsonTree], max_objects: int) -> bytes:
     return patched
 
 
-def _format_audit_annotation(hook: Hook, **more: JsonTree) -> str:
+def _format_audit_annotation(hook: ConfiguredWebhook, **more: JsonTree) -> str:
     fields = {"configuration": hook.configuration, "webhook": hook.name, **more}
     return json.dumps(fields, separators=(",", ":"))

@@ -13,12 +13,12 @@ from kube.api.types.admission_v1 import AdmissionResponse, AdmissionReview
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json.body_limits import enforce_body_limits
-from kube.apimachinery.json.text import JsonSyntaxError, JsonTree, json_type_name, parse
+from kube.apimachinery.json.text import JsonSyntaxError, JsonTree, json_type_name, parse_json
 from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.serializer import DecodeError, TypeMeta, decode, encode, peek_type_meta
-from kube.apiserver.admission.versions import VersionedRequest
+from kube.apiserver.admission.versions import VersionedAdmissionRequest
 from kube.apiserver.webhook.review import VERSIONS
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 GROUP: Final = "admission.k8s.io"
 
@@ -42,16 +42,19 @@ def negotiate_version(accepted: Sequence[str]) -> str:
     )
 
 
-def encode_review_request(versioned: VersionedRequest, *, version: str, uid: str) -> bytes:
+def encode_review_request(versioned: VersionedAdmissionRequest, *, version: str, uid: str) -> bytes:
     request = replace(
-        versioned.request, uid=uid, object=versioned.encoded_object, old_object=versioned.encoded_old_object
+        versioned.admission_request,
+        uid=uid,
+        object=versioned.encoded_object,
+        old_object=versioned.encoded_old_object,
     )
     return encode(AdmissionReview(api_version=f"{GROUP}/{version}", request=request))
 
 
 def decode_review_response(data: bytes, *, version: str, uid: str, mutating: bool) -> ReviewResult:
     """Decodes and validates the response to the request with the given `uid`. Raises ReviewError."""
-    spend(2 * len(data))
+    charge_loop_work_budget(2 * len(data))
     try:
         enforce_body_limits(data)
         meta = peek_type_meta(data)
@@ -104,7 +107,7 @@ def _decode_patch(data: bytes) -> list[JsonTree]:
     if not data:
         return []
     try:
-        tree = parse(data)
+        tree = parse_json(data)
     except JsonSyntaxError as error:
         why = str(error)
     else:

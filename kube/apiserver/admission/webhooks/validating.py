@@ -9,11 +9,11 @@ from kube.apiserver.admission.attributes import build_attributes
 from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.dynamic import AdmissionDependencies
 from kube.apiserver.admission.evaluation import choose_expression_runner
-from kube.apiserver.admission.matching import Matcher, is_exempt_from_dynamic_admission
-from kube.apiserver.admission.plugins.lookup import Lookup
-from kube.apiserver.admission.versions import VersionConverter, VersionedRequest
+from kube.apiserver.admission.matching import AdmissionRequestMatcher, is_exempt_from_dynamic_admission
+from kube.apiserver.admission.plugins.lookup import CachedObjectReader
+from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
-from kube.apiserver.admission.webhooks.hooks import Configuration, Hook, HookCache
+from kube.apiserver.admission.webhooks.hooks import Configuration, ConfiguredWebhook, HookCache
 
 _FAILED_OPEN: Final = "failed-open.validating.webhook.admission.k8s.io/round_0_index_"
 
@@ -22,7 +22,9 @@ class Dispatcher:
     def __init__(self, parts: AdmissionDependencies) -> None:
         self._hooks = HookCache()
         self._versions = VersionConverter(parts.registry, parts.authorizer)
-        self._matcher = Matcher(Lookup(parts.stores["", "namespaces"]), self._versions)
+        self._matcher = AdmissionRequestMatcher(
+            CachedObjectReader(parts.stores["", "namespaces"]), self._versions
+        )
         self._caller = WebhookCaller(parts, "validating")
 
     async def validate(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> None:
@@ -30,8 +32,8 @@ class Dispatcher:
         subject = build_attributes(ctx)
         if is_exempt_from_dynamic_admission(subject):
             return
-        forms: dict[tuple[str, str, str], VersionedRequest] = {}
-        chosen: list[tuple[Hook, VersionedRequest]] = []
+        forms: dict[tuple[str, str, str], VersionedAdmissionRequest] = {}
+        chosen: list[tuple[ConfiguredWebhook, VersionedAdmissionRequest]] = []
         for hook in self._hooks.get_hooks(configurations):
             row = await self._matcher.match_resource(hook.criteria, ctx, subject)
             if row is not None:
@@ -53,7 +55,7 @@ class Dispatcher:
                 raise outcome
 
     async def _call_webhook(
-        self, hook: Hook, ctx: AdmissionContext, versioned: VersionedRequest, index: int
+        self, hook: ConfiguredWebhook, ctx: AdmissionContext, versioned: VersionedAdmissionRequest, index: int
     ) -> None:
         if await self._caller.call(hook, ctx, versioned) is None:
             ctx.annotate(f"{_FAILED_OPEN}{index}", hook.name)

@@ -14,9 +14,9 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import PodAttachOptions, PodExecOptions, PodLogOptions, PodPortForwardOptions
 from kube.apiserver.backend.interface import DirectBackend
 from kube.apiserver.endpoints.options import parse_parameters
-from kube.apiserver.endpoints.pods.kubelets import FindKubelet, Kubelet, reject_non_get_request
-from kube.apiserver.endpoints.pods.pod_ports import PodPorts
-from kube.apiserver.endpoints.requestinfo import RequestInfo, Route, not_found_error
+from kube.apiserver.endpoints.pods.kubelets import FindKubelet, KubeletStreamingAPI, reject_non_get_request
+from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
+from kube.apiserver.endpoints.requestinfo import RequestInfo, ResourceRoute, not_found_error
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, text_response
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.registry.pods.streams import PodStream
@@ -37,7 +37,7 @@ class ConnectionHandler:
         self,
         backend: DirectBackend,
         find_kubelet: FindKubelet,
-        ports: PodPorts,
+        ports: KubeletPodPortResolver,
         remote: "Callable[[], RemoteKubelets]",
     ) -> None:
         """``remote`` returns the client for kubelets in other processes. It is only called when one is needed."""
@@ -52,7 +52,9 @@ class ConnectionHandler:
             "portforward": self._serve_port_forward,
         }
 
-    async def handle(self, request: HttpRequest, info: RequestInfo, route: Route, user: UserInfo) -> Answer:
+    async def handle(
+        self, request: HttpRequest, info: RequestInfo, route: ResourceRoute, user: UserInfo
+    ) -> Answer:
         """Raises ApiError."""
         call = Request(
             verb="create",
@@ -85,7 +87,7 @@ class ConnectionHandler:
     async def _serve_exec(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
         options = parse_parameters(PodExecOptions, request.query)
 
-        def start_exec(kubelet: Kubelet, found: PodStream) -> Run:
+        def start_exec(kubelet: KubeletStreamingAPI, found: PodStream) -> Run:
             return kubelet.exec(found.namespace, found.name, found.container, options.command)
 
         return await self._serve_remote_command(request, replace(call, body=options), user, start_exec)
@@ -93,7 +95,7 @@ class ConnectionHandler:
     async def _serve_attach(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
         options = parse_parameters(PodAttachOptions, request.query)
 
-        def start_attach(kubelet: Kubelet, found: PodStream) -> Run:
+        def start_attach(kubelet: KubeletStreamingAPI, found: PodStream) -> Run:
             return kubelet.attach(found.namespace, found.name, found.container)
 
         return await self._serve_remote_command(request, replace(call, body=options), user, start_attach)
@@ -103,7 +105,7 @@ class ConnectionHandler:
         request: HttpRequest,
         call: Request,
         user: UserInfo,
-        open_: Callable[[Kubelet, PodStream], Run],
+        open_: Callable[[KubeletStreamingAPI, PodStream], Run],
     ) -> Answer:
         """Serves exec or attach. ``call.verb`` is ``create`` for every HTTP method, because a command can
         change anything.
@@ -139,9 +141,9 @@ class ConnectionHandler:
         call = replace(call, verb=info.verb or "get", body=options.type(path=path))
         target: ProxyTarget = await self._backend.connect(call, user, path, observation=request.observation)
         if not target.node:
-            from kube.apiserver.endpoints.pods.proxy import Proxy  # noqa: PLC0415  # most clusters proxy nothing
+            from kube.apiserver.endpoints.pods.proxy import HttpRequestProxy  # noqa: PLC0415  # most clusters proxy nothing
 
-            return await Proxy(self._ports).forward_request(request, target, path)
+            return await HttpRequestProxy(self._ports).forward_request(request, target, path)
         kubelet = self._find_kubelet(target.node)
         if kubelet is None:
             return await self._remote().proxy_request(request, target.node, path)

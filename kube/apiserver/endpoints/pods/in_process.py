@@ -66,7 +66,7 @@ class LocalPodStreams:
             raise internal_error(f"error executing command in container: {error}") from None
         return code, bytes(terminal.stdout), bytes(terminal.stderr)
 
-    async def forward(
+    async def forward_port(
         self, request: Request, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
         found: PodStream = await self._backend.connect(request, self._user)

@@ -12,7 +12,7 @@ Connect = Callable[[int], Awaitable[tuple[StreamReader, StreamWriter]]]
 """Connects to a port of a pod."""
 
 
-class Kubelet(Protocol):
+class KubeletStreamingAPI(Protocol):
     """The streaming operations of a kubelet. ``exec`` and ``attach`` raise LookupError if the container is
     not running.
     """
@@ -36,17 +36,17 @@ class Kubelet(Protocol):
     async def connect(self, namespace: str, name: str, port: int) -> tuple[StreamReader, StreamWriter]:
         """Connects to a pod's port. Raises OSError, or RuntimeServiceError if nothing is listening."""
 
-    async def port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
+    async def resolve_pod_port_address(self, namespace: str, name: str, port: int) -> tuple[str, int]:
         """Returns the address at which the API server can reach a pod's port. Raises RuntimeServiceError if
         nothing is listening.
         """
 
 
-FindKubelet = Callable[[str], Kubelet | None]
+FindKubelet = Callable[[str], KubeletStreamingAPI | None]
 """Returns the kubelet of the named node, or None if it does not run in this process."""
 
 
-def find_no_kubelet(_: str) -> None:
+def null_kubelet_finder(_: str) -> None:
     """A FindKubelet for an API server that has no nodes in its process."""
 
 

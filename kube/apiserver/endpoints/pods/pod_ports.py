@@ -7,14 +7,14 @@ from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.pods.kubelets import FindKubelet
 from kube.apiserver.webhook.errors import OutgoingRequestError
-from kube.apiserver.webhook.services import Address, ObjectLookup
+from kube.apiserver.webhook.services import ObjectLookup, WebhookServiceAddress
 from kube.cri.interface import RuntimeServiceError
 
 if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
 
-class PodPorts:
+class KubeletPodPortResolver:
     """Implements ``kube.apiserver.webhook.services.PodPortResolver``."""
 
     def __init__(
@@ -25,7 +25,7 @@ class PodPorts:
         self._find_kubelet = find_kubelet
         self._remote = remote
 
-    async def resolve_port(self, namespace: str, pod: str, port: int) -> Address:
+    async def resolve_port(self, namespace: str, pod: str, port: int) -> WebhookServiceAddress:
         """Raises OutgoingRequestError if nothing is listening on the port. The message explains how to start a
         server there.
         """
@@ -34,7 +34,9 @@ class PodPorts:
         kubelet = self._find_kubelet(node)
         try:
             if kubelet is None:
-                return Address(*await self._remote().ports.open_tunnel_address(node, namespace, pod, port))
-            return Address(*await kubelet.port_address(namespace, pod, port))
+                return WebhookServiceAddress(
+                    *await self._remote().ports.open_tunnel_address(node, namespace, pod, port)
+                )
+            return WebhookServiceAddress(*await kubelet.resolve_pod_port_address(namespace, pod, port))
         except (RuntimeServiceError, ApiError) as error:
             raise OutgoingRequestError(f"pod {namespace}/{pod}: {error}") from None

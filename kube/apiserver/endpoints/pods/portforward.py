@@ -15,7 +15,7 @@ from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableCon
 from kube.apiserver.http.upgrade import WebSocketPipe, background_receive_loop, upgrade_and_serve
 from kube.base.streams import write_and_drain, write_eof
 from kube.base.tasks import wait_for_task
-from kube.base.wire.channels import Channel, Pipe, SpdyChannels, WebSocketChannels
+from kube.base.wire.channels import Channel, SpdyChannels, SpdyTransport, WebSocketChannels
 
 if TYPE_CHECKING:
     from aiohttp import web
@@ -28,7 +28,7 @@ SPDY_PROTOCOLS: Final = ("portforward.k8s.io",)
 _READ: Final = 32 * 1024
 
 
-class PortForward:
+class PortForwardSession:
     """One client's port-forward session. ``pod`` names the pod in error messages. ``ports`` is only needed
     for WebSocket clients that do not tunnel SPDY.
     """
@@ -42,7 +42,7 @@ class PortForward:
     async def upgrade(
         self, connection: UpgradableConnection, request: HttpRequest, answer: HttpUpgrade
     ) -> None:
-        async def over_websocket(socket: "web.WebSocketResponse") -> None:
+        async def serve_over_websocket(socket: "web.WebSocketResponse") -> None:
             if self._protocol == TUNNEL:
                 await self._serve_spdy(connection, WebSocketPipe(socket))
             else:
@@ -55,17 +55,17 @@ class PortForward:
             answer,
             self._protocol,
             over_spdy=partial(self._serve_spdy, connection),
-            over_websocket=over_websocket,
+            over_websocket=serve_over_websocket,
         )
 
-    async def _serve_spdy(self, connection: UpgradableConnection, pipe: Pipe) -> None:
+    async def _serve_spdy(self, connection: UpgradableConnection, pipe: SpdyTransport) -> None:
         halves: dict[str, Channel] = {}
         """Each connection needs a data channel and an error channel. This maps a request ID to whichever of
         the two was opened first.
         """
-        work = _ConnectionTasks(connection)
+        work = _PortForwardTaskGroup(connection)
 
-        async def serve(data: Channel, error: Channel, port: int) -> None:
+        async def forward_and_remove_channels(data: Channel, error: Channel, port: int) -> None:
             await self._forward_connection(work, data, error, port)
             channels.remove_channel(data)
             channels.remove_channel(error)
@@ -82,7 +82,7 @@ class PortForward:
                 halves[key] = channel
             else:
                 data, error = (channel, other) if kind == "data" else (other, channel)
-                work.start(serve(data, error, int(port)))
+                work.start(forward_and_remove_channels(data, error, int(port)))
             return True
 
         channels = SpdyChannels(pipe, on_channel_opened)
@@ -96,7 +96,7 @@ class PortForward:
         self, connection: UpgradableConnection, socket: "web.WebSocketResponse"
     ) -> None:
         channels = WebSocketChannels(socket, self._protocol, range(2 * len(self._ports)))
-        work = _ConnectionTasks(connection)
+        work = _PortForwardTaskGroup(connection)
         try:
             with suppress(ConnectionError), background_receive_loop(connection, channels.run()):
                 for index, port in enumerate(self._ports):
@@ -109,7 +109,7 @@ class PortForward:
             work.cancel()
 
     async def _forward_connection(
-        self, work: "_ConnectionTasks", data: Channel, error: Channel, port: int
+        self, work: "_PortForwardTaskGroup", data: Channel, error: Channel, port: int
     ) -> None:
         """Copies data in both directions until the pod closes the connection or the client disconnects."""
         with suppress(ConnectionError):
@@ -137,7 +137,7 @@ async def _copy_to_pod(data: Channel, writer: asyncio.StreamWriter) -> None:
         write_eof(writer)
 
 
-class _ConnectionTasks:
+class _PortForwardTaskGroup:
     """The tasks that serve one client's forwarded connections. They are cancelled when the client disconnects."""
 
     def __init__(self, connection: UpgradableConnection) -> None:

@@ -14,13 +14,13 @@ from typing import Final
 from urllib.parse import quote, urlsplit
 
 from kube.apimachinery.errors import service_unavailable
-from kube.apiserver.endpoints.pods.pod_ports import PodPorts
-from kube.apiserver.http.forward import Streams, forward
+from kube.apiserver.endpoints.pods.pod_ports import KubeletPodPortResolver
+from kube.apiserver.http.forward import Streams, proxy_request_to_backend
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.tls import TlsConfig, create_context
-from kube.base.checkpoints import checkpoint
+from kube.base.checkpoints import yield_if_time_slice_spent
 from kube.base.outgoing.errors import format_connection_error
 
 MAX_PAGE: Final = 3 * 1024 * 1024
@@ -35,8 +35,8 @@ _LINK: Final = re.compile(
 )
 
 
-class Proxy:
-    def __init__(self, ports: PodPorts) -> None:
+class HttpRequestProxy:
+    def __init__(self, ports: KubeletPodPortResolver) -> None:
         self._ports = ports
 
     async def forward_request(self, request: HttpRequest, target: ProxyTarget, path: str) -> Answer:
@@ -55,7 +55,7 @@ class Proxy:
         }
         own = f"{target.host}:{target.port}"
         try:
-            answer = await forward(
+            answer = await proxy_request_to_backend(
                 request,
                 lambda: self._connect(target),
                 f"{quote(path or '/', safe=_SAFE)}{mark}{query}",
@@ -120,7 +120,7 @@ class LinkRewriter:
                 end = tag  # split before a tag, unless the tag is very long
             parts.append(_TAG.sub(self._rewrite_tag, page[start:end]))
             start = end
-            await checkpoint()
+            await yield_if_time_slice_spent()
         return b"".join(parts)
 
     def _rewrite_tag(self, tag: re.Match[bytes]) -> bytes:

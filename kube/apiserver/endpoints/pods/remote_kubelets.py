@@ -23,14 +23,14 @@ from kube.apimachinery.errors import (
     service_unavailable,
 )
 from kube.apimachinery.netip import join_host_port
-from kube.apiserver.endpoints.pods.remote_ports import RemotePorts
-from kube.apiserver.http.forward import Streams, forward
+from kube.apiserver.endpoints.pods.remote_ports import RemotePodPortTunnels
+from kube.apiserver.http.forward import Streams, proxy_request_to_backend
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
 from kube.apiserver.registry.pods.streams import PodStream
-from kube.apiserver.webhook.services import Address, ObjectLookup
+from kube.apiserver.webhook.services import ObjectLookup, WebhookServiceAddress
 from kube.apiserver.webhook.tls import TlsConfig, TlsContextCache
 from kube.base.outgoing.errors import format_connection_error
-from kube.cri.stream_client import COMMANDS, open_spdy_channels, run_command
+from kube.cri.stream_client import COMMANDS, open_spdy_channels, run_remote_command
 from kube.cri.streaming import Terminal
 
 DIAL_SECONDS: Final = 30.0
@@ -61,15 +61,15 @@ class RemoteKubelets:
         self._nodes = nodes
         self._trust = trust
         self._contexts = TlsContextCache()
-        self.ports = RemotePorts(self._kubelet_url, self._dial)
+        self.ports = RemotePodPortTunnels(self._kubelet_url, self._dial)
 
     async def container_logs(self, request: HttpRequest, found: PodStream) -> AsyncGenerator[bytes, None]:
         """Returns a stream of the container's log. ``request`` is the client's request. Raises ApiError."""
         options: PodLogOptions = found.options
         query = urlencode(tuple(_log_query(options)))
-        path = f"{_kubelet_path('containerLogs', found)}{query and f'?{query}'}"
+        path = f"{_kubelet_endpoint_path('containerLogs', found)}{query and f'?{query}'}"
         plain = HttpRequest("GET", path, CIMultiDict())
-        plain.finish_body()
+        plain.mark_body_complete()
         with request.cancel_on_disconnect():
             insecure = options.insecure_skip_tls_verify_backend
             answer = await self._forward(
@@ -90,16 +90,16 @@ class RemoteKubelets:
 
     async def forward_stream(self, request: HttpRequest, subresource: str, found: PodStream) -> Answer:
         """Forward an exec, attach or port-forward. Raises ApiError."""
-        path = f"{_kubelet_path(_PATHS[subresource], found)}?{urlencode(tuple(_stream_query(found.options)))}"
+        path = f"{_kubelet_endpoint_path(_PATHS[subresource], found)}?{urlencode(tuple(_stream_query_params(found.options)))}"
         return await self._forward(
             request, found.node, path, lambda _, why: ApiError(500, "", f"error dialing backend: {why}")
         )
 
     async def exec(self, found: PodStream, terminal: Terminal) -> int:
         """Runs a command for an in-process client. Raises ApiError, OSError or RuntimeServiceError."""
-        url = f"{await self._kubelet_url(found.node)}{_kubelet_path('exec', found)}?{urlencode(tuple(_stream_query(found.options)))}"
+        url = f"{await self._kubelet_url(found.node)}{_kubelet_endpoint_path('exec', found)}?{urlencode(tuple(_stream_query_params(found.options)))}"
         async with open_spdy_channels(url, COMMANDS, dial=self._dial) as channels:
-            return await run_command(channels, terminal)
+            return await run_remote_command(channels, terminal)
 
     async def proxy_request(self, request: HttpRequest, node: str, path: str) -> Answer:
         """Proxies a request to one of the kubelet's HTTP endpoints. Raises ApiError."""
@@ -130,7 +130,7 @@ class RemoteKubelets:
                 return await self._dial(*address, insecure=insecure)
 
         try:
-            return await forward(request, connect, path, [("Host", at)])
+            return await proxy_request_to_backend(request, connect, path, [("Host", at)])
         except TimeoutError:
             raise failed(f"https://{at}{path}", f"dial tcp {at}: i/o timeout") from None
         except OSError as error:
@@ -151,7 +151,7 @@ class RemoteKubelets:
             return await asyncio.open_connection(sock=inside, ssl=tls, server_hostname=host)
         return await asyncio.open_connection(host, port, ssl=tls)
 
-    async def _kubelet_address(self, name: str) -> Address:
+    async def _kubelet_address(self, name: str) -> WebhookServiceAddress:
         node: Node | None = await self._nodes.get("", name)
         if node is None:
             raise not_found("nodes", name)
@@ -164,11 +164,11 @@ class RemoteKubelets:
         for wanted in _ADDRESS_TYPES:
             for each in status.addresses:
                 if each.type == wanted:
-                    return Address(each.address, port)
+                    return WebhookServiceAddress(each.address, port)
         raise ApiError(500, "", f"no preferred addresses found; known addresses: {list(status.addresses)}")
 
 
-def _format_address(address: Address) -> str:
+def _format_address(address: WebhookServiceAddress) -> str:
     return join_host_port(address.host, address.port)
 
 
@@ -176,7 +176,7 @@ async def _single_chunk_stream(body: Any) -> AsyncGenerator[bytes, None]:
     yield body
 
 
-def _kubelet_path(what: str, found: PodStream) -> str:
+def _kubelet_endpoint_path(what: str, found: PodStream) -> str:
     return "/".join(("", what, found.namespace, found.name, *((found.container,) if found.container else ())))
 
 
@@ -187,7 +187,7 @@ def _log_query(options: PodLogOptions) -> Iterator[tuple[str, str]]:
             yield name, "true" if value is True else str(value)
 
 
-def _stream_query(options: Any) -> Iterator[tuple[str, str]]:
+def _stream_query_params(options: Any) -> Iterator[tuple[str, str]]:
     for field, name in _FLAGS.items():
         if getattr(options, field, False):
             yield name, "1"

@@ -22,7 +22,7 @@ connections, so silence is taken as success.
 _CACHE_SIZE: Final = 1024
 
 
-class RemotePorts:
+class RemotePodPortTunnels:
     def __init__(self, find: Callable[[str], Awaitable[str]], dial: Dial) -> None:
         """``find`` returns the URL of a node's kubelet, and ``dial`` connects to its host and port."""
         self._find = find
@@ -47,7 +47,9 @@ class RemotePorts:
         node, pod = target.split("/", 1)
         url = await self._find(node)
         near, far = socketpair()
-        tunnel = self._tunnels.start(self._run_tunnel(f"{url}/portForward/{pod}", port, far), name=target)
+        tunnel = self._tunnels.start(
+            self._tunnel_socket_over_spdy(f"{url}/portForward/{pod}", port, far), name=target
+        )
         if (target, port) not in self._open:
             if await wait_for_task(tunnel, REFUSAL_SECONDS) and (why := tunnel.exception()) is not None:
                 near.close()
@@ -55,7 +57,7 @@ class RemotePorts:
             self._open[target, port] = None
         return await asyncio.open_connection(sock=near)
 
-    async def _run_tunnel(self, url: str, port: int, far: socket) -> None:
+    async def _tunnel_socket_over_spdy(self, url: str, port: int, far: socket) -> None:
         """Raises RuntimeServiceError."""
         reader, writer = await asyncio.open_connection(sock=far)
         try:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 from kube.api.types.core_v1 import PodAttachOptions, PodExecOptions
 from kube.apiserver.http.messages import HttpRequest, HttpUpgrade, UpgradableConnection
 from kube.apiserver.http.upgrade import background_receive_loop, upgrade_and_serve
-from kube.base.wire.channels import Channel, Pipe, SpdyChannels, WebSocketChannels
+from kube.base.wire.channels import Channel, SpdyChannels, SpdyTransport, WebSocketChannels
 from kube.cri.streaming import Run
 
 if TYPE_CHECKING:
@@ -65,7 +65,7 @@ class RemoteTerminal:
             return None
 
 
-class RemoteCommand:
+class RemoteCommandSession:
     """One exec or attach session, from the protocol upgrade to the final exit status.
 
     ``protocol`` is the negotiated subprotocol, or "".
@@ -82,7 +82,7 @@ class RemoteCommand:
         flags = (options.stdin, options.stdout, stderr, True, options.tty)
         return tuple(name for name, is_used in zip(CHANNELS, flags, strict=True) if is_used)
 
-    async def upgrade(
+    async def upgrade_connection_and_serve(
         self, connection: UpgradableConnection, request: HttpRequest, answer: HttpUpgrade
     ) -> None:
         await upgrade_and_serve(
@@ -107,7 +107,7 @@ class RemoteCommand:
                 )
             await socket.close()
 
-    async def _serve_spdy(self, connection: UpgradableConnection, pipe: Pipe) -> None:
+    async def _serve_spdy(self, connection: UpgradableConnection, pipe: SpdyTransport) -> None:
         found: dict[str, Channel] = {}
         complete = asyncio.Event()
         wanted = self.required_channels()

@@ -52,7 +52,9 @@ def serve_remote_command(
     protocol = negotiate_subprotocol(request, remotecommand.WEBSOCKET_PROTOCOLS, remotecommand.SPDY_PROTOCOLS)
     if isinstance(protocol, HttpResponse):
         return protocol
-    return HttpUpgrade(remotecommand.RemoteCommand(run, options, protocol).upgrade)
+    return HttpUpgrade(
+        remotecommand.RemoteCommandSession(run, options, protocol).upgrade_connection_and_serve
+    )
 
 
 def serve_port_forward(request: HttpRequest, ports: Sequence[int], connect: Connect, pod: str) -> Answer:
@@ -62,7 +64,7 @@ def serve_port_forward(request: HttpRequest, ports: Sequence[int], connect: Conn
         return protocol
     if request.upgrade == "websocket" and protocol != portforward.TUNNEL and not ports:
         return text_response(400, 'query parameter "port" is required')
-    return HttpUpgrade(portforward.PortForward(connect, pod, ports, protocol).upgrade)
+    return HttpUpgrade(portforward.PortForwardSession(connect, pod, ports, protocol).upgrade)
 
 
 async def _send_log(
@@ -76,7 +78,7 @@ async def _send_log(
     from kube.apiserver.http.websocket import accept_websocket  # noqa: PLC0415  # aiohttp takes 0.1 s to import
 
     async def serve(socket: "web.WebSocketResponse") -> None:
-        async def send(piece: bytes) -> None:
+        async def send_log_chunk(piece: bytes) -> None:
             if protocol.startswith("base64."):
                 await socket.send_str(b64encode(piece).decode())
             else:
@@ -84,9 +86,9 @@ async def _send_log(
 
         with connection.cancel_on_disconnect(), suppress(ConnectionError):
             async with aclosing(pieces):
-                await send(b"")
+                await send_log_chunk(b"")
                 async for piece in pieces:
-                    await send(piece)
+                    await send_log_chunk(piece)
             await socket.close()
 
     await accept_websocket(connection, request, answer.headers, serve, protocol=protocol)

@@ -14,13 +14,18 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.api.validation_base.field import Field, collect_errors
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.errors import invalid as invalid_object
-from kube.apimachinery.field import Path, aggregate, invalid
+from kube.apimachinery.field import Path, aggregate_error_messages, invalid
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, run_with_authz_webhooks
-from kube.apiserver.authorization.rbac import Policy
+from kube.apiserver.authorization.interface import (
+    Attributes,
+    Authorizer,
+    Decision,
+    retry_after_authz_webhooks,
+)
+from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.registry.auth.review_selectors import selectors_to_strings, validate_selectors
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.rest import Action, ObjectResult
+from kube.apiserver.registry.rest import CreateOnlyRestHandler, ObjectResult
 
 GROUP: Final = "authorization.k8s.io"
 MAX_GROUPS: Final = 10_000
@@ -29,12 +34,12 @@ list would block other requests.
 """
 
 Offload = Callable[..., Awaitable[Any]]
-"""The type of ``kube.base.offload.offload``. It is injected because the registry may not import modules that
-need an event loop.
+"""The type of ``kube.base.offload.run_in_thread_if_slow``. It is injected because the registry may not import
+modules that need an event loop.
 """
 
 
-class SubjectAccessReviews(Action):
+class SubjectAccessReviewHandler(CreateOnlyRestHandler):
     """Serves SubjectAccessReviews, which check whether a user may perform an action."""
 
     def __init__(self, authorizer: Authorizer, offload: Offload) -> None:
@@ -52,7 +57,7 @@ class SubjectAccessReviews(Action):
         self, obj: Any, user: UserInfo, spec: v1.SubjectAccessReviewSpec
     ) -> ObjectResult:
         attributes, error = await self._offload(_attributes_from_spec, user, spec)
-        verdict = await run_with_authz_webhooks(lambda: self._authorizer.authorize(attributes))
+        verdict = await retry_after_authz_webhooks(lambda: self._authorizer.authorize(attributes))
         status = v1.SubjectAccessReviewStatus(
             allowed=verdict.decision is Decision.ALLOW,
             denied=verdict.decision is Decision.DENY,
@@ -62,7 +67,7 @@ class SubjectAccessReviews(Action):
         return ObjectResult(replace(obj, status=status), created=True)
 
 
-class LocalSubjectAccessReviews(SubjectAccessReviews):
+class LocalSubjectAccessReviewHandler(SubjectAccessReviewHandler):
     """Serves LocalSubjectAccessReviews, which check a user's access within one namespace."""
 
     async def validate_body(
@@ -75,7 +80,7 @@ class LocalSubjectAccessReviews(SubjectAccessReviews):
         return obj
 
 
-class SelfSubjectAccessReviews(SubjectAccessReviews):
+class SelfSubjectAccessReviews(SubjectAccessReviewHandler):
     """Serves SelfSubjectAccessReviews, which check the caller's own access."""
 
     async def validate_body(self, _: Context, obj: v1.SelfSubjectAccessReview) -> v1.SelfSubjectAccessReview:
@@ -86,12 +91,12 @@ class SelfSubjectAccessReviews(SubjectAccessReviews):
         return await self._evaluate_review(obj, ctx.user, _spec_from_self_review(obj))
 
 
-class SelfSubjectRulesReviews(Action):
+class SelfSubjectRulesReviews(CreateOnlyRestHandler):
     """Lists the caller's permissions in a namespace. ``gap`` returns why the list may be incomplete for a
     user, or "".
     """
 
-    def __init__(self, rules: Policy, gap: Callable[[UserInfo], str]) -> None:
+    def __init__(self, rules: RbacPolicy, gap: Callable[[UserInfo], str]) -> None:
         self._rules = rules
         self._gap = gap
 
@@ -102,7 +107,7 @@ class SelfSubjectRulesReviews(Action):
 
     async def create(self, ctx: Context, obj: v1.SelfSubjectRulesReview) -> ObjectResult:
         found = self._rules.rules_for(ctx.user, obj.spec.namespace)
-        error = aggregate(filter(None, (self._gap(ctx.user), found.error)))
+        error = aggregate_error_messages(filter(None, (self._gap(ctx.user), found.error)))
         status = v1.SubjectRulesReviewStatus(
             resource_rules=tuple(
                 v1.ResourceRule(verbs=verbs, api_groups=groups, resources=resources, resource_names=names)
@@ -117,13 +122,17 @@ class SelfSubjectRulesReviews(Action):
         return ObjectResult(v1.SelfSubjectRulesReview(status=status), created=True)
 
 
-def access_review_handlers(
-    authorizer: Authorizer, rules: Policy, gap: Callable[[UserInfo], str] = lambda _: "", *, offload: Offload
+def build_access_review_handlers(
+    authorizer: Authorizer,
+    rules: RbacPolicy,
+    gap: Callable[[UserInfo], str] = lambda _: "",
+    *,
+    offload: Offload,
 ) -> dict[tuple[str, str], Any]:
     """Returns the REST handlers of `authorization.k8s.io`, keyed by group and resource."""
     return {
-        (GROUP, "subjectaccessreviews"): SubjectAccessReviews(authorizer, offload),
-        (GROUP, "localsubjectaccessreviews"): LocalSubjectAccessReviews(authorizer, offload),
+        (GROUP, "subjectaccessreviews"): SubjectAccessReviewHandler(authorizer, offload),
+        (GROUP, "localsubjectaccessreviews"): LocalSubjectAccessReviewHandler(authorizer, offload),
         (GROUP, "selfsubjectaccessreviews"): SelfSubjectAccessReviews(authorizer, offload),
         (GROUP, "selfsubjectrulesreviews"): SelfSubjectRulesReviews(rules, gap),
     }
@@ -144,14 +153,14 @@ def _attributes_from_spec(user: UserInfo, spec: v1.SubjectAccessReviewSpec) -> t
     """Returns the authorization attributes described by a review, and a message about any ignored parts."""
     asked = spec.resource_attributes
     if asked is not None:
-        return _resource_attributes(user, asked)
+        return _parse_resource_attributes(user, asked)
     path: v1.NonResourceAttributes | None = spec.non_resource_attributes
     if path is None:
         raise ValueError("the review names neither a resource nor a path")
     return Attributes(user=user, verb=path.verb, path=path.path, resource_request=False), ""
 
 
-def _resource_attributes(user: UserInfo, asked: v1.ResourceAttributes) -> tuple[Attributes, str]:
+def _parse_resource_attributes(user: UserInfo, asked: v1.ResourceAttributes) -> tuple[Attributes, str]:
     field_selector, label_selector, error = selectors_to_strings(asked)
     attributes = Attributes(
         user=user,
@@ -189,9 +198,13 @@ def _validate_local_review(obj: v1.LocalSubjectAccessReview, field: Field) -> No
     _validate_spec(obj.spec, at)
     _validate_metadata(replace(obj.metadata, namespace=""), field)
     if asked is not None and asked.namespace != obj.metadata.namespace:
-        at.child("resourceAttributes", "namespace").invalid(asked.namespace, "must match metadata.namespace")
+        at.child("resourceAttributes", "namespace").report_invalid(
+            asked.namespace, "must match metadata.namespace"
+        )
     if path is not None:
-        at.child("nonResourceAttributes").invalid(_as_go_struct(path), "disallowed on this kind of request")
+        at.child("nonResourceAttributes").report_invalid(
+            _path_attributes_as_go_struct(path), "disallowed on this kind of request"
+        )
 
 
 def _validate_metadata(meta: ObjectMeta, field: Field) -> None:
@@ -203,17 +216,17 @@ def _validate_spec(spec: v1.SubjectAccessReviewSpec, field: Field, *, has_subjec
     resource, path = spec.resource_attributes, spec.non_resource_attributes
     if resource is not None and path is not None:
         why = "cannot be specified in combination with resourceAttributes"
-        field.child("nonResourceAttributes").invalid(_as_go_struct(path), why)
+        field.child("nonResourceAttributes").report_invalid(_path_attributes_as_go_struct(path), why)
     if resource is None and path is None:
         why = "exactly one of nonResourceAttributes or resourceAttributes must be specified"
-        field.child("resourceAttributes").invalid(None, why)
+        field.child("resourceAttributes").report_invalid(None, why)
     if has_subject and not spec.user and not spec.groups:
-        field.child("user").invalid(spec.user, "at least one of user or group must be specified")
+        field.child("user").report_invalid(spec.user, "at least one of user or group must be specified")
     field.child("groups").check_max_items(spec.groups, MAX_GROUPS)
     if resource is not None:
         validate_selectors(resource, field.child("resourceAttributes"))
 
 
-def _as_go_struct(path: v1.NonResourceAttributes) -> dict[str, str]:
+def _path_attributes_as_go_struct(path: v1.NonResourceAttributes) -> dict[str, str]:
     """Returns the attributes as Go prints them, with field names instead of JSON names."""
     return {"Path": path.path, "Verb": path.verb}

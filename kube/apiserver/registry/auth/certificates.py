@@ -14,7 +14,7 @@ from kube.api.types.certificates_v1 import (
     CertificateSigningRequestCondition,
     CertificateSigningRequestStatus,
 )
-from kube.apimachinery.time import Time, from_seconds
+from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 
@@ -47,7 +47,7 @@ class CertificateStatusStrategy(StatusStrategy):
         conditions = new.status.conditions
         for decision in _DECISIONS:
             conditions = _restore_stored_conditions(conditions, old.status.conditions, decision)
-        conditions = _fill_condition_timestamps(conditions, old, from_seconds(ctx.now))
+        conditions = _fill_condition_timestamps(conditions, old, time_from_unix_seconds(ctx.now))
         return replace(old, metadata=new.metadata, status=replace(new.status, conditions=conditions))
 
 
@@ -59,7 +59,7 @@ class CertificateApprovalStrategy(StatusStrategy):
     def prepare_for_update(
         self, ctx: Context, new: CertificateSigningRequest, old: CertificateSigningRequest
     ) -> CertificateSigningRequest:
-        conditions = _fill_condition_timestamps(new.status.conditions, old, from_seconds(ctx.now))
+        conditions = _fill_condition_timestamps(new.status.conditions, old, time_from_unix_seconds(ctx.now))
         return replace(old, metadata=new.metadata, status=replace(old.status, conditions=conditions))
 
 

@@ -18,8 +18,13 @@ from kube.apimachinery.gofmt import quote, quote_all
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.version import GroupResource
 from kube.apiserver.authentication.interface import MASTERS
-from kube.apiserver.authorization.interface import Attributes, Authorizer, Decision, run_with_authz_webhooks
-from kube.apiserver.authorization.rbac import GROUP, Policy
+from kube.apiserver.authorization.interface import (
+    Attributes,
+    Authorizer,
+    Decision,
+    retry_after_authz_webhooks,
+)
+from kube.apiserver.authorization.rbac import GROUP, RbacPolicy
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import Strategy
@@ -39,7 +44,7 @@ class EscalationGuard:
     ``escalate`` and ``bind`` verbs.
     """
 
-    def __init__(self, authorizer: Authorizer, rules: Policy) -> None:
+    def __init__(self, authorizer: Authorizer, rules: RbacPolicy) -> None:
         self._authorizer = authorizer
         self._rules = rules
 
@@ -52,13 +57,13 @@ class EscalationGuard:
         if MASTERS in ctx.user.groups:
             return
         if isinstance(obj, Role | ClusterRole):
-            await self._check_role(ctx, obj)
+            await self._check_role_escalation(ctx, obj)
         else:
-            await self._check_binding(
+            await self._check_binding_escalation(
                 ctx, obj, roles["Role" if obj.role_ref.kind == "Role" else "ClusterRole"]
             )
 
-    async def _check_role(self, ctx: Context, role: AnyRole) -> None:
+    async def _check_role_escalation(self, ctx: Context, role: AnyRole) -> None:
         if await self._is_authorized(ctx, "escalate", ctx.resource.plural, ctx.name):
             return
         self._require_rules_held(ctx, role.metadata.name, role.rules)
@@ -67,7 +72,7 @@ class EscalationGuard:
             why = "must have cluster-admin privileges to use the aggregationRule"
             raise self._forbidden_error(ctx, role.metadata.name, why)
 
-    async def _check_binding(self, ctx: Context, binding: AnyBinding, roles: Store) -> None:
+    async def _check_binding_escalation(self, ctx: Context, binding: AnyBinding, roles: Store) -> None:
         name = binding.role_ref.name
         if await self._is_authorized(ctx, "bind", roles.resource.plural, name):
             return
@@ -92,7 +97,7 @@ class EscalationGuard:
             resource=plural,
             name=name,
         )
-        verdict = await run_with_authz_webhooks(lambda: self._authorizer.authorize(asked))
+        verdict = await retry_after_authz_webhooks(lambda: self._authorizer.authorize(asked))
         return verdict.decision is Decision.ALLOW
 
     def _require_rules_held(self, ctx: Context, name: str, rules: Sequence[PolicyRule]) -> None:

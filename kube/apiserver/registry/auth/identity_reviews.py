@@ -11,11 +11,11 @@ from msgspec.structs import replace
 from kube.api.types import authentication_v1 as v1
 from kube.apimachinery.errors import bad_request
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.authentication.interface import InvalidCredentialsError, with_authenticated_group
 from kube.apiserver.authentication.tokens import BearerAuthenticator
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.rest import Action, ObjectResult
+from kube.apiserver.registry.rest import CreateOnlyRestHandler, ObjectResult
 
 GROUP: Final = "authentication.k8s.io"
 MAX_TOKEN: Final = 100_000
@@ -24,7 +24,7 @@ a request header.
 """
 
 
-class TokenReviews(Action):
+class TokenReviewHandler(CreateOnlyRestHandler):
     """Serves TokenReviews. An unknown token is not an error; the response has ``authenticated`` set to false."""
 
     def __init__(self, tokens: BearerAuthenticator) -> None:
@@ -54,18 +54,18 @@ class TokenReviews(Action):
         return v1.TokenReviewStatus(authenticated=True, user=user, audiences=found.audiences or ())
 
 
-class SelfSubjectReviews(Action):
+class SelfSubjectReviews(CreateOnlyRestHandler):
     """Serves SelfSubjectReviews, which return the caller's user info."""
 
     async def create(self, ctx: Context, _: v1.SelfSubjectReview) -> ObjectResult:
-        meta = ObjectMeta(creation_timestamp=from_seconds(ctx.now))
+        meta = ObjectMeta(creation_timestamp=time_from_unix_seconds(ctx.now))
         status = v1.SelfSubjectReviewStatus(user_info=ctx.user)
         return ObjectResult(v1.SelfSubjectReview(metadata=meta, status=status), created=True)
 
 
-def identity_review_handlers(tokens: BearerAuthenticator) -> dict[tuple[str, str], Any]:
+def build_identity_review_handlers(tokens: BearerAuthenticator) -> dict[tuple[str, str], Any]:
     """Returns the REST handlers of `authentication.k8s.io`, keyed by group and resource."""
     return {
-        (GROUP, "tokenreviews"): TokenReviews(tokens),
+        (GROUP, "tokenreviews"): TokenReviewHandler(tokens),
         (GROUP, "selfsubjectreviews"): SelfSubjectReviews(),
     }

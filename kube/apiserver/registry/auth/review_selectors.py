@@ -15,7 +15,7 @@ from kube.api.validation.selectors import validate_key_and_values, validate_requ
 from kube.api.validation_base.field import Field
 from kube.apimachinery import fields, labels
 from kube.apimachinery.meta.v1 import FieldSelectorRequirement, LabelSelectorRequirement
-from kube.base.cost import spend
+from kube.base.cost import charge_loop_work_budget
 
 AnySelector = FieldSelectorAttributes | LabelSelectorAttributes
 AnyRequirement = FieldSelectorRequirement | LabelSelectorRequirement
@@ -41,13 +41,13 @@ def _validate_selector(selector: AnySelector, field: Field) -> None:
     requirements = field.child("requirements")
     asked: Sequence[AnyRequirement] = selector.requirements
     if selector.raw_selector and selector.requirements:
-        field.child("rawSelector").invalid(
+        field.child("rawSelector").report_invalid(
             selector.raw_selector, "may not specified at the same time as requirements"
         )
     if not selector.raw_selector and not selector.requirements:
         requirements.required(f"when {field} is specified, requirements or rawSelector is required")
     for at, requirement in requirements.iter_items(asked):
-        spend(_COST_PER_VALUE * (1 + len(requirement.values)))
+        charge_loop_work_budget(_COST_PER_VALUE * (1 + len(requirement.values)))
         if isinstance(requirement, FieldSelectorRequirement) and not requirement.key:
             at.child("key").required("must be specified")
         validate_requirement(requirement, at, any_operator=True)
@@ -60,10 +60,10 @@ def selectors_to_strings(asked: ResourceAttributes) -> tuple[str, str, str]:
     Ignoring a requirement is safe, because it only broadens the access being checked.
     """
     of_fields, first = _selector_to_string(
-        "fieldSelector", asked.field_selector, fields.parse, _format_field_requirements
+        "fieldSelector", asked.field_selector, fields.parse_field_selector, _format_field_requirements
     )
     of_labels, second = _selector_to_string(
-        "labelSelector", asked.label_selector, labels.parse, _format_label_requirements
+        "labelSelector", asked.label_selector, labels.parse_label_selector, _format_label_requirements
     )
     return of_fields, of_labels, "; ".join(filter(None, (first, second)))
 
@@ -77,7 +77,7 @@ def _selector_to_string(
     """Returns the selector as a string, and a message if any part of it was ignored."""
     text, is_whole = "", True
     if selector is not None:
-        spend(
+        charge_loop_work_budget(
             10 * len(selector.raw_selector)
             + _COST_PER_VALUE * sum(1 + len(each.values) for each in selector.requirements)
         )

@@ -16,7 +16,7 @@ from kube.apimachinery.errors import ApiError, bad_request, conflict, is_not_fou
 from kube.apimachinery.errors import invalid as invalid_object
 from kube.apimachinery.field import Path, invalid
 from kube.apimachinery.gofmt import quote
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apimachinery.version import GroupResource
 from kube.apiserver.authentication.service_account_claims import (
     POD_TOKEN_SECONDS,
@@ -25,7 +25,7 @@ from kube.apiserver.authentication.service_account_claims import (
     TokenIssuer,
 )
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.rest import Action, ObjectResult
+from kube.apiserver.registry.rest import CreateOnlyRestHandler, ObjectResult
 from kube.apiserver.registry.store import Store
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
@@ -37,7 +37,7 @@ clients that never reload their token keep working.
 _BOUND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}
 
 
-class TokenRest(Action):
+class TokenRest(CreateOnlyRestHandler):
     """Serves TokenRequests. ``store_of`` looks up a registry store by group and resource."""
 
     def __init__(self, issuer: TokenIssuer, store_of: Callable[[str, str], Store]) -> None:
@@ -58,7 +58,11 @@ class TokenRest(Action):
             why = f"the UID in the token request ({meta.uid}) does not match the UID of the service account ({uid})"
             raise _conflict_error("authentication.k8s.io", "TokenRequest", name, why)
         meta = replace(
-            meta, name=name, namespace=ctx.namespace, uid=uid, creation_timestamp=from_seconds(ctx.now)
+            meta,
+            name=name,
+            namespace=ctx.namespace,
+            uid=uid,
+            creation_timestamp=time_from_unix_seconds(ctx.now),
         )
         spec = replace(request.spec, audiences=request.spec.audiences or self._issuer.audiences)
         field = Field().child("spec", "expirationSeconds")
@@ -84,7 +88,9 @@ class TokenRest(Action):
         token_id = ctx.chance.uid()
         token = self._issuer.issue(binding, audiences, ctx.now, valid_for, token_id)
         ctx.annotate("authentication.kubernetes.io/issued-credential-id", f"JTI={token_id}")
-        status = TokenRequestStatus(token=token, expiration_timestamp=from_seconds(ctx.now + seconds))
+        status = TokenRequestStatus(
+            token=token, expiration_timestamp=time_from_unix_seconds(ctx.now + seconds)
+        )
         return ObjectResult(replace(request, status=status), created=True)
 
     async def _get_core_object(self, ctx: Context, plural: str, name: str) -> Any:

@@ -20,7 +20,7 @@ from kube.apiserver.authorization.interface import (
     Authorizer,
     Decision,
     build_forbidden_error,
-    run_with_authz_webhooks,
+    retry_after_authz_webhooks,
 )
 from kube.apiserver.registry.context import Context
 
@@ -53,7 +53,7 @@ async def authorize_status_update(
     verbs = [_ON_ANY_NODE + ctx.verb]
     if _is_caller_on_allocated_node(ctx, new.allocation):
         verbs.insert(0, _ON_ITS_NODE + ctx.verb)
-    for driver in changed_drivers(new.devices, old.devices):
+    for driver in drivers_with_changed_device_status(new.devices, old.devices):
         of_driver = replace(asked, subresource="driver", namespace=ctx.namespace, name=driver)
         why = await _denial_message(authorizer, of_driver, verbs)
         if why:
@@ -68,7 +68,7 @@ async def _denial_message(authorizer: Authorizer, asked: Attributes, verbs: Sequ
     refusals: list[str] = []
     for verb in verbs:
         asked = replace(asked, verb=verb)
-        verdict = await run_with_authz_webhooks(partial(authorizer.authorize, asked))
+        verdict = await retry_after_authz_webhooks(partial(authorizer.authorize, asked))
         if verdict.decision is Decision.ALLOW:
             return ""
         reason = ": ".join(filter(None, (verdict.error, verdict.reason)))
@@ -76,7 +76,9 @@ async def _denial_message(authorizer: Authorizer, asked: Attributes, verbs: Sequ
     return refusals[0]
 
 
-def changed_drivers(new: Sequence[AllocatedDeviceStatus], old: Sequence[AllocatedDeviceStatus]) -> list[str]:
+def drivers_with_changed_device_status(
+    new: Sequence[AllocatedDeviceStatus], old: Sequence[AllocatedDeviceStatus]
+) -> list[str]:
     """The drivers of the devices whose status was added, changed or removed, in alphabetical order."""
     before, after = (
         {(each.driver, each.pool, each.device, each.share_id or ""): each for each in devices}

@@ -19,7 +19,7 @@ from kube.api.types.resource_v1 import (
 )
 from kube.api.validation_base.field import Field
 from kube.apimachinery.errors import invalid
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.context import Context, Undo
 from kube.apiserver.registry.devices.claim_rights import authorize_status_update
@@ -40,16 +40,18 @@ class ResourceClaimStrategy(Strategy):
         self._namespaces = namespaces
         self.authorizer = authorizer
 
-    async def allocate(self, ctx: Context, new: Any, old: Any, _: Undo) -> Any:
+    async def allocate_ips_and_ports(self, ctx: Context, new: Any, old: Any, _: Undo) -> Any:
         if old is None:  # the spec is immutable, so updates need no check
             claim: ResourceClaim | ResourceClaimTemplate = new
             spec = claim.spec.spec if isinstance(claim, ResourceClaimTemplate) else claim.spec
             exact = (each.exactly for each in spec.devices.requests)
             wanted = (each is not None and each.admin_access for each in exact)
-            await self.check_admin_access(ctx, new, Field().child("spec", "devices", "requests"), wanted)
+            await self.check_admin_access_allowed(
+                ctx, new, Field().child("spec", "devices", "requests"), wanted
+            )
         return new
 
-    async def check_admin_access(
+    async def check_admin_access_allowed(
         self, ctx: Context, obj: Any, field: Field, wanted: Iterable[bool | None]
     ) -> None:
         """Raises ApiError (422) if admin access is requested in a namespace that does not allow it.
@@ -58,7 +60,9 @@ class ResourceClaimStrategy(Strategy):
         at = next((index for index, is_wanted in enumerate(wanted) if is_wanted), None)
         if at is None:
             return
-        entry = await self._namespaces.storage.get(self._namespaces.unchecked_key("", ctx.namespace))
+        entry = await self._namespaces.storage.get(
+            self._namespaces.storage_key_without_validation("", ctx.namespace)
+        )
         if entry.object.metadata.labels.get(ADMIN_ACCESS) != "true":
             field.index(at).child("adminAccess").forbidden(_ADMIN_ACCESS_MESSAGE)
             self.raise_if_invalid(obj, field)
@@ -72,11 +76,13 @@ class ResourceClaimStrategy(Strategy):
 class ResourceClaimStatusStrategy(StatusStrategy):
     parent: ResourceClaimStrategy
 
-    async def allocate(self, ctx: Context, new: ResourceClaim, old: ResourceClaim, _: Undo) -> ResourceClaim:
+    async def allocate_ips_and_ports(
+        self, ctx: Context, new: ResourceClaim, old: ResourceClaim, _: Undo
+    ) -> ResourceClaim:
         if old.status.allocation is None and new.status.allocation is not None:
             wanted = (each.admin_access for each in new.status.allocation.devices.results)
             field = Field().child("status", "allocation", "devices", "results")
-            await self.parent.check_admin_access(ctx, new, field, wanted)
+            await self.parent.check_admin_access_allowed(ctx, new, field, wanted)
         field = Field().child("status")
         await authorize_status_update(ctx, self.parent.authorizer, new.status, old.status, field)
         self.parent.raise_if_invalid(new, field)
@@ -105,7 +111,7 @@ class DeviceTaintRuleStrategy(TaintedDevicesStrategy):
 
 def _default_taint_times(obj: ResourceSlice | DeviceTaintRule, now: float) -> ResourceSlice | DeviceTaintRule:
     def with_time_added(taint: DeviceTaint) -> DeviceTaint:
-        return taint if taint.time_added else replace(taint, time_added=from_seconds(now))
+        return taint if taint.time_added else replace(taint, time_added=time_from_unix_seconds(now))
 
     if isinstance(obj, DeviceTaintRule):
         return replace(obj, spec=replace(obj.spec, taint=with_time_added(obj.spec.taint)))

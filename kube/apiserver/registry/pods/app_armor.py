@@ -9,8 +9,8 @@ from kube.api.types.core_v1 import Container, Pod, PodSpec, SecurityContext
 from kube.api.validation.security_context import APPARMOR_PREFIX
 from kube.api.warnings.pod_containers import (
     APP_ARMOR_DEPRECATED,
-    app_armor_profile,
     has_container_annotations,
+    parse_app_armor_annotation,
 )
 from kube.apiserver.registry.context import Context
 
@@ -36,7 +36,7 @@ def _annotation_to_profile_field(ctx: Context, pod: Pod, container: Container) -
     context = container.security_context
     if annotation is None or (context is not None and context.app_armor_profile is not None):
         return container
-    profile = app_armor_profile(annotation)
+    profile = parse_app_armor_annotation(annotation)
     whole = pod.spec.security_context
     if profile is not None and whole is not None and profile == whole.app_armor_profile:
         return container

@@ -14,13 +14,13 @@ from kube.api.types.core_v1 import Binding, Pod, PodCondition, PodStatus
 from kube.api.validation.pod import validate_binding
 from kube.api.validation_base.field import Field
 from kube.apimachinery.errors import ApiError, bad_request, conflict
-from kube.apimachinery.field import aggregate
+from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.accessor import with_field
 from kube.apimachinery.meta.v1 import ObjectMeta, Preconditions, Status
-from kube.apimachinery.time import Time, from_seconds
+from kube.apimachinery.time import Time, time_from_unix_seconds
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.rest import Action, StatusResult
+from kube.apiserver.registry.rest import CreateOnlyRestHandler, StatusResult
 from kube.apiserver.registry.store import Store
 from kube.base.cache import memoize_recent_calls
 
@@ -29,7 +29,7 @@ _BINDINGS: Final = "pods/binding"
 _BOUND: Final = StatusResult(Status(status="Success", code=201), created=True)
 
 
-class BindingRest(Action):
+class BindingRest(CreateOnlyRestHandler):
     """Serves pod bindings. A Binding has the same name as its pod."""
 
     def __init__(self, pods: Store) -> None:
@@ -42,7 +42,7 @@ class BindingRest(Action):
         field = Field()
         validate_binding(binding, field)
         if field.errors:
-            raise ApiError(500, "", aggregate(field.errors))
+            raise ApiError(500, "", aggregate_error_messages(field.errors))
         return binding
 
     async def create(self, ctx: Context, binding: Binding) -> StatusResult:
@@ -54,7 +54,9 @@ class BindingRest(Action):
             partial(_bind_pod, binding, ctx.now, clears),
             _preconditions_from_metadata(binding.metadata),
         )
-        await self._pods.update_directly(ctx, ctx.namespace, binding.metadata.name, bound, preconditions)
+        await self._pods.update_bypassing_admission(
+            ctx, ctx.namespace, binding.metadata.name, bound, preconditions
+        )
         return _BOUND
 
 
@@ -81,7 +83,7 @@ def _bind_pod(binding: Binding, now: float, clears_nomination: bool, pod: Pod) -
             annotations={**meta.annotations, **more.annotations},
             labels={**meta.labels, **more.labels},
         )
-    status = _with_scheduled_condition(pod.status, from_seconds(now))
+    status = _with_scheduled_condition(pod.status, time_from_unix_seconds(now))
     if not clears_nomination:
         status = replace(status, nominated_node_name=pod.status.nominated_node_name)
     bound = with_field(spec, "node_name", binding.target.name)

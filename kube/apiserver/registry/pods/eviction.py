@@ -16,10 +16,10 @@ from kube.apimachinery import errors, labels
 from kube.apimachinery.errors import ApiError, bad_request, forbidden, too_many_requests
 from kube.apimachinery.meta import v1 as meta_v1
 from kube.apimachinery.meta.accessor import find_condition
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apimachinery.version import GroupResource
 from kube.apiserver.registry.context import Context
-from kube.apiserver.registry.rest import Action, StatusResult
+from kube.apiserver.registry.rest import CreateOnlyRestHandler, StatusResult
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.interface import ListOptions, Selection
 
@@ -42,7 +42,7 @@ _TOO_MANY_BUDGETS: Final = (
 )
 
 
-class EvictionRest(Action):
+class EvictionRest(CreateOnlyRestHandler):
     def __init__(self, pods: Store, budgets: Store) -> None:
         self._pods = pods
         self._budgets = budgets
@@ -78,10 +78,10 @@ class EvictionRest(Action):
                     raise
                 continue
             return _EVICTED
-        await self._evict(ctx, pod, options)
+        await self._evict_pod(ctx, pod, options)
         return _EVICTED
 
-    async def _evict(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> None:
+    async def _evict_pod(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> None:
         budget = await self._find_pdb(pod)
         if budget is None:
             await self._mark_and_delete_pod(ctx, pod, options)
@@ -116,7 +116,7 @@ class EvictionRest(Action):
             return replace(held, status=_status_after_eviction(held, pod, ctx.now))
 
         meta = budget.metadata
-        await self._budgets.update_directly(ctx, meta.namespace, meta.name, check_and_decrement)
+        await self._budgets.update_bypassing_admission(ctx, meta.namespace, meta.name, check_and_decrement)
 
     async def _mark_and_delete_pod(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> None:
         """Adds the DisruptionTarget condition to the pod, then deletes it."""
@@ -135,9 +135,9 @@ class EvictionRest(Action):
         def add_condition(old: Pod) -> Pod:
             if wanted is not None and old.metadata.resource_version != wanted:
                 raise errors.conflict("pods", ctx.name)
-            return replace(old, status=with_condition(old.status, _TARGETED, from_seconds(ctx.now)))
+            return replace(old, status=with_condition(old.status, _TARGETED, time_from_unix_seconds(ctx.now)))
 
-        written = await self._pods.update_directly(ctx, ctx.namespace, ctx.name, add_condition)
+        written = await self._pods.update_bypassing_admission(ctx, ctx.namespace, ctx.name, add_condition)
         if wanted is None or asked is None:
             return options
         version = written.object.metadata.resource_version
@@ -176,9 +176,9 @@ def _can_evict_unhealthy_pod(pod: Pod, budget: PodDisruptionBudget) -> bool:
 
 
 def _pdb_selects_pod(budget: PodDisruptionBudget, pod_labels: Mapping[str, str]) -> bool:
-    if not labels.may_match(budget.spec.selector, pod_labels):
+    if not labels.matches_without_validation(budget.spec.selector, pod_labels):
         return False
-    selector = labels.from_stored_selector(budget.spec.selector)
+    selector = labels.parse_selector_or_match_nothing(budget.spec.selector)
     return not selector.empty and selector.matches(pod_labels)
 
 
@@ -227,7 +227,7 @@ def _check_disruption_allowed(budget: PodDisruptionBudget) -> None:
 def _status_after_eviction(budget: PodDisruptionBudget, pod: str, now: float) -> PodDisruptionBudgetStatus:
     status = budget.status
     left = status.disruptions_allowed - 1
-    when = from_seconds(now)
+    when = time_from_unix_seconds(now)
     conditions = status.conditions
     if not left:
         fresh = meta_v1.Condition(

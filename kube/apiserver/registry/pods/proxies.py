@@ -82,7 +82,7 @@ class ServiceProxyRest:
             if not names:
                 raise service_unavailable(f"no service port {port} found for service {quote(name)}")
             port = names[0]
-        if not self._slices.is_populated:
+        if not self._slices.is_cache_populated:
             await self._slices.start()
         slices = (entry.object for entry in self._slices.peek_all(ctx.namespace))
         found = list(_ready_endpoints(slices, name, port))

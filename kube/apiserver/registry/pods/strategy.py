@@ -12,12 +12,12 @@ from msgspec.structs import replace
 
 from kube.api.defaults.pod import default_pod_level_resources
 from kube.api.helpers.pods import FAILED, PENDING, POD_SCHEDULED, SUCCEEDED, with_condition
-from kube.api.helpers.qos import pod_qos
+from kube.api.helpers.qos import get_pod_qos_class
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Container, Pod, PodCondition, PodSpec, PodStatus
 from kube.api.validation_base.equality import semantic_equal
 from kube.apimachinery.meta.v1 import DeleteOptions, ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.given_lists import EXPLICIT_EMPTY
 from kube.apiserver.registry.pods.app_armor import with_app_armor_fields
@@ -46,10 +46,10 @@ class PodStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: Pod) -> Pod:
         if obj.spec.resources is not None:
             obj = replace(obj, spec=default_pod_level_resources(obj.spec))
-        qos = pod_qos(obj)  # uses the client's qosClass if it set one
+        qos = get_pod_qos_class(obj)  # uses the client's qosClass if it set one
         status = _NEW_STATUS.get(qos) or PodStatus(phase=PENDING, qos_class=qos)
         if obj.spec.scheduling_gates:
-            status = with_condition(status, _GATED, from_seconds(ctx.now))
+            status = with_condition(status, _GATED, time_from_unix_seconds(ctx.now))
         meta = obj.metadata if obj.metadata.generation == 1 else replace(obj.metadata, generation=1)
         obj = _fix_negative_grace_period(obj)
         spec = with_label_keys_merged(

@@ -26,7 +26,7 @@ _FIRST_EXAMPLE: Final = 32769
 """A dry run allocates no node ports. As upstream, it returns placeholder ports that start at this number."""
 
 
-class ServiceRange(msgspec.Struct, frozen=True):
+class ServiceIPAndPortRanges(msgspec.Struct, frozen=True):
     """The ``--service-cluster-ip-range`` and ``--service-node-port-range`` settings. The port range is inclusive."""
 
     cluster_ips: str = DEFAULT_CIDR
@@ -34,7 +34,7 @@ class ServiceRange(msgspec.Struct, frozen=True):
     last_node_port: int = 32767
 
 
-def _static_band_size(size: int) -> int:
+def _static_allocation_band_size(size: int) -> int:
     """Returns how many of the lowest node ports are assigned automatically only when the rest are taken. This
     is 1/32 of the range, between 16 and 128 ports (KEP-3668).
     """
@@ -49,7 +49,7 @@ class _NodePortTracker:
         self._held: dict[int, int] = {}
         self.ended = False
 
-    def activate(self) -> None:
+    def mark_tracked_ports_in_use(self) -> None:
         """Makes the allocator treat the tracked ports as in use."""
         self._allocator.held = self._held
 
@@ -58,10 +58,10 @@ class _NodePortTracker:
         for event in events:
             gone = event.type == "DELETED"
             before = event.entry if gone else event.prev_entry
-            for port in () if gone else node_ports(event.entry.object):
+            for port in () if gone else list_service_node_ports(event.entry.object):
                 held[port] = held.get(port, 0) + 1
                 self._allocator.unreserve(port)
-            for port in () if before is None else node_ports(before.object):
+            for port in () if before is None else list_service_node_ports(before.object):
                 held[port] -= 1
                 if not held[port]:
                     del held[port]
@@ -79,13 +79,13 @@ class ServiceAllocator:
     within milliseconds of each other.
     """
 
-    def __init__(self, ranges: ServiceRange, ips: IPAllocator, services: Storage) -> None:
+    def __init__(self, ranges: ServiceIPAndPortRanges, ips: IPAllocator, services: Storage) -> None:
         self.ips = ips
         self._services = services
         self._ports_text = f"{ranges.first_node_port}-{ranges.last_node_port}"
         count = ranges.last_node_port - ranges.first_node_port + 1
         self.ports = NumberAllocator(
-            NumberRange(ranges.first_node_port, ranges.last_node_port, _static_band_size(count))
+            NumberRange(ranges.first_node_port, ranges.last_node_port, _static_allocation_band_size(count))
         )
         self._held: _NodePortTracker | None = None
 
@@ -98,7 +98,7 @@ class ServiceAllocator:
         watch = await self._services.watch(WatchOptions(), held)
         if self._held is None or self._held.ended:
             self._held = held
-            held.activate()
+            held.mark_tracked_ports_in_use()
         else:  # a concurrent request already started the watch
             watch.cancel()
 
@@ -165,7 +165,7 @@ class AllocationTransaction:
             await self._allocator.ips.release(ip)
 
 
-def node_ports(service: Service) -> list[int]:
+def list_service_node_ports(service: Service) -> list[int]:
     """The node ports of a service, including the one for health checks."""
     found = dict.fromkeys(port.node_port for port in service.spec.ports if port.node_port)
     if service.spec.health_check_node_port:

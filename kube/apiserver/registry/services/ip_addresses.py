@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import Service
 from kube.api.types.networking_v1 import IPAddress, IPAddressSpec, ParentReference
 from kube.api.validation.checks import parse_ip
 from kube.apimachinery.meta.v1 import ManagedFieldsEntry, ObjectMeta
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 
 MANAGED_BY: Final = "ipaddress.kubernetes.io/managed-by"
 ALLOCATOR: Final = "ipallocator.k8s.io"
@@ -49,7 +49,7 @@ def build_ip_address(ip: str, service: Service, now: float) -> IPAddress:
         manager="kube-apiserver",
         operation="Update",
         api_version="networking.k8s.io/v1",
-        time=from_seconds(now),
+        time=time_from_unix_seconds(now),
         fields_type="FieldsV1",
         fields_v1=_MANAGED_FIELDS,
     )

@@ -72,7 +72,10 @@ class IPAllocator:
         for span in (await self._usable_ranges())[family]:
             for number in span.iter_candidates(ctx.chance):
                 ip = str(address(number))
-                if addresses.storage.peek(addresses.unchecked_key("", ip)) is not None:
+                if (
+                    addresses.storage.get_cached_entry(addresses.storage_key_without_validation("", ip))
+                    is not None
+                ):
                     continue
                 if await self.create_ip_address(ctx, service, ip):
                     return ip
@@ -83,7 +86,9 @@ class IPAllocator:
         it up later.
         """
         with suppress(StorageError, StoreError, ApiError):
-            await self._addresses.storage.delete(self._addresses.unchecked_key("", ip_address_name(ip)))
+            await self._addresses.storage.delete(
+                self._addresses.storage_key_without_validation("", ip_address_name(ip))
+            )
 
     async def dry_run_allocate(self, ip: str) -> None:
         """The dry-run version of ``allocate``, which only checks that the IP is in range. Raises AllocationError."""
@@ -129,7 +134,7 @@ class IPAllocator:
     async def _usable_ranges(self) -> _Spans:
         """Returns the address ranges available for allocation, starting with the default range. Raises ApiError."""
         await self.ranges.start()
-        memo = self.ranges.memo
+        memo = self.ranges.memoized_results
         if IPAllocator not in memo:
             usable = dict.fromkeys(self._default.values(), True)
             stored = [entry.object for entry in self.ranges.peek_all()]

@@ -40,7 +40,9 @@ class ServiceStrategy(Strategy):
         self._endpoints = endpoints
         self.ips = allocator.ips
 
-    async def allocate(self, ctx: Context, new: Service, old: Service | None, undo: Undo) -> Service:
+    async def allocate_ips_and_ports(
+        self, ctx: Context, new: Service, old: Service | None, undo: Undo
+    ) -> Service:
         """Allocates cluster IPs and node ports. Raises ApiError 422 if a requested value is taken or out of range."""
         name = new.metadata.name
         if _has_node_ports(new.spec):

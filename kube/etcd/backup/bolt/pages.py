@@ -52,7 +52,7 @@ _FNV_PRIME: Final = 0x100000001B3
 _MASK: Final = (1 << 64) - 1
 
 
-class Meta(msgspec.Struct, frozen=True):
+class MetaPage(msgspec.Struct, frozen=True):
     """A decoded meta page. ``pages`` is the page count, which is also the next unused page ID."""
 
     page_bytes: int
@@ -67,7 +67,7 @@ def fnv1a(data: bytes) -> int:
     return reduce(lambda found, byte: (found ^ byte) * _FNV_PRIME & _MASK, data, _FNV_OFFSET)
 
 
-def encode_meta(page: int, meta: Meta) -> bytes:
+def encode_meta(page: int, meta: MetaPage) -> bytes:
     """Encodes meta page 0 or 1, padded to the page size."""
     body = META_BODY.pack(
         MAGIC, VERSION, meta.page_bytes, 0, meta.root, 0, meta.freelist, meta.pages, meta.transaction
@@ -76,7 +76,7 @@ def encode_meta(page: int, meta: Meta) -> bytes:
     return encoded.ljust(meta.page_bytes, b"\0")
 
 
-def decode_meta(page: bytes) -> Meta | str:
+def decode_meta(page: bytes) -> MetaPage | str:
     """Decodes a meta page from its first META_BYTES. If the page is invalid, returns the reason as a string."""
     if len(page) < META_BYTES:
         return "it is cut off"
@@ -92,7 +92,7 @@ def decode_meta(page: bytes) -> Meta | str:
         return "its checksum is wrong"
     if page_bytes & (page_bytes - 1) or not MIN_PAGE_BYTES <= page_bytes <= MAX_PAGE_BYTES:
         return f"the page size {page_bytes} is invalid"
-    return Meta(page_bytes, root, freelist, pages, transaction)
+    return MetaPage(page_bytes, root, freelist, pages, transaction)
 
 
 def encode_inline_leaf(elements: list[tuple[bytes, bytes]]) -> bytes:
@@ -113,7 +113,7 @@ def encode_leaf(page: int, further: int, elements: list[tuple[bytes, bytes]], fl
     return b"".join(fixed + data)
 
 
-def encode_branch(page: int, further: int, children: list[tuple[bytes, int]]) -> bytes:
+def encode_branch_page(page: int, further: int, children: list[tuple[bytes, int]]) -> bytes:
     """Encodes a branch node without padding. ``children`` holds the first key and the page ID of each child."""
     at = BRANCH_ELEMENT.size * len(children)
     fixed = [PAGE.pack(page, BRANCH, len(children), further)]

@@ -15,7 +15,7 @@ from kube.etcd.backup.bolt.pages import (
     LEAF_ELEMENT,
     META_BYTES,
     PAGE,
-    Meta,
+    MetaPage,
     decode_meta,
 )
 
@@ -35,18 +35,18 @@ class CorruptFileError(Exception):
         self.detail = detail
 
 
-def _read_meta_at(data: memoryview, offset: int) -> Meta | str:
+def _read_meta_page_at(data: memoryview, offset: int) -> MetaPage | str:
     return decode_meta(bytes(data[offset : offset + META_BYTES]))
 
 
-def newest_meta(data: memoryview) -> Meta:
+def read_newest_meta_page(data: memoryview) -> MetaPage:
     """Returns the valid meta page with the higher transaction ID. Raises CorruptFileError."""
-    first = _read_meta_at(data, 0)
-    second: Meta | str = "it is not found"
+    first = _read_meta_page_at(data, 0)
+    second: MetaPage | str = "it is not found"
     places = _META_PLACES if isinstance(first, str) else (first.page_bytes,)
     for place in places:
-        found = _read_meta_at(data, place)
-        if isinstance(found, Meta) and found.page_bytes == place:
+        found = _read_meta_page_at(data, place)
+        if isinstance(found, MetaPage) and found.page_bytes == place:
             second = found
             break
     if isinstance(first, str):
@@ -56,13 +56,13 @@ def newest_meta(data: memoryview) -> Meta:
     return first if isinstance(second, str) or first.transaction >= second.transaction else second
 
 
-class Database:
+class BoltDatabase:
     """A read-only bbolt database. ``size`` is the total bytes of the pages in use; the file may be longer."""
 
     def __init__(self, data: memoryview) -> None:
         """Raises CorruptFileError if the meta pages are invalid or ``data`` is truncated."""
         self._data = data
-        self.meta = newest_meta(data)
+        self.meta = read_newest_meta_page(data)
         self.size = self.meta.pages * self.meta.page_bytes
         if self.size > len(data):
             raise CorruptFileError(
@@ -78,7 +78,7 @@ class Database:
     def buckets(self) -> Iterator[tuple[bytes, "Bucket"]]:
         """Yields (name, bucket) for each top-level bucket. Raises CorruptFileError."""
         root = Bucket(self, self.meta.root, _ROOT_PARENT, None, 0)
-        for name, value, flags, offset in root.elements():
+        for name, value, flags, offset in root.iter_key_value_entries():
             if not flags & BUCKET_ELEMENT:
                 raise CorruptFileError(offset, "an entry of the root bucket is not a bucket")
             yield name, self.open_bucket(value, offset)
@@ -126,7 +126,7 @@ class Bucket:
     """
 
     def __init__(
-        self, database: Database, root: int, parent: int, inline: memoryview | None, inline_offset: int
+        self, database: BoltDatabase, root: int, parent: int, inline: memoryview | None, inline_offset: int
     ) -> None:
         self._database = database
         self._root = root
@@ -140,10 +140,10 @@ class Bucket:
 
         Raises CorruptFileError.
         """
-        for key, value, flags, _ in self.elements():
+        for key, value, flags, _ in self.iter_key_value_entries():
             yield key, value[:0] if flags & BUCKET_ELEMENT else value
 
-    def elements(self) -> Iterator[tuple[bytes, memoryview, int, int]]:
+    def iter_key_value_entries(self) -> Iterator[tuple[bytes, memoryview, int, int]]:
         """Yields (key, value, flags, offset) for each element. Raises CorruptFileError."""
         last: bytes | None = None
         for node, count, offset in self._iter_leaves():

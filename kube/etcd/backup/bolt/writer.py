@@ -19,8 +19,8 @@ from kube.etcd.backup.bolt.pages import (
     LEAF_ELEMENT,
     PAGE,
     PAGE_BYTES,
-    Meta,
-    encode_branch,
+    MetaPage,
+    encode_branch_page,
     encode_inline_leaf,
     encode_leaf,
     encode_meta,
@@ -39,21 +39,21 @@ _FREELIST_PAGE: Final = 2
 
 
 class Bucket(Protocol):
-    """A bucket to write. Keys must be unique, non-empty and ascending. ``sizes`` and ``items`` must describe
-    the same entries.
+    """A bucket to write. Keys must be unique, non-empty and ascending. ``iter_key_and_value_sizes`` and
+    ``items`` must describe the same entries.
     """
 
     @property
     def name(self) -> bytes: ...
 
-    def sizes(self) -> Iterator[tuple[int, int]]:
+    def iter_key_and_value_sizes(self) -> Iterator[tuple[int, int]]:
         """Yields the key size and value size of each entry, in bytes."""
         ...
 
     def items(self) -> Iterator[tuple[bytes, bytes]]: ...
 
 
-class _TreeLayout:
+class _BTreePageLayout:
     """The page layout of one bucket's B+tree."""
 
     def __init__(self) -> None:
@@ -74,12 +74,12 @@ class _TreeLayout:
         size = LEAF_ELEMENT.size + key_bytes + value_bytes
         self.inline_bytes += size
         if self._count and (self._used + size > LEAF_BYTES or self._count == _MAX_ELEMENTS):
-            self._finish_leaf()
+            self._finish_leaf_page()
         self._used += size
         self._count += 1
         self._longest_key = max(self._longest_key, key_bytes)
 
-    def _finish_leaf(self) -> None:
+    def _finish_leaf_page(self) -> None:
         self.counts.append(self._count)
         self.pages.append(pages_needed(self._used))
         self._used, self._count = PAGE.size, 0
@@ -89,7 +89,7 @@ class _TreeLayout:
         free page.
         """
         if self._count or not self.counts:
-            self._finish_leaf()
+            self._finish_leaf_page()
         self.first = first
         behind = first + sum(self.pages)
         width = len(self.counts)
@@ -97,12 +97,12 @@ class _TreeLayout:
         while width > 1:
             width = -(-width // fan_out)
             self.levels.append(width)
-            behind += width * self.branch_pages
-        self.root = behind - self.branch_pages if self.levels else first
+            behind += width * self.pages_per_branch_node
+        self.root = behind - self.pages_per_branch_node if self.levels else first
         return behind
 
     @property
-    def branch_pages(self) -> int:
+    def pages_per_branch_node(self) -> int:
         """The number of pages per branch node. It exceeds 1 only if two keys do not fit in one page."""
         return pages_needed(PAGE.size + 2 * (BRANCH_ELEMENT.size + self._longest_key))
 
@@ -113,14 +113,14 @@ def pages_needed(size: int) -> int:
 
 class BulkWriter:
     """Writes a bbolt file in two passes. First exhaust ``assign_pages``, which assigns the pages. Then
-    iterate over ``encode_nodes`` to get the bytes.
+    iterate over ``encode_btree_nodes`` to get the bytes.
     """
 
     def __init__(self, buckets: Sequence[Bucket]) -> None:
         """``buckets`` are the top-level buckets, sorted by name."""
         self._buckets = buckets
-        self._trees: list[_TreeLayout] = []
-        self._root = _TreeLayout()
+        self._trees: list[_BTreePageLayout] = []
+        self._root = _BTreePageLayout()
         self.size = 0
         """The size of the file in bytes; known after ``assign_pages``."""
 
@@ -128,8 +128,8 @@ class BulkWriter:
         """Assigns pages to all buckets. Yields periodically so that the caller can do other work."""
         behind = _FREELIST_PAGE + 1
         for bucket in self._buckets:
-            tree = _TreeLayout()
-            for count, (key_bytes, value_bytes) in enumerate(bucket.sizes(), 1):
+            tree = _BTreePageLayout()
+            for count, (key_bytes, value_bytes) in enumerate(bucket.iter_key_and_value_sizes(), 1):
                 tree.add(key_bytes, value_bytes)
                 if not count % STEP:
                     yield
@@ -140,27 +140,27 @@ class BulkWriter:
             self._root.add(len(bucket.name), BUCKET.size + (tree.inline_bytes if inline else 0))
         self.size = self._root.assign_pages(behind) * PAGE_BYTES
 
-    def encode_nodes(self) -> Iterator[tuple[int, bytes]]:
+    def encode_btree_nodes(self) -> Iterator[tuple[int, bytes]]:
         """Yields (element count, padded bytes) for each tree node in file order. ``assign_pages`` must have
         finished.
         """
         last = self.size // PAGE_BYTES
-        meta = Meta(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 0)
+        meta = MetaPage(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 0)
         yield 0, encode_meta(0, meta)
-        yield 0, encode_meta(1, Meta(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 1))
+        yield 0, encode_meta(1, MetaPage(PAGE_BYTES, self._root.root, _FREELIST_PAGE, last, 1))
         yield 0, PAGE.pack(_FREELIST_PAGE, FREELIST, 0, 0).ljust(PAGE_BYTES, b"\0")
         headers: list[tuple[bytes, bytes]] = []
         for bucket, tree in zip(self._buckets, self._trees, strict=True):
             if tree.root:
-                yield from _encode_tree(tree, bucket.items(), 0)
+                yield from _encode_btree_pages(tree, bucket.items(), 0)
                 headers.append((bucket.name, BUCKET.pack(tree.root, 0)))
             else:
                 headers.append((bucket.name, BUCKET.pack(0, 0) + encode_inline_leaf(list(bucket.items()))))
-        yield from _encode_tree(self._root, iter(headers), BUCKET_ELEMENT)
+        yield from _encode_btree_pages(self._root, iter(headers), BUCKET_ELEMENT)
 
 
-def _encode_tree(
-    tree: _TreeLayout, items: Iterator[tuple[bytes, bytes]], flags: int
+def _encode_btree_pages(
+    tree: _BTreePageLayout, items: Iterator[tuple[bytes, bytes]], flags: int
 ) -> Iterator[tuple[int, bytes]]:
     page = tree.first
     nodes: list[tuple[bytes, int]] = []
@@ -169,12 +169,15 @@ def _encode_tree(
         nodes.append((elements[0][0] if elements else b"", page))
         yield count, encode_leaf(page, pages - 1, elements, flags).ljust(pages * PAGE_BYTES, b"\0")
         page += pages
-    pages = tree.branch_pages
+    pages = tree.pages_per_branch_node
     for width in tree.levels:
         parents: list[tuple[bytes, int]] = []
         for at in range(width):
             children = nodes[len(nodes) * at // width : len(nodes) * (at + 1) // width]
             parents.append((children[0][0], page))
-            yield len(children), encode_branch(page, pages - 1, children).ljust(pages * PAGE_BYTES, b"\0")
+            yield (
+                len(children),
+                encode_branch_page(page, pages - 1, children).ljust(pages * PAGE_BYTES, b"\0"),
+            )
             page += pages
         nodes = parents

@@ -13,7 +13,7 @@ from typing import Final
 from msgspec import Struct
 
 from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.frames import ConnectionFault, ErrorCode, Setting, StreamFault
+from kube.etcd.server.http2.frames import ConnectionFault, ErrorCode, Http2StreamError, Setting
 from kube.etcd.server.http2.hpack import Decoder, HeaderListTooLargeError, Headers, HpackError
 from kube.etcd.server.http2.stream import Stream
 
@@ -32,7 +32,7 @@ _IDLE_PING: Final = 7_200.0
 """The minimum seconds between pings from a peer that has no open streams."""
 
 
-class Limits(Struct, frozen=True, kw_only=True):
+class Http2Limits(Struct, frozen=True, kw_only=True):
     """The limits imposed on a peer. Windows and ``max_header_list`` are in bytes. ``min_ping_interval`` is in
     seconds (etcd's --grpc-keepalive-min-time).
     """
@@ -57,7 +57,7 @@ class Connection:
         self,
         wake: Callable[[], None],
         now: Callable[[], float],
-        limits: Limits,
+        limits: Http2Limits,
     ) -> None:
         self.output: list[bytes] = []
         self.streams: dict[int, Stream] = {}
@@ -235,10 +235,12 @@ class Connection:
             self._write_trailers(stream)
 
     def is_congested(self) -> bool:
-        """Returns whether too much data is queued. Callers should then ``wait_for_capacity`` before producing more."""
+        """Returns whether too much data is queued. Callers should then ``enqueue_capacity_waiter`` before
+        producing more.
+        """
         return self._queued + (self._unwritten if self.output else 0) > _MAX_QUEUED_BYTES
 
-    def wait_for_capacity(self, turn: Callable[[], bool]) -> None:
+    def enqueue_capacity_waiter(self, turn: Callable[[], bool]) -> None:
         """Queues the callback ``turn`` to run when the connection is no longer congested. The callback
         returns False if it is no longer needed.
 
@@ -360,7 +362,7 @@ class Connection:
             if handler is not None:
                 try:
                     handler(flags, stream, data[start:end])
-                except StreamFault as fault:
+                except Http2StreamError as fault:
                     self._handle_stream_error(fault)
             position = end
             if self.closed:
@@ -377,7 +379,7 @@ class Connection:
                 raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "the first frame is not SETTINGS")
             self.greeted = True
 
-    def _handle_stream_error(self, fault: StreamFault) -> None:
+    def _handle_stream_error(self, fault: Http2StreamError) -> None:
         stream = self.streams.get(fault.stream)
         if stream is None:
             self._write(frames.encode_rst_stream(fault.stream, fault.code))
@@ -403,7 +405,7 @@ class Connection:
             return
         stream.receive_window -= size
         if stream.receive_window < 0:
-            raise StreamFault(id_, ErrorCode.FLOW_CONTROL_ERROR)
+            raise Http2StreamError(id_, ErrorCode.FLOW_CONTROL_ERROR)
         data = frames.strip_padding(payload, flags)
         ended = bool(flags & frames.END_STREAM)
         if size != len(data):
@@ -424,7 +426,7 @@ class Connection:
                 ErrorCode.PROTOCOL_ERROR, "a frame belongs to a stream that was never opened"
             )
         if id_ not in self._ended_early:
-            raise StreamFault(id_, ErrorCode.STREAM_CLOSED)
+            raise Http2StreamError(id_, ErrorCode.STREAM_CLOSED)
 
     def _on_headers(self, flags: int, id_: int, payload: bytes) -> None:
         if not id_ & 1:
@@ -467,7 +469,7 @@ class Connection:
             return
         if len(self.streams) >= self._limits.max_concurrent_streams:
             self._record_early_close(id_)
-            raise StreamFault(id_, ErrorCode.REFUSED_STREAM)
+            raise Http2StreamError(id_, ErrorCode.REFUSED_STREAM)
         stream = self.streams[id_] = Stream(id_, self._initial_window, self._limits.stream_window)
         ended = stream.remote_closed = bool(flags & frames.END_STREAM)
         self.opened(stream, headers)
@@ -481,7 +483,7 @@ class Connection:
                 return
             raise ConnectionFault(ErrorCode.STREAM_CLOSED, "HEADERS on a closed stream")
         if not flags & frames.END_STREAM:
-            raise StreamFault(id_, ErrorCode.PROTOCOL_ERROR)
+            raise Http2StreamError(id_, ErrorCode.PROTOCOL_ERROR)
         stream.remote_closed = True
         if stream.receiver is not None:
             stream.receiver.on_data(b"", ended=True)
@@ -491,7 +493,7 @@ class Connection:
         if not id_:
             raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "PRIORITY on stream 0")
         if len(payload) != 5:
-            raise StreamFault(id_, ErrorCode.FRAME_SIZE_ERROR)
+            raise Http2StreamError(id_, ErrorCode.FRAME_SIZE_ERROR)
         self._count_overhead_frame("priorities")
 
     def _on_rst_stream(self, flags: int, id_: int, payload: bytes) -> None:  # noqa: ARG002  # handler signature
@@ -581,7 +583,7 @@ class Connection:
         if not increment:
             if not id_:
                 raise ConnectionFault(ErrorCode.PROTOCOL_ERROR, "WINDOW_UPDATE with an increment of 0")
-            raise StreamFault(id_, ErrorCode.PROTOCOL_ERROR)
+            raise Http2StreamError(id_, ErrorCode.PROTOCOL_ERROR)
         if not id_:
             self._send_window += increment
             if self._send_window > frames.MAX_WINDOW:
@@ -591,7 +593,7 @@ class Connection:
             if stream is None:
                 return
             if stream.send_window + increment > frames.MAX_WINDOW:
-                raise StreamFault(id_, ErrorCode.FLOW_CONTROL_ERROR)
+                raise Http2StreamError(id_, ErrorCode.FLOW_CONTROL_ERROR)
             self._adjust_send_window(stream, increment)
         self._send_queued_data()
 

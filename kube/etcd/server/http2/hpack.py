@@ -88,14 +88,14 @@ class Decoder:
         known = self._memo.get(block)
         if known is not None:
             return known
-        headers, changed = self._decode(block)
+        headers, changed = self._decode_header_block(block)
         if changed:
             self._memo.clear()
         else:
             self._memo[block] = headers
         return headers
 
-    def _decode(self, block: bytes) -> tuple[Headers, bool]:
+    def _decode_header_block(self, block: bytes) -> tuple[Headers, bool]:
         headers: list[Header] = []
         position, size, changed = 0, 0, False
         while position < len(block):
@@ -110,7 +110,7 @@ class Decoder:
                 if limit > TABLE_SIZE:
                     raise HpackError(f"a table of {limit} bytes exceeds SETTINGS_HEADER_TABLE_SIZE")
                 self._max_size = limit
-                self._evict()
+                self._evict_from_dynamic_table()
                 changed = True
                 continue
             else:
@@ -122,7 +122,7 @@ class Decoder:
                 value, position = _decode_string(block, position)
                 header = (name, value)
                 if indexed:
-                    self._add_entry(header)
+                    self._add_to_dynamic_table(header)
                     changed = True
             size += len(header[0]) + len(header[1]) + ENTRY_OVERHEAD
             if size > self._max_list:
@@ -138,12 +138,12 @@ class Decoder:
             return self._dynamic[dynamic]
         raise HpackError(f"there is no field with the index {index}")
 
-    def _add_entry(self, header: Header) -> None:
+    def _add_to_dynamic_table(self, header: Header) -> None:
         self._dynamic.appendleft(header)
         self._size += len(header[0]) + len(header[1]) + ENTRY_OVERHEAD
-        self._evict()
+        self._evict_from_dynamic_table()
 
-    def _evict(self) -> None:
+    def _evict_from_dynamic_table(self) -> None:
         while self._size > self._max_size:
             name, value = self._dynamic.pop()
             self._size -= len(name) + len(value) + ENTRY_OVERHEAD

@@ -20,7 +20,7 @@ from kube.kubelet.volumes.plugins.unsupported import unsupported_volume_error
 from kube.kubelet.volumes.provisioned import ProvisionedVolumes, provisioned_directory_name
 
 
-async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
+async def set_up_pvc_volume(volume: Volume, context: VolumeSetupContext) -> MountSource:
     claim, metadata = volume.persistent_volume_claim, context.pod.metadata
     security = context.pod.spec.security_context
     name = f"{metadata.name}-{volume.name}" if claim is None else claim.claim_name

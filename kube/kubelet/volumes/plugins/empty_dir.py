@@ -2,7 +2,7 @@
 
 from kube.api.types.core_v1 import EmptyDirVolumeSource, Volume
 from kube.apimachinery.quantity import value
-from kube.kubelet.containers.linux_resources import pod_resources
+from kube.kubelet.containers.linux_resources import build_pod_cgroup_resources
 from kube.kubelet.volumes.ownership import set_volume_ownership
 from kube.kubelet.volumes.plugins.interface import MountSource, VolumeSetupContext
 
@@ -32,5 +32,5 @@ def _memory_size(source: EmptyDirVolumeSource, context: VolumeSetupContext) -> i
     sizes = [
         value(each) for each in (source.size_limit, context.allocatable.get("memory")) if each is not None
     ]
-    sizes.append(pod_resources(context.pod).memory_limit_in_bytes)
+    sizes.append(build_pod_cgroup_resources(context.pod).memory_limit_in_bytes)
     return min((size for size in sizes if size > 0), default=0)

@@ -27,7 +27,7 @@ _CREATE: Final = {
 }
 
 
-async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
+async def set_up_host_path_volume(volume: Volume, context: VolumeSetupContext) -> MountSource:
     assert volume.host_path is not None
     path, read_only = resolve_host_path(volume.host_path.path, context.extra_mounts)
     return MountSource(

@@ -11,24 +11,24 @@ from kube.apimachinery.time import to_seconds
 from kube.client.pod_token import request_pod_token
 from kube.client.typed import TypedClient
 from kube.kubelet.containers.downward import PodRuntimeInfo
-from kube.kubelet.containers.security_context import volume_owner
-from kube.kubelet.objects.data import read_data
-from kube.kubelet.objects.manager import ObjectReader
-from kube.kubelet.volumes.atomic_writer import File, Files
-from kube.kubelet.volumes.files import DEFAULT_MODE, downward_api_files, select_files
+from kube.kubelet.containers.security_context import common_run_as_user
+from kube.kubelet.objects.data import read_config_map_or_secret_data
+from kube.kubelet.objects.manager import ReferencedObjectReader
+from kube.kubelet.volumes.atomic_writer import FileProjection, Files
+from kube.kubelet.volumes.files import DEFAULT_MODE, build_downward_api_files, build_files_for_items
 from kube.kubelet.volumes.pod_certificates import PodCertificateManager
 from kube.kubelet.volumes.trust_bundles import BUNDLE_LIFETIME, get_trust_anchors
 
 _PRIVATE: Final = 0o600
 
 
-def is_projected(volume: Volume) -> bool:
+def has_projected_files(volume: Volume) -> bool:
     sources = volume.config_map, volume.secret, volume.downward_api, volume.projected
     return any(each is not None for each in sources)
 
 
 class ProjectedVolumeBuilder:
-    def __init__(self, client: TypedClient, reader: ObjectReader) -> None:
+    def __init__(self, client: TypedClient, reader: ReferencedObjectReader) -> None:
         self._client = client
         self._reader = reader
         self._certificates = PodCertificateManager(client, reader.clock.now)
@@ -39,13 +39,13 @@ class ProjectedVolumeBuilder:
         Raises ApiError, and ValueError for a field that does not exist.
         """
         if (config := volume.config_map) is not None:
-            data = await read_data(self._reader, ConfigMap, config.name, facts.pod)
-            return select_files(data, config.items, config.default_mode), inf
+            data = await read_config_map_or_secret_data(self._reader, ConfigMap, config.name, facts.pod)
+            return build_files_for_items(data, config.items, config.default_mode), inf
         if (secret := volume.secret) is not None:
-            data = await read_data(self._reader, Secret, secret.secret_name, facts.pod)
-            return select_files(data, secret.items, secret.default_mode), inf
+            data = await read_config_map_or_secret_data(self._reader, Secret, secret.secret_name, facts.pod)
+            return build_files_for_items(data, secret.items, secret.default_mode), inf
         if (downward := volume.downward_api) is not None:
-            return downward_api_files(downward.items, facts, downward.default_mode), inf
+            return build_downward_api_files(downward.items, facts, downward.default_mode), inf
         assert volume.projected is not None
         files: Files = {}
         expires = inf
@@ -67,19 +67,23 @@ class ProjectedVolumeBuilder:
         source's index.
         """
         if source.config_map is not None:
-            data = await read_data(self._reader, ConfigMap, source.config_map.name, facts.pod)
-            return select_files(data, source.config_map.items, mode), inf
+            data = await read_config_map_or_secret_data(
+                self._reader, ConfigMap, source.config_map.name, facts.pod
+            )
+            return build_files_for_items(data, source.config_map.items, mode), inf
         if source.secret is not None:
-            data = await read_data(self._reader, Secret, source.secret.name, facts.pod)
-            return select_files(data, source.secret.items, mode), inf
+            data = await read_config_map_or_secret_data(self._reader, Secret, source.secret.name, facts.pod)
+            return build_files_for_items(data, source.secret.items, mode), inf
         if source.downward_api is not None:
-            return downward_api_files(source.downward_api.items, facts, mode), inf
-        owner, context = volume_owner(facts.pod), facts.pod.spec.security_context
+            return build_downward_api_files(source.downward_api.items, facts, mode), inf
+        owner, context = common_run_as_user(facts.pod), facts.pod.spec.security_context
         is_private = owner is not None or (context is not None and context.fs_group is not None)
         private = _PRIVATE if is_private else DEFAULT_MODE if mode is None else mode
         if (bundle := source.cluster_trust_bundle) is not None:
             anchors = await get_trust_anchors(self._client, bundle)
-            return {bundle.path: File(anchors, private, owner)}, self._reader.clock.now() + BUNDLE_LIFETIME
+            return {
+                bundle.path: FileProjection(anchors, private, owner)
+            }, self._reader.clock.now() + BUNDLE_LIFETIME
         if (wanted := source.pod_certificate) is not None:
             found, until = await self._certificates.get_credential(facts.pod, *place, wanted)
             contents = {
@@ -87,10 +91,12 @@ class ProjectedVolumeBuilder:
                 wanted.key_path: found.key,
                 wanted.certificate_chain_path: found.chain,
             }
-            return {path: File(each, private, owner) for path, each in contents.items() if path}, until
+            return {
+                path: FileProjection(each, private, owner) for path, each in contents.items() if path
+            }, until
         if source.service_account_token is None:
             return {}, inf
         token = await request_pod_token(self._client, facts.pod, source.service_account_token)
-        file = File(token.token.encode(), private, owner)
+        file = FileProjection(token.token.encode(), private, owner)
         until = inf if token.expiration_timestamp is None else to_seconds(token.expiration_timestamp)
         return {source.service_account_token.path: file}, until

@@ -12,15 +12,15 @@ from kube.kubelet.volumes.plugins.unsupported import unsupported_volume_error
 
 PLUGINS: Final[Mapping[str, Callable[[Volume, VolumeSetupContext], Awaitable[MountSource]]]] = {
     "empty_dir": empty_dir.set_up,
-    "ephemeral": claim.set_up,
-    "host_path": host_path.set_up,
+    "ephemeral": claim.set_up_pvc_volume,
+    "host_path": host_path.set_up_host_path_volume,
     "image": image.set_up,
-    "persistent_volume_claim": claim.set_up,
+    "persistent_volume_claim": claim.set_up_pvc_volume,
 }
 """Maps each ``Volume`` source field to its plugin."""
 
 
-async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
+async def set_up_volume(volume: Volume, context: VolumeSetupContext) -> MountSource:
     """Sets up a volume with the plugin for its type. Raises ApiError, OSError, RuntimeServiceError or ValueError."""
     for field, plugin in PLUGINS.items():
         if getattr(volume, field) is not None:

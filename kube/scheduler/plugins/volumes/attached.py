@@ -9,13 +9,13 @@ import numpy as np
 
 from kube.api.helpers.csi_migration import DRIVERS, migrated_plugin
 from kube.api.helpers.csi_translation import translate_inline_to_csi, translate_pv_to_csi
-from kube.api.helpers.volumes import pvc_storage_class
+from kube.api.helpers.volumes import get_pvc_storage_class_name
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod, Volume
 from kube.api.types.storage_v1 import StorageClass, VolumeAttachment
 from kube.client.cache.lister import Lister
 from kube.client.keys import meta_namespace_key, object_key
 from kube.scheduler.cache.columns import Ints, NodeColumns
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.handle import FrameworkHandle
 
 _NOT_COUNTED: Final = ("kubernetes.io/azure-file", "kubernetes.io/vsphere-volume")
 """The migrated in-tree plugins whose volumes upstream doesn't count."""
@@ -24,12 +24,12 @@ Volumes = Mapping[str, str]
 """Maps each ``DRIVER/VOLUME_HANDLE`` to its driver."""
 
 
-class AttachedVolumes:
+class AttachedVolumeTracker:
     """Counts the attached CSI volumes per node. After a node changes, its counts are recomputed the next time
     they are read.
     """
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: FrameworkHandle) -> None:
         self._columns: NodeColumns = handle.columns
         self._claims: Lister[PersistentVolumeClaim] = handle.lister(PersistentVolumeClaim)
         self._volumes: Lister[PersistentVolume] = handle.lister(PersistentVolume)
@@ -64,7 +64,7 @@ class AttachedVolumes:
 
     def counts_for_driver(self, driver: str) -> Ints | None:
         """Returns the number of the driver's volumes on each node, or None if no node has such a volume."""
-        self._refresh()
+        self._mark_changed_nodes_stale()
         return self._get_count_array(driver) if driver in self._totals else None
 
     def _get_count_array(self, driver: str) -> Ints:
@@ -82,7 +82,7 @@ class AttachedVolumes:
     def pod_volumes_on_node(self, row: int) -> Volumes:
         return self._by_pods.get(row, {})
 
-    def _refresh(self) -> None:
+    def _mark_changed_nodes_stale(self) -> None:
         columns = self._columns
         if self._pods is not columns.volumes:  # the columns were rebuilt
             self._pods = columns.volumes
@@ -102,7 +102,9 @@ class AttachedVolumes:
             found.update(self.get_pod_volumes(pod))
         attached = self._attachments.get(self._columns.names[row], {})
         others = {
-            volume: driver for volume, driver in map(self._attachment_volume, attached.values()) if driver
+            volume: driver
+            for volume, driver in map(self._attachment_volume_key_and_driver, attached.values())
+            if driver
         }
         counts = Counter({**others, **found}.values())
         for driver in self._counted.pop(row, {}) | counts:
@@ -111,7 +113,7 @@ class AttachedVolumes:
         if counts:
             self._by_pods[row], self._counted[row] = found, counts
 
-    def _attachment_volume(self, attachment: VolumeAttachment) -> tuple[str, str]:
+    def _attachment_volume_key_and_driver(self, attachment: VolumeAttachment) -> tuple[str, str]:
         """Returns an attachment's volume key and driver, or two empty strings if the volume doesn't count."""
         driver, name = attachment.spec.attacher, attachment.spec.source.persistent_volume_name
         volume = self._volumes.get("", name or "")
@@ -143,7 +145,7 @@ class AttachedVolumes:
             return "", ""
         volume = self._volumes.get("", claim.spec.volume_name) if claim.spec.volume_name else None
         if volume is None:
-            found = self._classes.get("", pvc_storage_class(claim))
+            found = self._classes.get("", get_pvc_storage_class_name(claim))
             if found is None or found.provisioner in _NOT_COUNTED:
                 return "", ""
             return DRIVERS.get(found.provisioner, found.provisioner), f"claim {meta_namespace_key(claim)}"

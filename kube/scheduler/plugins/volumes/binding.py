@@ -7,7 +7,13 @@ Semantics: pkg/scheduler/framework/plugins/volumebinding.
 from functools import partial
 from typing import Any, Final
 
-from kube.api.helpers.volumes import LOST, SELECTED_NODE, iter_pod_pvcs, pvc_storage_class, with_claim_ref
+from kube.api.helpers.volumes import (
+    LOST,
+    SELECTED_NODE,
+    get_pvc_storage_class_name,
+    iter_pod_pvcs,
+    with_claim_ref,
+)
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import CSIDriver, StorageClass
 from kube.apimachinery.errors import ApiError
@@ -16,27 +22,27 @@ from kube.client.keys import meta_namespace_key, object_key
 from kube.scheduler.cache.columns import Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Code, Status, unresolvable
 from kube.scheduler.plugins.volumes.choice import REASONS, Options, VolumeFilterResult, VolumeMatcher
 from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
-from kube.scheduler.plugins.volumes.plan import WAIT, BindingPlan, check_bindings
+from kube.scheduler.plugins.volumes.plan import WAIT, VolumeBindingPlan, check_pvc_bindings
 from kube.scheduler.plugins.volumes.storage_capacity import has_capacity_grown
 
-_CHANGED: Final = Action.ADD | Action.UPDATE_OTHER
+_CHANGED: Final = ActionType.ADD | ActionType.UPDATE_OTHER
 
 
 class VolumeBinding(VectorPlugin):
     name = "VolumeBinding"
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: FrameworkHandle) -> None:
         self._handle = handle
         self._known = VolumeMatcher(handle)
-        self._plans: dict[str, BindingPlan] = {}
+        self._plans: dict[str, VolumeBindingPlan] = {}
         """The binding plans, by pod UID."""
-        self._waiting: dict[str, dict[str, BindingPlan]] = {}
+        self._waiting: dict[str, dict[str, VolumeBindingPlan]] = {}
         """The plans of the pods that are waiting for each PVC, by PVC key and pod UID."""
 
     # Filtering
@@ -50,7 +56,7 @@ class VolumeBinding(VectorPlugin):
             claim = self._known.claims.get(pod.pod.metadata.namespace, name)
             if claim is None or not self._known.will_provision_volume(claim):
                 return None
-            found = self._known.classes.get("", pvc_storage_class(claim))
+            found = self._known.classes.get("", get_pvc_storage_class_name(claim))
             assert found is not None
             classes.append(found.metadata.name + found.metadata.resource_version)
         return tuple(sorted(classes))
@@ -59,7 +65,7 @@ class VolumeBinding(VectorPlugin):
         claims: list[PersistentVolumeClaim] = []
         for name, is_ephemeral in dict(iter_pod_pvcs(pod.pod)).items():
             claim = self._known.claims.get(pod.pod.metadata.namespace, name)
-            fault = _check_pvc(pod.pod, name, claim, is_ephemeral=is_ephemeral)
+            fault = _pvc_unschedulable_reason(pod.pod, name, claim, is_ephemeral=is_ephemeral)
             if fault:
                 return None, unresolvable(fault)
             assert claim is not None
@@ -98,8 +104,8 @@ class VolumeBinding(VectorPlugin):
         if verdict is None or not verdict.options:
             return SUCCESS
         row = self._handle.columns.row_of[node_name]
-        plan = BindingPlan(pod, node_name, [])
-        for claim, options in self._volume_options(verdict, pod):
+        plan = VolumeBindingPlan(pod, node_name, [])
+        for claim, options in self._get_bindable_volumes_per_pvc(verdict, pod):
             volume = next((volume for volume, rows in options if rows[row]), None)
             plan.chosen.append((claim, volume))
             if volume is None:
@@ -112,7 +118,7 @@ class VolumeBinding(VectorPlugin):
         self._plans[pod.metadata.uid] = plan
         return SUCCESS
 
-    def _volume_options(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
+    def _get_bindable_volumes_per_pvc(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
         """Returns the existing volumes that each of the pod's PVCs can bind to. A ``verdict`` is shared
         between pods only if all their PVCs get new volumes, so in that case there are no existing volumes to
         return.
@@ -142,14 +148,14 @@ class VolumeBinding(VectorPlugin):
                 await self._bind_or_provision(plan, claim, volume)
         except ApiError as error:
             return Status(Code.ERROR, (str(error),))
-        status = check_bindings(plan, self._known, self._handle.columns)
+        status = check_pvc_bindings(plan, self._known, self._handle.columns)
         if status is WAIT:
             for claim, _ in plan.chosen:
                 self._waiting.setdefault(meta_namespace_key(claim), {})[pod.metadata.uid] = plan
         return status
 
     async def _bind_or_provision(
-        self, plan: BindingPlan, claim: PersistentVolumeClaim, volume: PersistentVolume | None
+        self, plan: VolumeBindingPlan, claim: PersistentVolumeClaim, volume: PersistentVolume | None
     ) -> None:
         """Binds the chosen volume to the PVC, or requests provisioning on the selected node. Raises ApiError."""
         client, metadata = self._handle.client, claim.metadata
@@ -168,7 +174,7 @@ class VolumeBinding(VectorPlugin):
         forget = partial(self._known.selected.pop, metadata.uid, None)
         self._known.claims.when_reached(patched.metadata.resource_version, forget)
 
-    def object_changed(self, old: Any, new: Any) -> None:
+    def on_object_changed(self, old: Any, new: Any) -> None:
         """Indexes free volumes, and rechecks the pods that are waiting for the changed PVC or volume."""
         keys: list[str] = []
         for obj in (old, new):
@@ -180,7 +186,7 @@ class VolumeBinding(VectorPlugin):
             self._known.on_volume_changed(old, new)
         plans = {uid: plan for key in keys for uid, plan in self._waiting.get(key, {}).items()}
         for uid, plan in plans.items():
-            status = check_bindings(plan, self._known, self._handle.columns)
+            status = check_pvc_bindings(plan, self._known, self._handle.columns)
             if status is WAIT:
                 continue
             self._stop_waiting(plan)
@@ -190,7 +196,7 @@ class VolumeBinding(VectorPlugin):
             elif waiting is not None:
                 waiting.fail(self.name, status.message)
 
-    def _stop_waiting(self, plan: BindingPlan) -> None:
+    def _stop_waiting(self, plan: VolumeBindingPlan) -> None:
         for claim, _ in plan.chosen:
             key = meta_namespace_key(claim)
             waiting = self._waiting.get(key, {})
@@ -203,15 +209,17 @@ class VolumeBinding(VectorPlugin):
             ClusterEventWithHint(ClusterEvent(Resource.STORAGE_CLASS, _CHANGED), _allowed_topologies_changed),
             pvc_event_with_hint(_CHANGED),
             ClusterEventWithHint(ClusterEvent(Resource.PERSISTENT_VOLUME, _CHANGED)),
-            ClusterEventWithHint(ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL)),
+            ClusterEventWithHint(ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)),
             ClusterEventWithHint(
-                ClusterEvent(Resource.CSI_DRIVER, Action.UPDATE_OTHER), _stopped_reporting_capacity
+                ClusterEvent(Resource.CSI_DRIVER, ActionType.UPDATE_OTHER), _stopped_reporting_capacity
             ),
             ClusterEventWithHint(ClusterEvent(Resource.CSI_STORAGE_CAPACITY, _CHANGED), has_capacity_grown),
         )
 
 
-def _check_pvc(pod: Pod, name: str, claim: PersistentVolumeClaim | None, *, is_ephemeral: bool) -> str:
+def _pvc_unschedulable_reason(
+    pod: Pod, name: str, claim: PersistentVolumeClaim | None, *, is_ephemeral: bool
+) -> str:
     """Returns the reason that this PVC makes the pod unschedulable on every node, or an empty string."""
     namespace = pod.metadata.namespace
     if claim is None:

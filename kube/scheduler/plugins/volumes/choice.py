@@ -12,10 +12,10 @@ from kube.api.helpers.volumes import (
     PENDING,
     SELECTED_NODE,
     WAIT_FOR_FIRST_CONSUMER,
+    get_pvc_storage_class_name,
     is_binding_candidate,
     is_fully_bound,
     pv_storage_class,
-    pvc_storage_class,
     requested_storage,
     storage_capacity,
 )
@@ -30,8 +30,8 @@ from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.quantity import NANO
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Bools, Ints, NodeColumns
-from kube.scheduler.cache.node_selectors import match_term
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.cache.node_selectors import match_node_selector_term
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.plugins.volumes.scores import StorageUtilization
 from kube.scheduler.plugins.volumes.storage_capacity import StorageCapacities
 
@@ -70,7 +70,7 @@ class VolumeMatcher:
     scheduler's own decisions that have not reached the caches yet.
     """
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: FrameworkHandle) -> None:
         self.claims: Lister[PersistentVolumeClaim] = handle.lister(PersistentVolumeClaim)
         self.volumes: Lister[PersistentVolume] = handle.lister(PersistentVolume)
         self.classes: Lister[StorageClass] = handle.lister(StorageClass)
@@ -97,7 +97,7 @@ class VolumeMatcher:
         volume or selected node, that no existing volume is available, and that the driver reports no capacity
         limits.
         """
-        metadata, storage_class = claim.metadata, self.classes.get("", pvc_storage_class(claim))
+        metadata, storage_class = claim.metadata, self.classes.get("", get_pvc_storage_class_name(claim))
         return (
             claim.status.phase == PENDING
             and metadata.deletion_timestamp is None
@@ -129,7 +129,7 @@ class VolumeMatcher:
                 verdict.codes[np.arange(columns.size) != columns.row_of.get(name, -1)] |= _NOT_FOUND
         taken: dict[str, Bools] = {}
         for claim, name in sorted(nodes, key=lambda each: -1 if each[1] else requested_storage(each[0])):
-            self._check_unbound_pvc(
+            self._match_unbound_pvc_to_volumes(
                 verdict, claim, () if name else self._candidate_volumes(claim), columns, taken
             )
         return verdict
@@ -140,21 +140,21 @@ class VolumeMatcher:
         """
         existing, new = StorageUtilization(columns.size), StorageUtilization(columns.size)
         for claim, options in verdict.options:
-            name, size = pvc_storage_class(claim), requested_storage(claim) // NANO
+            name, size = get_pvc_storage_class_name(claim), requested_storage(claim) // NANO
             for volume, rows in options:
                 existing.add(name, rows, size, storage_capacity(volume) // NANO, is_shared=False)
             storage_class = self.classes.get("", name)
             if storage_class is not None and self._capacities.is_capacity_reported(storage_class):
                 room = self._capacities.largest_capacity_by_node(claim, storage_class, columns)
                 new.add(name, room > 0, size, room, is_shared=True)
-        scores, has_existing = existing.scores()
-        return np.where(has_existing, scores, new.scores()[0])
+        scores, has_existing = existing.compute_free_storage_scores()
+        return np.where(has_existing, scores, new.compute_free_storage_scores()[0])
 
     def _selected_node(self, claim: PersistentVolumeClaim) -> str | None:
         return self.selected.get(claim.metadata.uid, claim.metadata.annotations.get(SELECTED_NODE))
 
     def _has_delayed_binding(self, claim: PersistentVolumeClaim) -> bool:
-        found = self.classes.get("", pvc_storage_class(claim))
+        found = self.classes.get("", get_pvc_storage_class_name(claim))
         delayed = found is not None and found.volume_binding_mode == WAIT_FOR_FIRST_CONSUMER
         return delayed and not claim.spec.volume_name
 
@@ -167,7 +167,7 @@ class VolumeMatcher:
         else:
             verdict.codes[~_nodes_with_volume_access(volume, columns)] |= _AFFINITY
 
-    def _check_unbound_pvc(
+    def _match_unbound_pvc_to_volumes(
         self,
         verdict: VolumeFilterResult,
         claim: PersistentVolumeClaim,
@@ -190,7 +190,7 @@ class VolumeMatcher:
             left = left & ~rows
         possible = self._can_provision(claim, columns)
         verdict.codes[left & ~possible] |= _NOT_FOUND
-        storage_class = self.classes.get("", pvc_storage_class(claim))
+        storage_class = self.classes.get("", get_pvc_storage_class_name(claim))
         if storage_class is not None and self._capacities.is_capacity_reported(storage_class):
             has_room = self._capacities.nodes_with_capacity(claim, storage_class, columns)
             verdict.codes[left & possible & ~has_room] |= _NO_ROOM
@@ -214,7 +214,7 @@ class VolumeMatcher:
         return own[:1] or sorted(found, key=lambda volume: (storage_capacity(volume), volume.metadata.name))
 
     def _can_provision(self, claim: PersistentVolumeClaim, columns: NodeColumns) -> Bools:
-        found = self.classes.get("", pvc_storage_class(claim))
+        found = self.classes.get("", get_pvc_storage_class_name(claim))
         if found is None or found.provisioner in ("", NO_PROVISIONER):
             return np.zeros(columns.size, np.bool_)
         if not found.allowed_topologies:
@@ -240,7 +240,7 @@ def _volume_index_key(volume: PersistentVolume) -> _Bucket:
 
 
 def _pvc_index_keys(claim: PersistentVolumeClaim) -> tuple[_Bucket, _Bucket]:
-    of_class = pvc_storage_class(claim)
+    of_class = get_pvc_storage_class_name(claim)
     return (of_class, claim.metadata.namespace, claim.metadata.name), (of_class, "", "")
 
 
@@ -255,5 +255,5 @@ def _nodes_with_volume_access(volume: PersistentVolume, columns: NodeColumns) ->
 def _match_any_term(terms: Iterable[NodeSelectorTerm], columns: NodeColumns) -> Bools:
     matched = np.zeros(columns.size, np.bool_)
     for term in terms:
-        matched |= match_term(term, columns)
+        matched |= match_node_selector_term(term, columns)
     return matched

@@ -8,18 +8,18 @@ from typing import Any, Final
 
 import numpy as np
 
-from kube.api.helpers.volumes import uses_storage
+from kube.api.helpers.volumes import uses_pvc_or_attachable_volume
 from kube.api.types.core_v1 import Pod
 from kube.api.types.storage_v1 import CSIDriver, CSINode
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Bools, Ints, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unschedulable
-from kube.scheduler.plugins.volumes.attached import AttachedVolumes, Volumes
+from kube.scheduler.plugins.volumes.attached import AttachedVolumeTracker, Volumes
 from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 
 _NO_LIMIT: Final = 1 << 31
@@ -35,8 +35,8 @@ class NodeVolumeLimits(VectorPlugin):
     reads_pods = True
     rejection = unschedulable("node(s) exceed max volume count")
 
-    def __init__(self, handle: Handle) -> None:
-        self._attached = AttachedVolumes(handle)
+    def __init__(self, handle: FrameworkHandle) -> None:
+        self._attached = AttachedVolumeTracker(handle)
         self._limits: dict[str, dict[str, int]] = {}
         """The volume limits, by node name and driver."""
         self._columns: dict[str, Ints] = {}
@@ -45,9 +45,9 @@ class NodeVolumeLimits(VectorPlugin):
         self._drivers: Lister[CSIDriver] = handle.lister(CSIDriver)
         self._nodes: Lister[CSINode] = handle.lister(CSINode)
         for node in self._nodes:
-            self.object_changed(None, node)
+            self.on_object_changed(None, node)
 
-    def object_changed(self, old: Any, new: Any) -> None:
+    def on_object_changed(self, old: Any, new: Any) -> None:
         obj = old if new is None else new
         if not isinstance(obj, CSINode):
             self._attached.on_object_changed(old, new)
@@ -131,14 +131,18 @@ class NodeVolumeLimits(VectorPlugin):
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
-            ClusterEventWithHint(ClusterEvent(Resource.CSI_NODE, Action.ADD)),
-            ClusterEventWithHint(ClusterEvent(Resource.CSI_NODE, Action.UPDATE_OTHER), _allows_more_volumes),
-            ClusterEventWithHint(ClusterEvent(Resource.CSI_DRIVER, Action.UPDATE_OTHER | Action.DELETE)),
+            ClusterEventWithHint(ClusterEvent(Resource.CSI_NODE, ActionType.ADD)),
             ClusterEventWithHint(
-                ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE), _deleted_pod_used_storage
+                ClusterEvent(Resource.CSI_NODE, ActionType.UPDATE_OTHER), _allows_more_volumes
             ),
-            pvc_event_with_hint(Action.ADD),
-            ClusterEventWithHint(ClusterEvent(Resource.VOLUME_ATTACHMENT, Action.DELETE)),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.CSI_DRIVER, ActionType.UPDATE_OTHER | ActionType.DELETE)
+            ),
+            ClusterEventWithHint(
+                ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE), _deleted_pod_used_storage
+            ),
+            pvc_event_with_hint(ActionType.ADD),
+            ClusterEventWithHint(ClusterEvent(Resource.VOLUME_ATTACHMENT, ActionType.DELETE)),
         )
 
 
@@ -155,4 +159,4 @@ def _allows_more_volumes(_: Pod, old: CSINode, node: CSINode) -> bool:
 
 
 def _deleted_pod_used_storage(_: Pod, deleted: Pod, __: Any) -> bool:
-    return uses_storage(deleted)
+    return uses_pvc_or_attachable_volume(deleted)

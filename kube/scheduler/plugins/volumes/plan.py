@@ -18,7 +18,7 @@ from kube.scheduler.plugins.volumes.choice import VolumeMatcher
 WAIT: Final = Status(Code.WAIT)
 
 
-class BindingPlan(Struct, eq=False):
+class VolumeBindingPlan(Struct, eq=False):
     """A pod's chosen node and its unbound PVCs, each with the chosen volume, or None if a new volume is provisioned."""
 
     pod: Pod
@@ -33,7 +33,7 @@ class BindingPlan(Struct, eq=False):
     """The resource versions that PreBind wrote, by PVC key or volume name."""
 
 
-def check_bindings(plan: BindingPlan, known: VolumeMatcher, columns: NodeColumns) -> Status:
+def check_pvc_bindings(plan: VolumeBindingPlan, known: VolumeMatcher, columns: NodeColumns) -> Status:
     """Returns success if all PVCs are bound, an error if a PVC can't be bound, or else WAIT."""
     for claim, volume in plan.chosen:
         status = SUCCESS if volume is None else _check_volume_binding(plan, known, volume.metadata.name)
@@ -44,7 +44,7 @@ def check_bindings(plan: BindingPlan, known: VolumeMatcher, columns: NodeColumns
     return SUCCESS
 
 
-def _check_volume_binding(plan: BindingPlan, known: VolumeMatcher, name: str) -> Status:
+def _check_volume_binding(plan: VolumeBindingPlan, known: VolumeMatcher, name: str) -> Status:
     """Checks that a chosen volume is still bound to a PVC."""
     if not known.volumes.reached(plan.versions[name]):
         return WAIT
@@ -56,7 +56,7 @@ def _check_volume_binding(plan: BindingPlan, known: VolumeMatcher, name: str) ->
 
 
 def _check_pvc_binding(
-    plan: BindingPlan, known: VolumeMatcher, columns: NodeColumns, old: PersistentVolumeClaim
+    plan: VolumeBindingPlan, known: VolumeMatcher, columns: NodeColumns, old: PersistentVolumeClaim
 ) -> Status:
     """Checks that the PVC is bound to a volume that the chosen node can use. A provisioner may have created
     the volume where that node can't reach it.

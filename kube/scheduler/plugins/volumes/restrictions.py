@@ -15,8 +15,8 @@ from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Ints, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable, unschedulable
 from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
@@ -43,7 +43,7 @@ class VolumeRestrictions(VectorPlugin):
     name = "VolumeRestrictions"
     reads_pods = True
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: FrameworkHandle) -> None:
         self._columns = handle.columns
         self._claims: Lister[PersistentVolumeClaim] = handle.lister(PersistentVolumeClaim)
 
@@ -51,7 +51,11 @@ class VolumeRestrictions(VectorPlugin):
         if not pod.facts.uses_storage:
             return ()
         own = self._exclusive_pvc_names(pod.pod)
-        return None if own or isinstance(own, str) or any(map(_disk_identities, pod.pod.spec.volumes)) else ()
+        return (
+            None
+            if own or isinstance(own, str) or any(map(_disk_keys_and_shareability, pod.pod.spec.volumes))
+            else ()
+        )
 
     def _exclusive_pvc_names(self, pod: Pod) -> frozenset[str] | str:
         """Returns the names of the pod's ReadWriteOncePod PVCs, or an error message if a PVC is missing."""
@@ -70,18 +74,20 @@ class VolumeRestrictions(VectorPlugin):
             return None, unresolvable(own)
         namespace, volumes = pod.pod.metadata.namespace, self._columns.volumes
         users = sum(any(True for _ in volumes.nodes_using_pvc(f"{namespace}/{name}")) for name in own)
-        if not users and not any(map(_disk_identities, pod.pod.spec.volumes)):
+        if not users and not any(map(_disk_keys_and_shareability, pod.pod.spec.volumes)):
             return None, SKIP
         state.write(self.name, _ExclusivePvcState(own, users))
         return None, SUCCESS
 
     def add_pod(self, state: CycleState, pod: PodInfo, added: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        return self._update_user_count(state, pod, added, 1)
+        return self._update_exclusive_pvc_user_count(state, pod, added, 1)
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool:  # noqa: ARG002  # required by the interface
-        return self._update_user_count(state, pod, removed, -1)
+        return self._update_exclusive_pvc_user_count(state, pod, removed, -1)
 
-    def _update_user_count(self, state: CycleState, pod: PodInfo, other: Pod, sign: int) -> bool:
+    def _update_exclusive_pvc_user_count(
+        self, state: CycleState, pod: PodInfo, other: Pod, sign: int
+    ) -> bool:
         claims: _ExclusivePvcState = state.read(self.name)
         if not claims.names or other.metadata.namespace != pod.pod.metadata.namespace:
             return False
@@ -92,7 +98,7 @@ class VolumeRestrictions(VectorPlugin):
     def filter_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints:
         claims: _ExclusivePvcState = state.read(self.name)
         codes = np.full(view.size, _CLAIM if claims.users > 0 else 0, np.int64)
-        if any(map(_disk_identities, pod.pod.spec.volumes)):
+        if any(map(_disk_keys_and_shareability, pod.pod.spec.volumes)):
             pods = self._columns.volumes.pods
             for index, row in enumerate(view.row_numbers()):
                 if any(_have_disk_conflict(pod.pod, other) for other in pods.get(row, {}).values()):
@@ -107,10 +113,10 @@ class VolumeRestrictions(VectorPlugin):
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
         return (
             ClusterEventWithHint(
-                ClusterEvent(Resource.ASSIGNED_POD, Action.DELETE), _pod_deletion_frees_volume
+                ClusterEvent(Resource.ASSIGNED_POD, ActionType.DELETE), _pod_deletion_frees_volume
             ),
-            ClusterEventWithHint(ClusterEvent(Resource.NODE, Action.ADD)),
-            pvc_event_with_hint(Action.ADD),
+            ClusterEventWithHint(ClusterEvent(Resource.NODE, ActionType.ADD)),
+            pvc_event_with_hint(ActionType.ADD),
         )
 
 
@@ -120,7 +126,7 @@ def _pvc_names(pod: Pod) -> Iterable[str]:
     return [source.claim_name for source in sources if source is not None]
 
 
-def _disk_identities(volume: Volume) -> list[tuple[Any, bool]]:
+def _disk_keys_and_shareability(volume: Volume) -> list[tuple[Any, bool]]:
     """Returns (key, is shareable) pairs that identify the disk behind the volume. A disk is shareable between
     pods on a node if it is mounted read-only.
 
@@ -139,11 +145,11 @@ def _disk_identities(volume: Volume) -> list[tuple[Any, bool]]:
 
 def _have_disk_conflict(pod: Pod, other: Pod) -> bool:
     """Returns whether both pods use the same disk and at least one of them writes to it."""
-    taken = [disk for volume in other.spec.volumes for disk in _disk_identities(volume)]
+    taken = [disk for volume in other.spec.volumes for disk in _disk_keys_and_shareability(volume)]
     return any(
         identity == theirs and not (shared and also_shared)
         for volume in pod.spec.volumes
-        for identity, shared in _disk_identities(volume)
+        for identity, shared in _disk_keys_and_shareability(volume)
         for theirs, also_shared in taken
     )
 

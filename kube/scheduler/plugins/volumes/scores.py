@@ -34,7 +34,7 @@ class StorageUtilization:
         requests[rows] += requested
         np.copyto(sizes, size if is_shared else sizes + size, where=rows)
 
-    def scores(self) -> tuple[Ints, Bools]:
+    def compute_free_storage_scores(self) -> tuple[Ints, Bools]:
         """Returns each node's percentage of free storage, averaged over the StorageClasses, and a mask of the
         nodes for which any PVC was added.
         """

@@ -9,13 +9,13 @@ from kube.apimachinery.meta.v1 import LabelSelector
 from kube.apimachinery.quantity import parse_quantity, value
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Bools, NodeColumns
-from kube.scheduler.cache.node_selectors import match_term
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.cache.node_selectors import match_node_selector_term
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.plugins.volumes.scores import Sizes
 
 
 class StorageCapacities:
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: FrameworkHandle) -> None:
         self._drivers: Lister[CSIDriver] = handle.lister(CSIDriver)
         self._capacities: Lister[CSIStorageCapacity] = handle.lister(CSIStorageCapacity)
 
@@ -77,7 +77,9 @@ def _match_topology(selector: LabelSelector | None, columns: NodeColumns) -> Boo
         for each in selector.match_expressions
     )
     term = NodeSelectorTerm(match_expressions=(*labels, *expressions))
-    return match_term(term, columns) if term.match_expressions else np.ones(columns.size, np.bool_)
+    return (
+        match_node_selector_term(term, columns) if term.match_expressions else np.ones(columns.size, np.bool_)
+    )
 
 
 def has_capacity_grown(_: Pod, old: CSIStorageCapacity | None, new: CSIStorageCapacity) -> bool:

@@ -9,15 +9,15 @@ from typing import Any, Final
 import numpy as np
 
 from kube.api.helpers.nodes import REGION_LABEL, ZONE_LABEL
-from kube.api.helpers.volumes import WAIT_FOR_FIRST_CONSUMER, pvc_storage_class
+from kube.api.helpers.volumes import WAIT_FOR_FIRST_CONSUMER, get_pvc_storage_class_name
 from kube.api.types.core_v1 import PersistentVolume, PersistentVolumeClaim, Pod
 from kube.api.types.storage_v1 import StorageClass
 from kube.client.cache.lister import Lister
 from kube.scheduler.cache.columns import Bools, NodeColumns, RowView
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
-from kube.scheduler.framework.events import Action, ClusterEvent, ClusterEventWithHint, Resource
-from kube.scheduler.framework.handle import Handle
+from kube.scheduler.framework.events import ActionType, ClusterEvent, ClusterEventWithHint, Resource
+from kube.scheduler.framework.handle import FrameworkHandle
 from kube.scheduler.framework.interface import VectorPlugin
 from kube.scheduler.framework.status import SKIP, SUCCESS, Status, unresolvable
 from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
@@ -40,7 +40,7 @@ class VolumeZone(VectorPlugin):
     name = "VolumeZone"
     rejection = unresolvable("node(s) had no available volume zone")
 
-    def __init__(self, handle: Handle) -> None:
+    def __init__(self, handle: FrameworkHandle) -> None:
         self._claims: Lister[PersistentVolumeClaim] = handle.lister(PersistentVolumeClaim)
         self._volumes: Lister[PersistentVolume] = handle.lister(PersistentVolume)
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
@@ -69,14 +69,14 @@ class VolumeZone(VectorPlugin):
                 volume = self._volumes.get("", name)
                 if volume is None:
                     return f'persistentvolume "{name}" not found'
-                zones += volume_zones(volume)
-            elif fault := self._check_unbound_pvc(claim):
+                zones += iter_volume_topology_labels(volume)
+            elif fault := self._unbound_pvc_failure_reason(claim):
                 return fault
         return zones
 
-    def _check_unbound_pvc(self, claim: PersistentVolumeClaim) -> str:
+    def _unbound_pvc_failure_reason(self, claim: PersistentVolumeClaim) -> str:
         """Returns the reason that an unbound PVC will not get a volume for the pod, or an empty string."""
-        name = pvc_storage_class(claim)
+        name = get_pvc_storage_class_name(claim)
         if not name:
             return "PersistentVolumeClaim had no pv name and storageClass name"
         found = self._classes.get("", name)
@@ -96,18 +96,18 @@ class VolumeZone(VectorPlugin):
         return rejected
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        changed = Action.ADD | Action.UPDATE_OTHER
+        changed = ActionType.ADD | ActionType.UPDATE_OTHER
         return (
             ClusterEventWithHint(
-                ClusterEvent(Resource.STORAGE_CLASS, Action.ADD), _class_has_delayed_binding
+                ClusterEvent(Resource.STORAGE_CLASS, ActionType.ADD), _class_has_delayed_binding
             ),
-            ClusterEventWithHint(ClusterEvent(Resource.NODE, Action.ADD | Action.UPDATE_NODE_LABEL)),
+            ClusterEventWithHint(ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_LABEL)),
             pvc_event_with_hint(changed),
             ClusterEventWithHint(ClusterEvent(Resource.PERSISTENT_VOLUME, changed), _volume_zones_changed),
         )
 
 
-def volume_zones(volume: PersistentVolume) -> Iterator[Zones]:
+def iter_volume_topology_labels(volume: PersistentVolume) -> Iterator[Zones]:
     """Yields the volume's topology labels. Multiple values are separated by ``__``, and a label with an empty
     value is ignored.
     """
@@ -135,4 +135,4 @@ def _class_has_delayed_binding(_: Pod, __: Any, added: StorageClass) -> bool:
 
 
 def _volume_zones_changed(_: Pod, old: PersistentVolume | None, volume: PersistentVolume) -> bool:
-    return old is None or list(volume_zones(old)) != list(volume_zones(volume))
+    return old is None or list(iter_volume_topology_labels(old)) != list(iter_volume_topology_labels(volume))

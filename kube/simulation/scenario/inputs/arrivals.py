@@ -11,7 +11,7 @@ from kube.base.chance import SeededRandom
 from kube.simulation.scenario.inputs.definition import Arrivals
 
 
-class Task(Struct, frozen=True, kw_only=True, gc=False):
+class TracePodBatch(Struct, frozen=True, kw_only=True, gc=False):
     """A row of a trace: ``count`` pods with the given resource requests, each running for ``duration`` seconds."""
 
     at: float
@@ -21,13 +21,13 @@ class Task(Struct, frozen=True, kw_only=True, gc=False):
     priority: int | None = None
 
 
-ONCE: Final = Task(at=0.0)
+ONCE: Final = TracePodBatch(at=0.0)
 """The only arrival of a workload that has no ``arrivals`` field: one copy at time 0."""
 
 
 def generate_arrivals(
-    given: Arrivals | None, tasks: Iterable[Task], end: float, chance: SeededRandom
-) -> Iterator[Task]:
+    given: Arrivals | None, tasks: Iterable[TracePodBatch], end: float, chance: SeededRandom
+) -> Iterator[TracePodBatch]:
     """Yields the arrivals before ``end`` in time order. ``tasks`` are the rows of the workload's trace, if it
     has one.
     """
@@ -38,12 +38,12 @@ def generate_arrivals(
     if given.poisson is not None:
         at = given.begin + chance.expovariate(given.poisson)
         while at < end:
-            yield Task(at=at)
+            yield TracePodBatch(at=at)
             at += chance.expovariate(given.poisson)
     elif given.burst is not None:
         at = given.begin
         while at < end:
-            yield Task(at=at, count=given.burst)
+            yield TracePodBatch(at=at, count=given.burst)
             at += given.every or inf
     else:
         for task in tasks:

@@ -15,8 +15,8 @@ from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.simulated.cluster_script import ClusterScript
 from kube.kubelet.simulated.node_failures import parse_time_field
-from kube.simulation.scenario.inputs.values import Rate, ReadyThreshold, Seconds
-from kube.simulation.scenario.names import suggest_name
+from kube.simulation.scenario.inputs.values import RatePerSecond, ReadyThreshold, Seconds
+from kube.simulation.scenario.names import did_you_mean_hint
 
 if TYPE_CHECKING:
     AnyTime = float | str | Distribution
@@ -33,7 +33,7 @@ Manifest = str | dict[str, Any] | list[dict[str, Any]]
 class Arrivals(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """Specifies when copies of a workload are created: at random times, in bursts, or according to a trace."""
 
-    poisson: Rate | None = None
+    poisson: RatePerSecond | None = None
     burst: Count | None = None
     """The number of copies created in each burst. Bursts repeat at the interval ``every``."""
     every: Seconds | None = None
@@ -51,7 +51,7 @@ class Arrivals(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
             raise FieldError("until", "until must be later than from, and can't be used with a trace")
 
 
-class Workload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class ScenarioWorkload(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A workload in a scenario. If ``arrivals`` is omitted, its objects are created when the simulation starts."""
 
     name: str
@@ -92,7 +92,7 @@ class NodeMatcher(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
         return ", ".join(parts + [f"{key}={value}" for key, value in self.labels.items()]) or "all nodes"
 
 
-class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class AdminAction(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """An administrator's action at a given time."""
 
     at: Seconds
@@ -135,7 +135,7 @@ class Step(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return f"{self.action} {self.nodes or self.delete or file}{' in turn' if self.each else ''}".strip()
 
 
-class Load(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class WorkloadCpuLoad(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The total CPU usage of a workload, which is shared among its ready pods."""
 
     workload: str
@@ -143,7 +143,7 @@ class Load(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A quantity, or the path of a CSV file with a time series."""
 
 
-class Expectation(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
+class ScenarioResultLimits(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, rename="camel"):
     """Limits that the result must meet. If ``workload`` is omitted, the replica limits apply to every workload."""
 
     workload: str = ""
@@ -177,10 +177,10 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
     """A KubeSchedulerConfiguration, or the path of one."""
     origin: str = field(name="from", default="")
     """The path of a snapshot or cluster dump, relative to the scenario file."""
-    workloads: Annotated[tuple[Workload, ...], Meta(min_length=1)] = ()
-    load: tuple[Load, ...] = ()
-    steps: tuple[Step, ...] = ()
-    expect: tuple[Expectation, ...] = ()
+    workloads: Annotated[tuple[ScenarioWorkload, ...], Meta(min_length=1)] = ()
+    load: tuple[WorkloadCpuLoad, ...] = ()
+    steps: tuple[AdminAction, ...] = ()
+    expect: tuple[ScenarioResultLimits, ...] = ()
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -243,12 +243,12 @@ class Scenario(ClusterScript, frozen=True, kw_only=True, forbid_unknown_fields=T
 def _explain_no_matching_node(selector: NodeMatcher, nodes: Sequence[tuple[str, Mapping[str, str]]]) -> str:
     names = list(dict.fromkeys(name for name, _ in nodes))
     if not any(matches_wildcard(selector.node, name) for name in names):
-        return f"no node is named {selector.node}: {suggest_name(selector.node, names)}"
+        return f"no node is named {selector.node}: {did_you_mean_hint(selector.node, names)}"
     zones = sorted({labels[ZONE_LABEL] for _, labels in nodes if ZONE_LABEL in labels})
     if selector.zone and selector.zone not in zones:
-        return f"there is no zone {selector.zone}: {suggest_name(selector.zone, zones)}"
+        return f"there is no zone {selector.zone}: {did_you_mean_hint(selector.zone, zones)}"
     pairs = sorted({f"{key}={value}" for _, labels in nodes for key, value in labels.items()})
     for pair in (f"{key}={value}" for key, value in selector.labels.items()):
         if pair not in pairs:
-            return f"no node has the label {pair}: {suggest_name(pair, pairs)}"
+            return f"no node has the label {pair}: {did_you_mean_hint(pair, pairs)}"
     return f"no node matches all of {selector}"

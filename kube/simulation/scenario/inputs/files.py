@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from kube.actors.cluster.config import default_node_config
 from kube.actors.snapshots.snapshot import Snapshot, SnapshotError
-from kube.api.resources import ResourceTable, builtin_table
+from kube.api.resources import ResourceTable, build_builtin_resource_table
 from kube.api.types.autoscaling_v2 import HorizontalPodAutoscaler
 from kube.api.types.core_v1 import Node
 from kube.apimachinery import config_files
@@ -28,15 +28,15 @@ from kube.kubelet.simulated.node_failures import NodeFailure
 from kube.scheduler.config.load import load_scheduler_config as load_configuration
 from kube.scheduler.framework.profile import DEFAULT_SCHEDULER_NAME
 from kube.simulation.scenario.inputs import reader, trace
-from kube.simulation.scenario.inputs.arrivals import Task
+from kube.simulation.scenario.inputs.arrivals import TracePodBatch
 from kube.simulation.scenario.inputs.definition import Manifest, Scenario
 from kube.simulation.scenario.inputs.manifest_files import read_manifests
 from kube.simulation.scenario.inputs.manifests import DEFAULT_TASK_POD, prepare_workload_objects
-from kube.simulation.scenario.inputs.omissions import format_note
+from kube.simulation.scenario.inputs.omissions import format_note_if_any_names
 from kube.simulation.scenario.inputs.origin import SourceCluster, register_crd_resources
 from kube.simulation.scenario.inputs.shared_load import TimeSeries
 from kube.simulation.scenario.measuring.availability import is_long_running_workload
-from kube.simulation.scenario.names import find_by_reference, format_reference, object_reference
+from kube.simulation.scenario.names import find_object_by_reference, format_reference, object_reference
 
 _CPUS: Final = re.compile(r"[0-9]{1,9}(\.[0-9]+)?m?")
 _FILE: Final = re.compile(r"/|\.[A-Za-z]\w*$")
@@ -49,10 +49,10 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
     text: str
     scenario: Scenario
     origin: SourceCluster | None = None
-    table: ResourceTable = msgspec.field(default_factory=builtin_table)
+    table: ResourceTable = msgspec.field(default_factory=build_builtin_resource_table)
     """The built-in resources plus the custom resources defined in the cluster dump and the manifests."""
     objects: Mapping[str, tuple[Any, ...]] = {}
-    tasks: Mapping[str, tuple[Task, ...]] = {}
+    tasks: Mapping[str, tuple[TracePodBatch, ...]] = {}
     """``objects`` and ``tasks`` are keyed by workload name."""
     applied: Mapping[int, tuple[tuple[Mapping[str, Any], Any], ...]] = {}
     """Maps each step's index to the objects it applies, as (raw dict, typed object) pairs."""
@@ -122,7 +122,7 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
                 index: tuple(pair for pair in pairs if not unwanted(pair[1]))
                 for index, pairs in self.applied.items()
             },
-            notes=(*self.notes, *format_note(why, names)),
+            notes=(*self.notes, *format_note_if_any_names(why, names)),
         )
 
     def with_scheduler(self, file: Path) -> "LoadedScenario":
@@ -142,32 +142,34 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
             warnings=(*self.warnings, *found.warnings),
         )
 
-    def field_error(self, steps: config_files.Path, why: str) -> ConfigFileError:
+    def build_field_error(self, steps: config_files.Path, why: str) -> ConfigFileError:
         """Builds an error that points at a field of the scenario file, for problems found after parsing."""
-        return config_files.error_at(self.text.encode(), str(self.path), steps, why)
+        return config_files.build_error_at_field_path(self.text.encode(), str(self.path), steps, why)
 
 
-def load(path: str | os.PathLike[str]) -> LoadedScenario:
+def load_scenario(path: str | os.PathLike[str]) -> LoadedScenario:
     """Loads a scenario file. Raises ConfigFileError if it is unreadable or invalid."""
     path = Path(path)
     try:
         data = path.read_bytes()
     except OSError as error:
         raise ConfigFileError(str(path), 0, "", f"cannot read it: {error.strerror}") from None
-    return load_from_bytes(data, path)
+    return load_scenario_from_bytes(data, path)
 
 
-def load_from_bytes(data: bytes, path: Path, origin: SourceCluster | None = None) -> LoadedScenario:
+def load_scenario_from_bytes(data: bytes, path: Path, origin: SourceCluster | None = None) -> LoadedScenario:
     """Loads a scenario from its file content. ``origin`` is the cluster dump that ``from`` refers to, if it
     is already loaded. Raises ConfigFileError.
     """
     scenario = reader.read(data, str(path))
-    loaded = LoadedScenario(path=path, text=texts.decode(data), scenario=scenario, origin=origin)
+    loaded = LoadedScenario(
+        path=path, text=texts.decode_and_normalize_text(data), scenario=scenario, origin=origin
+    )
     for part in (
         _load_source_cluster,
         _load_manifests,
         _load_traces,
-        _resolve_targets,
+        _resolve_step_and_expect_targets,
         _load_cpu_usage,
         _load_scheduler_config,
     ):
@@ -183,9 +185,9 @@ def _load_source_cluster(loaded: LoadedScenario) -> LoadedScenario:
     try:
         origin = loaded.origin or SourceCluster.from_snapshot(Snapshot.load(file))
     except OSError as error:
-        raise loaded.field_error(("from",), f"cannot read {file}: {error.strerror}") from None
+        raise loaded.build_field_error(("from",), f"cannot read {file}: {error.strerror}") from None
     except SnapshotError as error:
-        raise loaded.field_error(("from",), str(error)) from None
+        raise loaded.build_field_error(("from",), str(error)) from None
     nodes = {node.metadata.name: node.metadata.labels for node in origin.objects_of_kind(Node)}
     for index, group in enumerate(scenario.nodes):
         if taken := [
@@ -194,9 +196,9 @@ def _load_source_cluster(loaded: LoadedScenario) -> LoadedScenario:
             if each.node_name in nodes
         ]:
             why = f"{scenario.origin} has a node {taken[0]} already: give the group another name"
-            raise loaded.field_error(("nodes", index, "name"), why)
+            raise loaded.build_field_error(("nodes", index, "name"), why)
         if group.adopt and not any(group.adopt.items() <= labels.items() for labels in nodes.values()):
-            raise loaded.field_error(
+            raise loaded.build_field_error(
                 ("nodes", index, "adopt"), f"no node of {scenario.origin} has these labels"
             )
     register_crd_resources(loaded.table, origin.stored.values())
@@ -215,7 +217,7 @@ def _load_manifests(loaded: LoadedScenario) -> LoadedScenario:
         for index, each in enumerate(scenario.steps)
         if each.apply is not None
     }
-    found, undefined = read_manifests(manifests, loaded.path.parent, loaded.table, loaded.field_error)
+    found, undefined = read_manifests(manifests, loaded.path.parent, loaded.table, loaded.build_field_error)
     objects = {
         each.name: prepare_workload_objects(
             [obj for _, obj in found.get(("workloads", index, "manifest"), [({}, DEFAULT_TASK_POD)])],
@@ -226,7 +228,7 @@ def _load_manifests(loaded: LoadedScenario) -> LoadedScenario:
     applied = {int(place[1]): pairs for place, pairs in found.items() if place[0] == "steps"}
     notes = (
         *loaded.notes,
-        *format_note("Left out, because the scenario has no CRD for these kinds", undefined),
+        *format_note_if_any_names("Left out, because the scenario has no CRD for these kinds", undefined),
     )
     return replace(loaded, objects=objects, applied=applied, notes=notes)
 
@@ -236,30 +238,30 @@ def _load_traces(loaded: LoadedScenario) -> LoadedScenario:
     for index, workload in enumerate(loaded.scenario.workloads):
         if (arrivals := workload.arrivals) is not None and arrivals.trace:
             place = ("workloads", index, "arrivals", "trace")
-            found = _read_csv_file(loaded, arrivals.trace, place, trace.read, arrivals.begin)
+            found = _load_trace_csv(loaded, arrivals.trace, place, trace.read, arrivals.begin)
             tasks[workload.name] = found.tasks
             warnings += found.warnings
     return replace(loaded, tasks=tasks, warnings=tuple(warnings))
 
 
-def _read_csv_file(
+def _load_trace_csv(
     loaded: LoadedScenario,
     name: str,
     place: config_files.Path,
-    read: Callable[[bytes, str], trace.Trace],
+    read: Callable[[bytes, str], trace.WorkloadTrace],
     begin: float,
-) -> trace.Trace:
+) -> trace.WorkloadTrace:
     """Reads a trace or time series whose times are relative to ``begin``."""
     file = loaded.path.parent / name
     found = read(_read_referenced_file(loaded, file, place), str(file))
     late = sum([task.at >= loaded.scenario.duration - begin for task in found.tasks])
     what = f"{late:,} of {len(found.tasks):,} rows come after the end of the simulation"
     if late == len(found.tasks):
-        raise loaded.field_error(place, what)
+        raise loaded.build_field_error(place, what)
     return replace(found, warnings=(*found.warnings, f"{file}: {what}")) if late else found
 
 
-def _find_referenced_object(
+def _find_object_by_reference(
     loaded: LoadedScenario, text: str, place: config_files.Path, what: str, fits: Callable[[Any], bool]
 ) -> Any:
     """Returns the object that a scenario field refers to. ``text`` is an object reference, or the name of a
@@ -276,20 +278,20 @@ def _find_referenced_object(
     others = filter(fits, (*(loaded.origin.stored.values() if loaded.origin else ()), *applied))
     candidates = [*others, *(obj for objects in workloads.values() for obj in objects)]
     try:
-        return find_by_reference(
+        return find_object_by_reference(
             text, candidates, loaded.table, what, [name for name, each in workloads.items() if len(each) == 1]
         )
     except LookupError as error:
-        raise loaded.field_error(place, str(error)) from None
+        raise loaded.build_field_error(place, str(error)) from None
 
 
-def _resolve_targets(loaded: LoadedScenario) -> LoadedScenario:
+def _resolve_step_and_expect_targets(loaded: LoadedScenario) -> LoadedScenario:
     """Returns the scenario with the objects that its steps and expectations refer to resolved."""
     nodes = [
         (obj.metadata.name, obj.metadata.labels) for obj in loaded.all_objects() if isinstance(obj, Node)
     ]
     for place, why in loaded.scenario.find_unmatched_selectors(nodes):
-        raise loaded.field_error(place, why)
+        raise loaded.build_field_error(place, why)
 
     def is_scalable(obj: Any) -> bool:
         row = loaded.table.by_api_version(obj.api_version, obj.kind)
@@ -300,11 +302,11 @@ def _resolve_targets(loaded: LoadedScenario) -> LoadedScenario:
     targets = {}
     for index, step in enumerate(loaded.scenario.steps):
         if step.scale:
-            targets[index] = _find_referenced_object(
+            targets[index] = _find_object_by_reference(
                 loaded, step.scale, ("steps", index, "scale"), "scalable workload", is_scalable
             )
         elif step.delete:
-            targets[index] = _find_referenced_object(
+            targets[index] = _find_object_by_reference(
                 loaded, step.delete, ("steps", index, "delete"), "object", lambda _: True
             )
     whole = [name for name, objects in loaded.objects.items() if any(map(is_long_running_workload, objects))]
@@ -312,7 +314,7 @@ def _resolve_targets(loaded: LoadedScenario) -> LoadedScenario:
         each.workload
         if each.workload in ("", *whole)
         else object_reference(
-            _find_referenced_object(
+            _find_object_by_reference(
                 loaded, each.workload, ("expect", index, "workload"), "workload", is_long_running_workload
             )
         )
@@ -326,24 +328,26 @@ def _load_cpu_usage(loaded: LoadedScenario) -> LoadedScenario:
     warnings = list(loaded.warnings)
     for index, each in enumerate(loaded.scenario.load):
         name = object_reference(
-            _find_referenced_object(
+            _find_object_by_reference(
                 loaded, each.workload, ("load", index, "workload"), "workload", is_long_running_workload
             )
         )
         if name in loads:
-            raise loaded.field_error(("load", index, "workload"), f"{name} has a load already")
+            raise loaded.build_field_error(("load", index, "workload"), f"{name} has a load already")
         if any(obj.kind.endswith("ResourceUsage") for obj in loaded.all_objects()):
-            raise loaded.field_error(
+            raise loaded.build_field_error(
                 ("load", index), "KWOK's ResourceUsage objects would replace it: leave out one of the two"
             )
         rows: Sequence[tuple[float, str]] = [(0.0, str(each.cpu))]
         if _FILE.search(str(each.cpu)):
-            found = _read_csv_file(loaded, str(each.cpu), ("load", index, "cpu"), trace.read_series, 0)
+            found = _load_trace_csv(
+                loaded, str(each.cpu), ("load", index, "cpu"), trace.parse_cpu_usage_series, 0
+            )
             rows = [(task.at, task.requests["cpu"]) for task in found.tasks]
             warnings += found.warnings
         elif not _CPUS.fullmatch(str(each.cpu)):
             why = f"{each.cpu} is neither an amount such as 2, 0.5 or 900m, nor a file such as traffic.csv"
-            raise loaded.field_error(("load", index, "cpu"), why)
+            raise loaded.build_field_error(("load", index, "cpu"), why)
         loads[name] = [(at, parse_quantity(Quantity(amount)) / NANO) for at, amount in rows]
     return _remove_hpas_without_load(replace(loaded, loads=loads, warnings=tuple(warnings)))
 
@@ -378,8 +382,10 @@ def _load_scheduler_config(loaded: LoadedScenario) -> LoadedScenario:
     try:
         found = load_configuration(source, name=name)
     except ConfigurationError as error:
-        raise loaded.field_error(steps, str(error)) from None
-    warnings = found.warnings if name else [str(loaded.field_error(steps, each)) for each in found.warnings]
+        raise loaded.build_field_error(steps, str(error)) from None
+    warnings = (
+        found.warnings if name else [str(loaded.build_field_error(steps, each)) for each in found.warnings]
+    )
     return replace(
         loaded,
         scheduler=config,
@@ -394,4 +400,4 @@ def _read_referenced_file(loaded: LoadedScenario, file: Path, steps: config_file
     try:
         return file.read_bytes()
     except OSError as error:
-        raise loaded.field_error(steps, f"cannot read {file}: {error.strerror}") from None
+        raise loaded.build_field_error(steps, f"cannot read {file}: {error.strerror}") from None

@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 from typing import Any, Final
 
-from kube.api.resources import ResourceTable, builtin_table
+from kube.api.resources import ResourceTable, build_builtin_resource_table
 from kube.apimachinery import config_files, serializer
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.errors import ApiError
@@ -40,7 +40,7 @@ def read_manifests(
     for place, item in (each for found in items.values() for each in found):
         if item.tree.get("kind") == "CustomResourceDefinition":
             register_crd_resources(table, [_decode_item(item, place, table, mistake)])
-    groups = {row.group for row in (*table, *builtin_table({"api/all": True}))}
+    groups = {row.group for row in (*table, *build_builtin_resource_table({"api/all": True}))}
     undefined: list[str] = []
     objects: dict[config_files.Path, ObjectPairs] = {}
     for whole, found in items.items():
@@ -86,7 +86,11 @@ def _decode_item(
     item: sources.ManifestItem, place: config_files.Path, table: ResourceTable, mistake: FieldErrorFactory
 ) -> Any:
     try:
-        obj = item.decode(table) if item.place else manifest.decode(serializer.encode(item.tree), table)[0]
+        obj = (
+            item.decode(table)
+            if item.place
+            else manifest.decode_json_manifest(serializer.encode(item.tree), table)[0]
+        )
     except ApiError as error:
         raise mistake(place, error.message) from None
     except ValueError as error:

@@ -13,7 +13,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import Quantity
 from kube.cri.simulated.behaviour import PREFIX, validate_annotation_keys, validate_annotation_value
 from kube.kubelet.container import all_containers
-from kube.simulation.scenario.inputs.arrivals import Task
+from kube.simulation.scenario.inputs.arrivals import TracePodBatch
 from kube.simulation.scenario.inputs.references import rename_objects
 from kube.simulation.scenario.measuring.collector import WORKLOAD_LABEL
 
@@ -33,18 +33,18 @@ def prepare_workload_objects(objects: Sequence[Any], workload: str) -> tuple[Any
         return replace(pod, metadata=replace(pod.metadata, labels=labels))
 
     return tuple(
-        _transform_pod_template(_with_name(obj, _base_name(obj) or workload), add_workload_label)
+        _transform_pod_template(_with_name(obj, _manifest_base_name(obj) or workload), add_workload_label)
         for obj in objects
     )
 
 
 def copy_objects_for_arrival(
-    objects: Sequence[Any], number: int, task: Task, table: ResourceTable
+    objects: Sequence[Any], number: int, task: TracePodBatch, table: ResourceTable
 ) -> tuple[Any, ...]:
     """Returns the copies of the objects to create for arrival ``number``."""
 
-    def apply_task(pod: Any) -> Any:
-        return _apply_trace_row(pod, task)
+    def apply_trace_task_to_pod(pod: Any) -> Any:
+        return _apply_trace_task_to_pod(pod, task)
 
     if len(objects) > 1:
         named = rename_objects(objects, number, table)
@@ -52,7 +52,7 @@ def copy_objects_for_arrival(
         named = [_with_name(obj, f"{obj.metadata.name}-{number}") for obj in objects]
     if task.duration is None and task.priority is None and not task.requests:
         return tuple(named)
-    return tuple(_transform_pod_template(obj, apply_task) for obj in named)
+    return tuple(_transform_pod_template(obj, apply_trace_task_to_pod) for obj in named)
 
 
 def priority_class_name(priority: int) -> str:
@@ -64,12 +64,12 @@ def has_pods(objects: Iterable[Any]) -> bool:
     return any(isinstance(obj, Pod) or _template_field_name(obj) is not None for obj in objects)
 
 
-def pod_spec(obj: Any) -> PodSpec | None:
+def get_workload_pod_spec(obj: Any) -> PodSpec | None:
     """Returns the spec of a pod or of the object's pod template, or None."""
     if isinstance(obj, Pod | PodTemplateSpec):
         return obj.spec
     name = _template_field_name(obj)
-    return None if name is None else pod_spec(getattr(obj.spec, name))
+    return None if name is None else get_workload_pod_spec(getattr(obj.spec, name))
 
 
 def find_invalid_annotation(obj: Any, steps: config_files.Path = ()) -> tuple[config_files.Path, str] | None:
@@ -92,7 +92,7 @@ def find_invalid_annotation(obj: Any, steps: config_files.Path = ()) -> tuple[co
     return find_invalid_annotation(getattr(obj.spec, inner), (*steps, "spec", _TEMPLATES[inner]))
 
 
-def _base_name(obj: Any) -> str:
+def _manifest_base_name(obj: Any) -> str:
     name: str = obj.metadata.name or obj.metadata.generate_name.rstrip("-")
     return name
 
@@ -122,7 +122,7 @@ def _template_field_name(obj: Any) -> str | None:
     return None
 
 
-def _apply_trace_row(pod: Any, task: Task) -> Any:
+def _apply_trace_task_to_pod(pod: Any, task: TracePodBatch) -> Any:
     """Applies a trace row's requests, duration and priority to a pod or pod template. The requests go to the
     first container.
     """

@@ -14,7 +14,7 @@ from kube.api.types.core_v1 import PodSpec
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.meta.accessor import controller_of
 from kube.controllers.volume.local_path_provisioner import PROVISIONERS
-from kube.simulation.scenario.inputs.manifests import pod_spec
+from kube.simulation.scenario.inputs.manifests import get_workload_pod_spec
 from kube.simulation.scenario.names import format_name_list, object_reference
 
 KWOK: Final = "kwok.x-k8s.io/"
@@ -27,7 +27,7 @@ def calls_external_server(obj: Any) -> bool:
     return is_webhook or (isinstance(obj, APIService) and obj.spec.service is not None)
 
 
-def format_note(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
+def format_note_if_any_names(sentence: str, names: Sequence[str]) -> tuple[str, ...]:
     """Returns a one-element tuple with the sentence followed by the names, or an empty tuple if there are no names."""
     return (f"{sentence}: {format_name_list(list(dict.fromkeys(names)))}",) if names else ()
 
@@ -39,9 +39,9 @@ def describe_omissions(objects: Sequence[Any], schedulers: Collection[str] | Non
     specs: dict[str, PodSpec] = {
         object_reference(obj): spec
         for obj in objects
-        if (spec := pod_spec(obj)) and controller_of(obj.metadata) is None
+        if (spec := get_workload_pod_spec(obj)) and controller_of(obj.metadata) is None
     }
-    yield from format_note(
+    yield from format_note_if_any_names(
         "No operator runs, so nothing acts on the objects of these kinds",
         [
             obj.kind
@@ -51,15 +51,15 @@ def describe_omissions(objects: Sequence[Any], schedulers: Collection[str] | Non
     )
     for absent in sorted({spec.scheduler_name for spec in specs.values()} - {"", *(schedulers or ())}):
         if schedulers is not None:
-            yield from format_note(
+            yield from format_note_if_any_names(
                 f"The scheduler {absent} does not run, so no node is found for new pods of",
                 [name for name, spec in specs.items() if spec.scheduler_name == absent],
             )
-    yield from format_note(
+    yield from format_note_if_any_names(
         "Nothing opens the readiness gates or scheduling gates of new pods of",
         [name for name, spec in specs.items() if spec.readiness_gates or spec.scheduling_gates],
     )
-    yield from format_note(
+    yield from format_note_if_any_names(
         "No driver provisions volumes for these StorageClasses",
         [
             obj.metadata.name
@@ -67,7 +67,7 @@ def describe_omissions(objects: Sequence[Any], schedulers: Collection[str] | Non
             if isinstance(obj, StorageClass) and obj.provisioner not in (*PROVISIONERS, NO_PROVISIONER)
         ],
     )
-    yield from format_note(
+    yield from format_note_if_any_names(
         "Only the scenario's node groups with min and max are scaled, because these autoscalers do not run",
         [
             name

@@ -8,8 +8,8 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.actors.snapshots.snapshot import Snapshot
-from kube.api.apiextensions.rows import served_resources
-from kube.api.resources import Resource, ResourceTable, builtin_table
+from kube.api.apiextensions.rows import iter_served_custom_resources
+from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.serializer import DecodeError
@@ -34,8 +34,8 @@ class SourceCluster(Struct, frozen=True, kw_only=True):
 
     @classmethod
     def from_snapshot(cls, snapshot: Snapshot) -> "SourceCluster":
-        table, keys = builtin_table(), snapshot.contents.keys
-        stored = dict(_decode_stored_objects(keys, table.storage_resources()))
+        table, keys = build_builtin_resource_table(), snapshot.contents.keys
+        stored = dict(_decode_stored_objects(keys, table.list_storage_version_resources()))
         stored.update(_decode_stored_objects(keys, register_crd_resources(table, stored.values())))
         notes = [note for note in snapshot.notes if not note.startswith(_AUTOSCALERS_OFF)]
         return cls(snapshot=snapshot, stored=stored, notes=tuple(notes))
@@ -78,7 +78,7 @@ def register_crd_resources(table: ResourceTable, objects: Iterable[Any]) -> list
     for crd in objects:
         if isinstance(crd, CustomResourceDefinition):
             accepted = replace(crd, status=replace(crd.status, accepted_names=crd.spec.names))
-            for row in served_resources(accepted):
+            for row in iter_served_custom_resources(accepted):
                 if row.gvr not in table and table.by_api_version(row.api_version, row.kind) is None:
                     table.add(row)
                     added.append(row)

@@ -18,5 +18,5 @@ def read(data: bytes, source: str) -> Scenario:
         else [each for each in scenario.find_unmatched_selectors(()) if "failures" in each[0]]
     )
     for steps, why in chain(scenario.find_contradictions(), failures):
-        raise config_files.error_at(data, source, steps, why)
+        raise config_files.build_error_at_field_path(data, source, steps, why)
     return scenario

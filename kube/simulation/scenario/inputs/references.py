@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from kube.api.resources import ResourceTable
 from kube.apimachinery import serializer
-from kube.apimachinery.json.text import parse
+from kube.apimachinery.json.text import parse_json
 from kube.client.kinds import resource_for_kind
 
 COPY_LABEL: Final = "simulate.kube-actors.dev/copy"
@@ -59,7 +59,7 @@ def rename_objects(objects: Sequence[Any], number: int, table: ResourceTable) ->
     names = {(obj.kind, obj.metadata.name): f"{obj.metadata.name}-{number}" for obj in objects}
     made = []
     for obj in objects:
-        tree = _rewrite_references(parse(serializer.encode(obj)), "", names)
+        tree = _rewrite_references(parse_json(serializer.encode(obj)), "", names)
         tree["metadata"]["name"] = names[obj.kind, obj.metadata.name]
         for labels in _pod_label_maps(tree):
             labels[COPY_LABEL] = str(number)

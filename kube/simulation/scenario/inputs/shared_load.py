@@ -17,7 +17,7 @@ def total_usage_at(series: TimeSeries, now: float) -> float:
     return series[max(0, bisect_right(series, now, key=lambda row: row[0]) - 1)][1]
 
 
-def container_usage(pod: Pod, name: str, cpus: float) -> float:
+def compute_container_cpu_usage(pod: Pod, name: str, cpus: float) -> float:
     """Returns a container's CPU usage. Containers share the pod's usage in proportion to their requests, and
     each is capped at its limit.
     """

@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.apimachinery.config_files import ConfigFileError, decode_text, format_with_location
+from kube.apimachinery.config_files import ConfigFileError, decode_config_text, format_with_location
 
 _SEPARATORS: Final = ",;\t|"
 _TITLE_ROWS: Final = 20
@@ -30,7 +30,7 @@ _TOTAL: Final = re.compile(
 _EXPONENT: Final = re.compile(r"[0-9]+(?:\.[0-9]+)?[eE][+-]?[0-9]{1,2}")
 
 
-class Column(Struct, frozen=True):
+class CsvColumnSpec(Struct, frozen=True):
     """A known column. ``names`` are its accepted header names. ``units`` maps a unit in the header to the
     suffix appended to each value.
     """
@@ -39,7 +39,7 @@ class Column(Struct, frozen=True):
     units: Mapping[str, str] = {}
 
 
-class Cell(Struct, frozen=True, gc=False):
+class CsvCell(Struct, frozen=True, gc=False):
     """A cell value. ``unit`` is the unit from the column header, or empty."""
 
     text: str
@@ -49,24 +49,24 @@ class Cell(Struct, frozen=True, gc=False):
 class CsvTable:
     """A parsed CSV file: its data rows, and warnings about anything that was ignored or guessed."""
 
-    def __init__(self, data: bytes, source: str, columns: Mapping[str, Column], key: str) -> None:
+    def __init__(self, data: bytes, source: str, columns: Mapping[str, CsvColumnSpec], key: str) -> None:
         """``key`` is the required column that identifies the header row. Raises ConfigFileError."""
         self.source = source
         self.warnings: list[str] = []
-        text = decode_text(data, source, self.warnings)
+        text = decode_config_text(data, source, self.warnings)
         hint = _SEPARATOR_HINT.match(text)
         self._text = text[hint.end() :] if hint else text
         self._above = 1 if hint else 0
         for separator in hint[1] if hint else _SEPARATORS:
             self.separator = separator
-            if self._find_header(columns, key):
+            if self._find_header_row(columns, key):
                 return
         allowed = ", ".join(columns)
         raise ConfigFileError(
             source, 1, "", f"there is no header with the column {key}; the columns are {allowed}"
         )
 
-    def _find_header(self, columns: Mapping[str, Column], key: str) -> bool:
+    def _find_header_row(self, columns: Mapping[str, CsvColumnSpec], key: str) -> bool:
         for row, (line, cells) in enumerate(islice(self._iter_rows(), _TITLE_ROWS)):
             found = [_match_column(cell, columns) for cell in cells]
             if any(name == key for name, _ in found):
@@ -84,7 +84,7 @@ class CsvTable:
     def warn(self, line: int, column: str, why: str) -> None:
         self.warnings.append(format_with_location(self.source, line, column, why))
 
-    def __iter__(self) -> Iterator[tuple[int, dict[str, Cell]]]:
+    def __iter__(self) -> Iterator[tuple[int, dict[str, CsvCell]]]:
         """Yields each data row's line number and its non-empty cells, keyed by column name."""
         lines = [
             each for each in islice(self._iter_rows(), self._header + 1, None) if "".join(each[1]).strip()
@@ -93,7 +93,7 @@ class CsvTable:
             self.warn(lines.pop()[0], "", f"the row {label} sums up the others, so it is left out")
         for line, cells in lines:
             row = {
-                name: Cell(text.strip(), unit)
+                name: CsvCell(text.strip(), unit)
                 for text, (name, unit) in zip(cells, self._columns, strict=False)
                 if name and text.strip()
             }
@@ -123,7 +123,7 @@ class CsvTable:
         return format(Decimal(text), "f") if _EXPONENT.fullmatch(text) else text
 
 
-def _match_column(cell: str, columns: Mapping[str, Column]) -> tuple[str, str]:
+def _match_column(cell: str, columns: Mapping[str, CsvColumnSpec]) -> tuple[str, str]:
     """Returns the ``columns`` key and the unit for a header cell. Names with a slash (extended resources) are
     returned unchanged.
     """

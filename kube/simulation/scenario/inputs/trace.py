@@ -15,8 +15,8 @@ from kube.api.validation.scheduling_v1 import HIGHEST_USER_PRIORITY
 from kube.apimachinery.config_files import ConfigFileError
 from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 from kube.cri.simulated import annotation_values
-from kube.simulation.scenario.inputs.arrivals import Task
-from kube.simulation.scenario.inputs.spreadsheet import Cell, Column, CsvTable
+from kube.simulation.scenario.inputs.arrivals import TracePodBatch
+from kube.simulation.scenario.inputs.spreadsheet import CsvCell, CsvColumnSpec, CsvTable
 
 _UNITS_OF_TIME: Final = {
     **dict.fromkeys(("s", "sec", "seconds"), "s"),
@@ -26,19 +26,19 @@ _UNITS_OF_TIME: Final = {
     **dict.fromkeys(("d", "days"), "d"),
 }
 COLUMNS: Final = {
-    "time": Column(
+    "time": CsvColumnSpec(
         ("time", "arrival", "arrival time", "start", "creation time", "submit time"), _UNITS_OF_TIME
     ),
-    "duration": Column(("duration", "run time", "runtime"), _UNITS_OF_TIME),
-    "end": Column(("end", "end time", "deletion time"), _UNITS_OF_TIME),
-    "cpu": Column(("cpu", "cpus", "cores"), {"milli": "m", "m": "m", "millicores": "m", "cores": " "}),
-    "memory": Column(
+    "duration": CsvColumnSpec(("duration", "run time", "runtime"), _UNITS_OF_TIME),
+    "end": CsvColumnSpec(("end", "end time", "deletion time"), _UNITS_OF_TIME),
+    "cpu": CsvColumnSpec(("cpu", "cpus", "cores"), {"milli": "m", "m": "m", "millicores": "m", "cores": " "}),
+    "memory": CsvColumnSpec(
         ("memory", "mem", "ram"),
         {"kib": "Ki", "mib": "Mi", "gib": "Gi", "kb": "k", "mb": "M", "gb": "G", "bytes": " "},
     ),
-    "gpu": Column(("gpu", "gpus", "num gpu")),
-    "count": Column(("count", "pods", "replicas")),
-    "priority": Column(("priority",)),
+    "gpu": CsvColumnSpec(("gpu", "gpus", "num gpu")),
+    "count": CsvColumnSpec(("count", "pods", "replicas")),
+    "priority": CsvColumnSpec(("priority",)),
 }
 _RESOURCES: Final = {"cpu": "cpu", "memory": "memory", "gpu": "nvidia.com/gpu"}
 """Maps column names to the resources that they request. Any other resource needs a column with its fully
@@ -63,30 +63,30 @@ nanoseconds.
 _MIN_MEMORY_BYTES: Final = 1 << 20
 
 
-class Trace(Struct, frozen=True):
-    tasks: tuple[Task, ...]
+class WorkloadTrace(Struct, frozen=True):
+    tasks: tuple[TracePodBatch, ...]
     """Sorted by time."""
     warnings: tuple[str, ...]
     """Warnings about input that was ignored or guessed."""
 
 
-def read(data: bytes, source: str) -> Trace:
+def read(data: bytes, source: str) -> WorkloadTrace:
     """Parses a trace. Dates are converted to offsets from the earliest date. Raises ConfigFileError."""
     return _parse_table(CsvTable(data, source, COLUMNS, "time"))
 
 
-def read_series(data: bytes, source: str) -> Trace:
+def parse_cpu_usage_series(data: bytes, source: str) -> WorkloadTrace:
     """Parses a time series of CPU usage into tasks that each have a ``cpu`` request. Raises ConfigFileError."""
     columns = {"time": replace(COLUMNS["time"], names=("time", "timestamp", "date")), "cpu": COLUMNS["cpu"]}
     return _parse_table(CsvTable(data, source, columns, "time"), required="cpu")
 
 
-def _parse_table(table: CsvTable, required: str = "time") -> Trace:
-    tasks, dates = list[Task](), 0
+def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
+    tasks, dates = list[TracePodBatch](), 0
     rows = list(table)
     unit = _guess_time_unit(table, rows)
     for line, cells in rows:
-        row = _RowParser(table, line, cells, unit)
+        row = _TraceCsvRowParser(table, line, cells, unit)
         task = row.parse_task()
         if required not in cells:
             raise row.column_error(required, "the value is missing")
@@ -100,10 +100,10 @@ def _parse_table(table: CsvTable, required: str = "time") -> Trace:
     if dates:
         first = tasks[0].at
         tasks = [replace(task, at=task.at - first) for task in tasks]
-    return Trace(tuple(tasks), tuple(table.warnings))
+    return WorkloadTrace(tuple(tasks), tuple(table.warnings))
 
 
-def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, Cell]]]) -> str:
+def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]) -> str:
     """Returns "d" (days) if the times look like spreadsheet serial dates: all are in ``_SERIAL_DAYS``, and
     any long fractional part equals a whole number of seconds. Otherwise, the times are read as seconds. Adds
     a warning if the times are in that range, because the guess may be wrong.
@@ -127,8 +127,8 @@ def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, Cell]]]) -
     return "d" if are_days else ""
 
 
-class _RowParser:
-    def __init__(self, table: CsvTable, line: int, cells: dict[str, Cell], unit: str) -> None:
+class _TraceCsvRowParser:
+    def __init__(self, table: CsvTable, line: int, cells: dict[str, CsvCell], unit: str) -> None:
         """``unit`` is the default for time columns whose header has no unit."""
         self._unit = unit
         self._table = table
@@ -138,7 +138,7 @@ class _RowParser:
     def column_error(self, column: str, why: str) -> ConfigFileError:
         return ConfigFileError(self._table.source, self._line, column, why)
 
-    def parse_task(self) -> Task:
+    def parse_task(self) -> TracePodBatch:
         """Parses the row. Raises ConfigFileError if a value is missing or invalid."""
         at = self._parse_cell("time", _parse_time, _TIME)
         if at is None:
@@ -151,7 +151,7 @@ class _RowParser:
             if end < at:
                 raise self.column_error("end", "it is before the time of the row")
             duration = end - at
-        return Task(
+        return TracePodBatch(
             at=at,
             duration=duration,
             requests={

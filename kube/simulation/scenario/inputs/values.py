@@ -29,7 +29,7 @@ class Seconds(float):
         return cls(to_seconds(str(given)))
 
 
-class Rate(float):
+class RatePerSecond(float):
     """A rate in events per second, written as ``40/min`` or ``40 per minute``."""
 
     ALLOWED: Final = "a rate above 0 such as 40/min, 2/s or 500 per hour"
@@ -68,7 +68,7 @@ class ReadyThreshold(str):
 
 
 _FORMS: Final[dict[Any, tuple[Callable[[object], Any], str]]] = {
-    each: (each.read, each.ALLOWED) for each in (Seconds, Rate, ReadyThreshold)
+    each: (each.read, each.ALLOWED) for each in (Seconds, RatePerSecond, ReadyThreshold)
 }
 
 

@@ -58,14 +58,14 @@ class GapRecord(Struct, kw_only=True):
     def lowest_ready_ratio(self) -> float:
         return self.ready / self.desired if self.desired else 1.0
 
-    def add_causes(self, found: Iterable[Finding]) -> None:
+    def add_gap_causes(self, found: Iterable[Finding]) -> None:
         """Adds causes to the gap. If there are too many, only the first cause and the most recent causes are kept."""
         self.causes.update({each.reason: each.text for each in found})
         for reason in list(self.causes)[1 : 1 - _MAX_CAUSES]:
             del self.causes[reason]
 
 
-class ReplicaStats:
+class WorkloadAvailabilityStats:
     """Availability statistics for one workload. The totals don't include a gap that is still open."""
 
     def __init__(self, obj: Any, length: float) -> None:
@@ -110,21 +110,21 @@ class ReplicaStats:
             ):  # the desired count may have been stale, as it is for DaemonSets
                 gap.ready, gap.desired = gap.fewest, desired
             if gap.lowest_ready_ratio < 1 and (gap.has_lost or gap.causes.keys() - STARTUP_REASONS):
-                self._record_gap(gap, now)
+                self._record_availability_gap(gap, now)
 
     def finish(self, now: float) -> None:
         """Ends the measurement. A gap that is still open is recorded regardless of its cause."""
         self.update_counts(now, self.ready, self.desired)
         if self.gap is not None:
             self._update_gap_lowest_ratio(self.gap)
-            self._record_gap(self.gap, now)
+            self._record_availability_gap(self.gap, now)
 
     def _update_gap_lowest_ratio(self, gap: GapRecord) -> None:
         gap.fewest = min(gap.fewest, self.ready)
         if self.ready / self.desired < gap.lowest_ready_ratio:
             gap.ready, gap.desired = self.ready, self.desired
 
-    def _record_gap(self, gap: GapRecord, now: float) -> None:
+    def _record_availability_gap(self, gap: GapRecord, now: float) -> None:
         self.gap_count += 1
         self.fewest = gap.fewest if self.fewest is None else min(self.fewest, gap.fewest)
         self.lowest = min(self.lowest, gap.lowest_ready_ratio)
@@ -143,7 +143,7 @@ class ReplicaLoss(Struct):
     gap: GapRecord
 
 
-Losses = dict[ReplicaStats, ReplicaLoss]
+Losses = dict[WorkloadAvailabilityStats, ReplicaLoss]
 
 
 class AvailabilityTracker:
@@ -153,8 +153,8 @@ class AvailabilityTracker:
         """``length`` is the seconds per point of the time series. ``tasks`` names the scenario workloads
         whose bare pods are short-lived.
         """
-        self.workloads: dict[str, ReplicaStats] = {}
-        self.unexplained: dict[ReplicaStats, None] = {}
+        self.workloads: dict[str, WorkloadAvailabilityStats] = {}
+        self.unexplained: dict[WorkloadAvailabilityStats, None] = {}
         """The workloads with an open gap whose pods have changed since the gap was last diagnosed."""
         self.windows: dict[object, Losses] = {}
         """The open observation windows. Each lost replica is recorded in all of them. The caller adds and
@@ -164,9 +164,9 @@ class AvailabilityTracker:
         """The cluster's wall-clock time at the start of the run."""
         self._length = length
         self._tasks = tasks
-        self._owners: dict[str, ReplicaStats] = {}
+        self._owners: dict[str, WorkloadAvailabilityStats] = {}
         """Maps each controller's UID to its workload."""
-        self._pods: dict[str, tuple[ReplicaStats, bool]] = {}
+        self._pods: dict[str, tuple[WorkloadAvailabilityStats, bool]] = {}
         """Maps each pod's UID to its workload and whether the pod counts as ready."""
         self._on_node: dict[str, dict[str, Pod]] = defaultdict(dict)
         self._lost_nodes: dict[str, Finding] = {}
@@ -219,7 +219,7 @@ class AvailabilityTracker:
             desired = int(not is_leaving or has_condition(pod.status.conditions, DISRUPTION_TARGET))
         self._update_counts(now, replicas, replicas.ready + is_ready - was_ready, desired)
         if was_ready and not is_ready:
-            self._record_loss(now, replicas, pod)
+            self._record_ready_replica_loss(now, replicas, pod)
 
     def set_node_loss(self, now: float, name: str, loss: Finding | None) -> None:
         """Records that a node lost power or was removed, as ``loss`` describes, or that it recovered
@@ -241,7 +241,7 @@ class AvailabilityTracker:
         replicas, is_ready = self._pods.get(pod.metadata.uid, (None, False))
         return ("", 0) if replicas is None else (replicas.name, replicas.ready if is_ready else 0)
 
-    def _find_pod_workload(self, pod: Pod) -> ReplicaStats | None:
+    def _find_pod_workload(self, pod: Pod) -> WorkloadAvailabilityStats | None:
         owner = controller_of(pod.metadata)
         if owner is not None and owner.uid in self._owners:
             return self._owners[owner.uid]
@@ -252,19 +252,21 @@ class AvailabilityTracker:
             else self._get_or_create_stats(pod)
         )
 
-    def _get_or_create_stats(self, obj: Any) -> ReplicaStats:
+    def _get_or_create_stats(self, obj: Any) -> WorkloadAvailabilityStats:
         name = object_reference(obj)
         if name not in self.workloads:
-            self.workloads[name] = ReplicaStats(obj, self._length)
+            self.workloads[name] = WorkloadAvailabilityStats(obj, self._length)
         return self.workloads[name]
 
-    def _update_counts(self, now: float, replicas: ReplicaStats, ready: int, desired: int) -> None:
+    def _update_counts(
+        self, now: float, replicas: WorkloadAvailabilityStats, ready: int, desired: int
+    ) -> None:
         if (ready, desired) != (replicas.ready, replicas.desired):
             replicas.update_counts(now, ready, desired)
         if replicas.gap is not None:
             self.unexplained[replicas] = None
 
-    def _record_loss(self, now: float, replicas: ReplicaStats, pod: Pod) -> None:
+    def _record_ready_replica_loss(self, now: float, replicas: WorkloadAvailabilityStats, pod: Pod) -> None:
         """Records the loss of a ready replica. The initial cause is derived from the pod's last known state,
         because the pod may be deleted before ``kube why`` can diagnose it.
         """
@@ -277,7 +279,7 @@ class AvailabilityTracker:
             found = (Finding("Deleted", "The pod was deleted."),)
         if replicas.kind == "Pod" and pod.metadata.deletion_timestamp is not None:
             found += (Finding("NoController", "No controller that runs here creates the pod again."),)
-        gap.add_causes(found)
+        gap.add_gap_causes(found)
         for losses in self.windows.values():
             loss = losses.setdefault(replicas, ReplicaLoss(replicas.ready + 1, replicas.ready, gap))
             loss.fewest, loss.gap = min(loss.fewest, replicas.ready), gap

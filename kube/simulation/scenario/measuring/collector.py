@@ -37,7 +37,7 @@ class PodStage(Enum):
     """The pod has finished or was deleted."""
 
 
-def pod_stage(pod: Pod) -> PodStage:
+def classify_pod_stage(pod: Pod) -> PodStage:
     phase = pod.status.phase
     if phase in (SUCCEEDED, FAILED):
         return PodStage.ENDED
@@ -48,7 +48,7 @@ def pod_stage(pod: Pod) -> PodStage:
     return PodStage.READY if is_pod_ready(pod) else PodStage.UNREADY
 
 
-class WorkloadRecord:
+class WorkloadPodStats:
     """Statistics for the pods of one workload."""
 
     def __init__(self) -> None:
@@ -109,8 +109,8 @@ class StatsCollector:
         self.bound = PeriodCounter(length)
         self.turned_away = PeriodCounter(length)
         """Counts of scheduling attempts that found no node."""
-        self.workloads: dict[str, WorkloadRecord] = defaultdict(WorkloadRecord)
-        self.workloads.update({name: WorkloadRecord() for name in workloads})
+        self.workloads: dict[str, WorkloadPodStats] = defaultdict(WorkloadPodStats)
+        self.workloads.update({name: WorkloadPodStats() for name in workloads})
         self.nodes: dict[str, NodeRecord] = {}
         self.requested: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
         self.allocatable: dict[str, PeriodGauge] = defaultdict(lambda: PeriodGauge(length))
@@ -131,7 +131,10 @@ class StatsCollector:
         pod = new if new is not None else old
         assert pod is not None
         record = self.workloads[pod.metadata.labels.get(WORKLOAD_LABEL, "")]
-        before, after = None if old is None else pod_stage(old), None if new is None else pod_stage(new)
+        before, after = (
+            None if old is None else classify_pod_stage(old),
+            None if new is None else classify_pod_stage(new),
+        )
         if old is None and not self.has_begun:  # the pod comes from a snapshot, so its history is not counted
             old = pod
             self._update_node_requests(now, None, pod)
@@ -153,7 +156,7 @@ class StatsCollector:
             self._record_status_change(now, record, old, new)
 
     def _record_stage_change(
-        self, now: float, record: WorkloadRecord, before: PodStage | None, after: PodStage | None, pod: Pod
+        self, now: float, record: WorkloadPodStats, before: PodStage | None, after: PodStage | None, pod: Pod
     ) -> None:
         if before is not None:
             self.stages[before].add(now, -1)
@@ -200,7 +203,7 @@ class StatsCollector:
         record.longest_unready = max(record.longest_unready, seconds)
         return True
 
-    def _record_status_change(self, now: float, record: WorkloadRecord, old: Pod | None, new: Pod) -> None:
+    def _record_status_change(self, now: float, record: WorkloadPodStats, old: Pod | None, new: Pod) -> None:
         """Counts the scheduling failures, restarts and disruptions that are new in the pod's status."""
         status = new.status
         scheduled = find_condition(status.conditions, POD_SCHEDULED)

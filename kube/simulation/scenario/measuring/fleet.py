@@ -32,17 +32,17 @@ class NodeCostTracker:
                 self.unpriced[new.metadata.name] = None
             self.is_priced |= price is not None
             self._present[new.metadata.name] = group, price or 0.0
-            self._adjust_totals(now, group, price or 0.0, 1)
+            self._adjust_node_count_and_cost(now, group, price or 0.0, 1)
         elif old is not None and new is None:
-            self._adjust_totals(now, *self._present.pop(old.metadata.name), -1)
+            self._adjust_node_count_and_cost(now, *self._present.pop(old.metadata.name), -1)
 
-    def _adjust_totals(self, now: float, group: str, price: float, sign: int) -> None:
+    def _adjust_node_count_and_cost(self, now: float, group: str, price: float, sign: int) -> None:
         self.groups[group].add(now, sign)
         self._nodes.add(now, sign)
         self._spending.add(now, sign * price)
 
     def node_hours(self, now: float) -> float:
-        return self._nodes.integral(now) / _HOUR
+        return self._nodes.value_seconds_until(now) / _HOUR
 
-    def cost(self, now: float) -> float | None:
-        return self._spending.integral(now) / _HOUR if self.is_priced else None
+    def total_cost(self, now: float) -> float | None:
+        return self._spending.value_seconds_until(now) / _HOUR if self.is_priced else None

@@ -34,7 +34,7 @@ count in two minutes.
 """
 
 
-class Measurements:
+class ScenarioMeasurements:
     def __init__(
         self,
         collector: StatsCollector,

@@ -42,7 +42,7 @@ class PeriodGauge:
             for period in range(count_started_periods(now, length))
         ]
 
-    def integral(self, now: float) -> float:
+    def value_seconds_until(self, now: float) -> float:
         """Returns the integral of the value over time, in value-seconds."""
         self._accumulate_until(now)
         return sum(self._areas)

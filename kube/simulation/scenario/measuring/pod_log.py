@@ -8,13 +8,13 @@ from kube.apimachinery.meta.accessor import controller_of, find_condition
 from kube.simulation.scenario.measuring.collector import (
     WORKLOAD_LABEL,
     PodStage,
+    classify_pod_stage,
     container_start_error,
     is_unschedulable,
-    pod_stage,
 )
 
 
-class PodRow(Struct, kw_only=True, gc=False):
+class PodTimelineCsvRow(Struct, kw_only=True, gc=False):
     """One pod's CSV row. Times are seconds since the start of the run, or None if the event has not happened."""
 
     namespace: str
@@ -34,7 +34,7 @@ class PodRow(Struct, kw_only=True, gc=False):
 
 class PodTimeline:
     def __init__(self) -> None:
-        self.rows: dict[str, PodRow] = {}
+        self.rows: dict[str, PodTimelineCsvRow] = {}
         """The CSV rows, keyed by pod UID."""
 
     def on_pod_change(self, now: float, old: Pod | None, new: Pod | None) -> None:
@@ -46,10 +46,10 @@ class PodTimeline:
             workload = meta.labels.get(WORKLOAD_LABEL) or (
                 f"{owner.kind.lower()}/{owner.name}" if owner else ""
             )
-            self.rows[meta.uid] = PodRow(
+            self.rows[meta.uid] = PodTimelineCsvRow(
                 namespace=meta.namespace, pod=meta.name, workload=workload, created=now
             )
-        row, current = self.rows[meta.uid], pod_stage(pod)
+        row, current = self.rows[meta.uid], classify_pod_stage(pod)
         if pod.spec.node_name and not row.node:
             row.node, row.scheduled = pod.spec.node_name, now
         if current is PodStage.READY and row.ready is None:

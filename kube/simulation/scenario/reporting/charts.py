@@ -66,7 +66,7 @@ def time_ticks(end: float, most: int) -> list[float]:
     return [step * index for index in range(int(end / step + 1e-9) + 1)]
 
 
-def number_ticks(end: float, most: int) -> list[float]:
+def compute_numeric_axis_ticks(end: float, most: int) -> list[float]:
     unit = 10.0 ** floor(log10(end / most))
     step = next(unit * factor for factor in (1, 2, 5, 10) if end / (unit * factor) <= most)
     return [step * index for index in range(int(end / step + 1e-9) + 1)]
@@ -81,7 +81,7 @@ def draw_stacked_chart(series: Series, scale: ChartScale, palette: str = "c") ->
     for index, values in enumerate(series.values()):
         upper = [low + value for low, value in zip(base, values, strict=True)]
         if any(values):
-            edge = f"M{_build_step_path(upper, scale)}L{_build_step_path(base, scale, backwards=True)}Z"
+            edge = f"M{_build_step_function_svg_path(upper, scale)}L{_build_step_function_svg_path(base, scale, backwards=True)}Z"
             shapes.append(f'<path class="area {palette}{index % _AREAS}" d="{edge}"/>')
         base = upper
     return _draw_legend(
@@ -91,7 +91,7 @@ def draw_stacked_chart(series: Series, scale: ChartScale, palette: str = "c") ->
 
 def draw_line_chart(series: Series, scale: ChartScale) -> str:
     shapes = [
-        f'<path class="line l{index}" d="M{_build_step_path(values, scale)}"/>'
+        f'<path class="line l{index}" d="M{_build_step_function_svg_path(values, scale)}"/>'
         for index, values in enumerate(series.values())
         if values
     ]
@@ -103,7 +103,7 @@ def draw_line_chart(series: Series, scale: ChartScale) -> str:
 def draw_replica_sparkline(ready: Sequence[float], desired: Sequence[float], scale: ChartScale) -> str:
     """Draws a sparkline for a table cell. Replicas that are desired but not ready appear in the warning color."""
     areas = [
-        f'<path class="area {colour}" d="M{_build_step_path(values, scale)}V{scale.y_coordinate(0):.1f}H{LEFT}Z"/>'
+        f'<path class="area {colour}" d="M{_build_step_function_svg_path(values, scale)}V{scale.y_coordinate(0):.1f}H{LEFT}Z"/>'
         for colour, values in (("c1", desired), ("c0", ready))
         if values
     ]
@@ -117,7 +117,9 @@ def _draw_legend(entries: Sequence[tuple[str, str]]) -> str:
     return f"<ul>{''.join(items)}</ul>"
 
 
-def _build_step_path(values: Sequence[float], scale: ChartScale, *, backwards: bool = False) -> str:
+def _build_step_function_svg_path(
+    values: Sequence[float], scale: ChartScale, *, backwards: bool = False
+) -> str:
     """Returns SVG path data for a step function that is constant within each period. The caller must prepend
     the initial command.
     """
@@ -142,7 +144,7 @@ def _draw_chart(shapes: str, series: Series, scale: ChartScale) -> str:
 
 
 def _draw_grid(scale: ChartScale) -> Iterator[str]:
-    for value in (time_ticks if scale.text is format_duration else number_ticks)(scale.top, 4):
+    for value in (time_ticks if scale.text is format_duration else compute_numeric_axis_ticks)(scale.top, 4):
         y = scale.y_coordinate(value)
         yield f'<path class="grid" d="M{LEFT} {y:.1f}H{WIDTH - RIGHT}"/>'
         yield f'<text class="value" x="{LEFT - 6}" y="{y + 4:.1f}">{escape(scale.text(value))}</text>'

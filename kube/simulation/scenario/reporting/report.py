@@ -13,10 +13,10 @@ from kube.simulation.scenario.reporting.report_style import STYLE
 from kube.simulation.scenario.reporting.summary import (
     WORKLOAD_HEADINGS,
     build_comparison_table,
-    describe_other_problems,
+    describe_non_availability_problems,
     format_key_figures,
     format_title,
-    format_workload_row,
+    format_workload_table_row,
 )
 from kube.simulation.scenario.reporting.words import (
     format_duration,
@@ -92,26 +92,26 @@ def render_html_report(results: Sequence[Result]) -> str:
 <style>{STYLE}</style>
 </head>
 <body class="{"one" if len(results) == 1 else "several"}">
-{"".join(_render_body(results))}
+{"".join(_render_report_body(results))}
 </body>
 </html>
 """
 
 
-def _render_body(results: Sequence[Result]) -> Iterator[str]:
-    yield f'<header class="columns">{_render_per_result(results, _render_heading)}</header>'
-    yield f'<section class="columns">{_render_per_result(results, _render_verdict)}</section>'
+def _render_report_body(results: Sequence[Result]) -> Iterator[str]:
+    yield f'<header class="columns">{_render_div_per_result(results, _render_heading)}</header>'
+    yield f'<section class="columns">{_render_div_per_result(results, _render_verdict)}</section>'
     if len(results) == 1:
-        yield f'<section class="columns">{_render_per_result(results, _render_key_figures)}</section>'
+        yield f'<section class="columns">{_render_div_per_result(results, _render_key_figures)}</section>'
     else:
         yield f'<section class="columns"><figure><h2>Comparison</h2>{_render_table(*build_comparison_table(results))}</figure></section>'
     if any(result.availability for result in results):
-        yield f'<section class="columns">{_render_per_result(results, lambda result: _render_replica_table(result, results))}</section>'
+        yield f'<section class="columns">{_render_div_per_result(results, lambda result: _render_replica_table(result, results))}</section>'
     yield from _render_charts(_CHARTS[:2], results)
-    yield f'<section class="columns">{_render_per_result(results, lambda result: _render_node_heatmap(result, results))}</section>'
+    yield f'<section class="columns">{_render_div_per_result(results, lambda result: _render_node_heatmap(result, results))}</section>'
     yield from _render_charts(_CHARTS[2:], results)
     yield f'<section class="columns one">{_render_workload_table(results)}</section>'
-    yield f'<section class="columns">{_render_per_result(results, _render_scenario_source)}</section>'
+    yield f'<section class="columns">{_render_div_per_result(results, _render_scenario_source)}</section>'
 
 
 def _render_charts(kinds: Sequence[_ChartSpec], results: Sequence[Result]) -> Iterator[str]:
@@ -120,12 +120,12 @@ def _render_charts(kinds: Sequence[_ChartSpec], results: Sequence[Result]) -> It
         stacked = kind.draw is not charts.draw_line_chart
         top = 1.05 * max([_max_series_value(kind.series(result), stacked=stacked) for result in results])
         for result in results:
-            drawn = kind.draw(kind.series(result), _build_scale(result, results, top or 1.0, kind))
+            drawn = kind.draw(kind.series(result), _build_chart_scale(result, results, top or 1.0, kind))
             yield f"<figure><h2>{kind.heading}</h2><p>{kind.remark}</p>{drawn}</figure>"
     yield "</section>"
 
 
-def _render_per_result(results: Sequence[Result], part: Callable[[Result], str]) -> str:
+def _render_div_per_result(results: Sequence[Result], part: Callable[[Result], str]) -> str:
     return "".join([f"<div>{part(result)}</div>" for result in results])
 
 
@@ -149,11 +149,11 @@ def _render_verdict(result: Result) -> str:
 
 def _render_replica_table(result: Result, results: Sequence[Result]) -> str:
     """Renders a table with a row and sparkline for each workload, followed by the causes of its gaps."""
-    named, rows = verdict.sort_by_severity(result), []
+    named, rows = verdict.sort_workloads_by_severity(result), []
     for name, each in named[:_MAX_ROWS]:
         top = max(*each.desired_over_time, *each.ready_over_time, 1, 1)
         chart = charts.draw_replica_sparkline(
-            each.ready_over_time, each.desired_over_time, _build_scale(result, results, top, _CHARTS[0])
+            each.ready_over_time, each.desired_over_time, _build_chart_scale(result, results, top, _CHARTS[0])
         )
         rows.append(
             f"{_render_table_row('td', verdict.format_availability_row(name, each)).removesuffix('</tr>')}<td>{chart}</td></tr>"
@@ -164,7 +164,7 @@ def _render_replica_table(result: Result, results: Sequence[Result]) -> str:
     return (
         "<figure><h2>Replicas</h2><p>ready against desired</p>"
         f"<table>{_render_table_row('th', (*verdict.HEADINGS, 'over time'))}{''.join(rows)}</table>"
-        f"{_render_paragraphs([*more, *verdict.describe_gaps(named[:_MAX_ROWS])])}</figure>"
+        f"{_render_paragraphs([*more, *verdict.describe_availability_gaps(named[:_MAX_ROWS])])}</figure>"
     )
 
 
@@ -185,7 +185,7 @@ def _max_series_value(series: Series, *, stacked: bool) -> float:
     return max([sum(column) if stacked else max(column) for column in columns], default=0.0)
 
 
-def _build_scale(result: Result, results: Sequence[Result], top: float, kind: _ChartSpec) -> ChartScale:
+def _build_chart_scale(result: Result, results: Sequence[Result], top: float, kind: _ChartSpec) -> ChartScale:
     steps = [
         Outage(begin=each.begin, end=each.begin, what=each.what) for each in result.steps if not each.node
     ]
@@ -199,7 +199,7 @@ def _build_scale(result: Result, results: Sequence[Result], top: float, kind: _C
 
 
 def _render_node_heatmap(result: Result, results: Sequence[Result]) -> str:
-    scale = _build_scale(result, results, 1.0, _CHARTS[0])
+    scale = _build_chart_scale(result, results, 1.0, _CHARTS[0])
     width = charts.WIDTH * 2 if len(results) == 1 else charts.WIDTH
     steps = "".join([f'<i class="f{level}"></i>' for level in range(charts.LEVELS + 1)])
     return (
@@ -215,14 +215,14 @@ def _render_workload_table(results: Sequence[Result]) -> str:
     rows: list[tuple[str, ...]] = []
     for name in dict.fromkeys([each.name for result in results for each in result.workloads]):
         for result in results:
-            cells = [format_workload_row(each) for each in result.workloads if each.name == name]
+            cells = [format_workload_table_row(each) for each in result.workloads if each.name == name]
             rows += cells if len(results) == 1 else [(first, result.name, *rest) for first, *rest in cells]
     if len(results) > 1:
         heads = (heads[0], "run", *heads[1:])
     notes = [
         text if len(results) == 1 else f"{result.name}: {text}"
         for result in results
-        for text in describe_other_problems(result)
+        for text in describe_non_availability_problems(result)
     ]
     return (
         f"<figure><h2>Pods by workload</h2>{_render_table(heads, rows)}{_render_paragraphs(notes)}</figure>"

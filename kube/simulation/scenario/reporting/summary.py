@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from kube.simulation.scenario.reporting.verdict import scarcest_resource
+from kube.simulation.scenario.reporting.verdict import find_scarcest_resource
 from kube.simulation.scenario.reporting.words import (
     format_duration,
     format_money,
@@ -29,7 +29,7 @@ def format_title(result: Result) -> str:
     return f"{result.name}: {lasted}, {nodes}, seed {result.seed}"
 
 
-def format_workload_row(each: WorkloadResult) -> tuple[str, ...]:
+def format_workload_table_row(each: WorkloadResult) -> tuple[str, ...]:
     """Returns a table row whose cells match WORKLOAD_HEADINGS."""
     counts = (each.created, each.succeeded, each.failed, each.unready, sum(each.disruptions.values()))
     waits = (each.waits.median, each.waits.p95, each.waits.longest)
@@ -47,7 +47,7 @@ class KeyFigure(NamedTuple):
         return "-" if self.value is None else self.write(self.value)
 
 
-def _compute_key_figures(result: Result, resources: Iterable[str]) -> Iterator[KeyFigure]:
+def _compute_summary_figures(result: Result, resources: Iterable[str]) -> Iterator[KeyFigure]:
     workloads, replicas = result.workloads, result.availability
     yield KeyFigure(
         "lowest share of ready replicas",
@@ -77,7 +77,7 @@ def format_key_figures(result: Result) -> Iterator[tuple[str, str]]:
     """Returns the key figures as (name, formatted value) pairs."""
     return (
         (each.name, each.text)
-        for each in _compute_key_figures(result, [scarcest_resource(result)])
+        for each in _compute_summary_figures(result, [find_scarcest_resource(result)])
         if each.value is not None
     )
 
@@ -86,14 +86,16 @@ def build_comparison_table(results: Sequence[Result]) -> tuple[list[str], list[l
     """Returns the headings and rows of a comparison table. Each run after the first has an extra column with
     its difference from the first run.
     """
-    resources = list(dict.fromkeys(map(scarcest_resource, results)))
+    resources = list(dict.fromkeys(map(find_scarcest_resource, results)))
     headings = [
         "",
         results[0].name,
         *(cell for result in results[1:] for cell in (result.name, "difference")),
     ]
     rows = []
-    for first, *others in zip(*(_compute_key_figures(result, resources) for result in results), strict=True):
+    for first, *others in zip(
+        *(_compute_summary_figures(result, resources) for result in results), strict=True
+    ):
         if any(each.value is not None for each in (first, *others)):
             rows.append(
                 [
@@ -121,7 +123,7 @@ def format_cost_summary(result: Result) -> str:
     return f"{format_money(result.node_hours)} node-hours cost {format_money(result.cost)}{rest}."
 
 
-def describe_other_problems(result: Result) -> Iterator[str]:
+def describe_non_availability_problems(result: Result) -> Iterator[str]:
     """Yields notes on problems that the availability gaps don't cover: warnings, problems of other pods, and
     objects that the API server rejected.
     """

@@ -72,7 +72,7 @@ def format_headline(result: Result) -> str:
         "Every workload kept its replicas ready" if result.availability else "No pod had any trouble"
     )
     text = f"{text[0].upper()}{text[1:]}."
-    if name := scarcest_resource(result):
+    if name := find_scarcest_resource(result):
         peak = max(result.requested.get(name, ()), default=None)
         text += f" The scarcest resource is {name}" + (
             "." if peak is None else f": up to {format_percent(peak)} is requested."
@@ -80,7 +80,7 @@ def format_headline(result: Result) -> str:
     return text
 
 
-def scarcest_resource(result: Result) -> str:
+def find_scarcest_resource(result: Result) -> str:
     """Returns the resource with the highest peak utilization. If the scheduler reported insufficient
     resources, only those are considered.
     """
@@ -88,11 +88,11 @@ def scarcest_resource(result: Result) -> str:
     texts += [cause.text for each in result.availability for gap in each.gaps for cause in gap.causes]
     missed = sorted({name for text in texts for name in parse_insufficient_resources(text)})
 
-    def peak_and_mean(name: str) -> tuple[float, float]:
+    def peak_and_mean_requested(name: str) -> tuple[float, float]:
         values = result.requested.get(name) or (1.0,)  # no pod that requests this resource was scheduled
         return round(max(values), 2), sum(values) / len(values)
 
-    return max(missed or result.requested, key=peak_and_mean, default="")
+    return max(missed or result.requested, key=peak_and_mean_requested, default="")
 
 
 def parse_insufficient_resources(message: str) -> list[str]:
@@ -111,7 +111,7 @@ def _is_batch_workload(workload: str, result: Result) -> bool:
     return all((each.workload or OTHER) != workload for each in result.availability)
 
 
-def sort_by_severity(result: Result) -> list[tuple[str, Availability]]:
+def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]:
     """Returns (name, availability) pairs, worst first. If a scenario workload has only one tracked object,
     the pair uses the workload's name instead of the object's.
     """
@@ -141,7 +141,7 @@ def format_availability_row(name: str, each: Availability) -> tuple[str, ...]:
     )
 
 
-def describe_gaps(named: Sequence[tuple[str, Availability]]) -> Iterator[str]:
+def describe_availability_gaps(named: Sequence[tuple[str, Availability]]) -> Iterator[str]:
     for name, each in named:
         worst = sorted(
             each.gaps, key=lambda gap: (gap.end is not None, gap.lowest_ready_ratio, -gap.downtime)

@@ -165,8 +165,8 @@ async def test_secrets_never_reach_the_disk_and_a_pod_leaves_nothing_open(
         await command
 
         assert node.server is not None
-        address = await node.server.port_address("default", "web", 80)
-        memory = node.machine.machine.resolve_path("/run")
+        address = await node.server.resolve_pod_port_address("default", "web", 80)
+        memory = node.machine.machine.to_host_path("/run")
         assert files_with(memory, first)
         await client.delete(Pod, "web")
         await until(lambda: not list(nodes.glob("*/pods/*")) and not list(nodes.glob("*/logs/*")))

@@ -93,7 +93,7 @@ async def test_a_pod_from_its_variables_to_its_log_after_a_clean_stop(
         client, runtime = cluster.client, node_of(cluster).machine.runtime
 
         async def shell(script: str) -> bytes:
-            main = (await runtime.pod_status(pod.metadata.uid)).find("main")
+            main = (await runtime.pod_status(pod.metadata.uid)).find_container_status("main")
             answer = await runtime.exec_sync(main.id, ("sh", "-ec", script), 60)
             assert answer.exit_code == 0, answer.stderr
             return answer.stdout
@@ -117,7 +117,9 @@ async def test_a_pod_from_its_variables_to_its_log_after_a_clean_stop(
         await shell("until grep -q blue /settings/color && [ ! -e /extra/file ]; do sleep 0.05; done")
         assert await shell("cat /color /needed/a/file") == b"redstays"
 
-        await runtime.stop_container((await runtime.pod_status(pod.metadata.uid)).find("main").id, 0)
+        await runtime.stop_container(
+            (await runtime.pod_status(pod.metadata.uid)).find_container_status("main").id, 0
+        )
         ended = await client.wait_for(Pod, "app", lambda each: each.status.phase == "Succeeded", timeout=60)
     assert not list((images / "holds").glob(f"{ended.status.container_statuses[0].container_id[6:]}*"))
     async with kept(images, tmp_path) as cluster:

@@ -108,7 +108,7 @@ async def test_pods_reach_the_kubelet_at_the_address_of_its_node(cluster: Cluste
     node, connection = cluster.nodes["node-0"], cluster.kubeconfig().connection()
     assert isinstance(node, ContainerNode)
     tls = ssl.create_default_context(cadata=connection.ca.decode())
-    pem.load_chain(tls, connection.client_certificate, connection.client_key)
+    pem.load_cert_chain_from_pem(tls, connection.client_certificate, connection.client_key)
     async with asyncio.timeout(90):
         while True:
             client = await node.machine.machine.open_socket()

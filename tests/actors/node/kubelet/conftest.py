@@ -12,8 +12,8 @@ from msgspec.structs import replace
 from kube.actors.node.kubelet import Compare, Kubelet
 from kube.actors.node.machine import SimulatedNode, SimulatedNodes
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.store_member import start_members
-from kube.api.resources import builtin_table
+from kube.actors.store_member import start_store_member_actors
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import (
     Binding,
@@ -25,7 +25,7 @@ from kube.api.types.core_v1 import (
     PodSpec,
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.admission.chain import Chain
+from kube.apiserver.admission.chain import AdmissionChain
 from kube.apiserver.authorization.interface import ALLOW_ALL
 from kube.apiserver.backend.verbs import VerbDispatcher
 from kube.apiserver.local import LocalTransport
@@ -76,7 +76,7 @@ class World:
         trace = Trace(asyncio.get_running_loop().time)
         line = Connection(self.client.transport, "nodes", SeededRandom(9), trace)
         self.nodes = SimulatedNodes(
-            Client(line, resources=builtin_table()), self.broadcaster, SeededRandom(6)
+            Client(line, resources=build_builtin_resource_table()), self.broadcaster, SeededRandom(6)
         )
         return line
 
@@ -154,17 +154,17 @@ class World:
 
 @pytest.fixture
 async def client() -> AsyncIterator[Client]:
-    clock, table = SystemClock(), builtin_table()
+    clock, table = SystemClock(), build_builtin_resource_table()
     async with ActorSystem(clock=clock, chance=SeededRandom(7)) as system:
         store = LocalStore(StoreConfig(), clock, SeededRandom(8))
-        await start_members(system, store)
+        await start_store_member_actors(system, store)
         factory = StorageFactory(store, clock)
         registry = Registry(table)
         for group, plural in RESOURCES:
             row = table.get(group, "v1", plural)
             assert row is not None
             install_resource(registry, row, factory.storage, strategy_of(row))
-        verbs = VerbDispatcher(registry, ALLOW_ALL, Chain(), clock=clock, chance=SeededRandom(3))
+        verbs = VerbDispatcher(registry, ALLOW_ALL, AdmissionChain(), clock=clock, chance=SeededRandom(3))
         client = Client(LocalTransport(verbs, ADMIN), resources=table)
         yield client
         await client.aclose()

@@ -112,9 +112,11 @@ async def test_changes_of_the_node_are_seen_immediately(world):
 async def test_only_its_own_kubelet_gets_the_changes_of_a_node(world, monkeypatch):
     """Thousands of kubelets watch their own Node, and a change of one Node is sent to only one of them."""
     seen = []
-    see = NodeState.observe_node
+    see = NodeState.cache_node_if_newer
     monkeypatch.setattr(
-        NodeState, "observe_node", lambda self, node: seen.append(self.config.node_name) or see(self, node)
+        NodeState,
+        "cache_node_if_newer",
+        lambda self, node: seen.append(self.config.node_name) or see(self, node),
     )
     nodes = [world.node(f"node-{number}") for number in range(5)]
     for node in nodes:

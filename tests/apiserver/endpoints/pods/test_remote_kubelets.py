@@ -24,7 +24,7 @@ async def test_requests_name_the_kubelets_host():
     async with serve(reply) as server:
         kubelets = RemoteKubelets(Nodes(), lambda: TlsConfig(ca=server.ca))
         request = HttpRequest("GET", "/", CIMultiDict())
-        request.finish_body()
+        request.mark_body_complete()
         pod = PodStream(
             node="far", namespace="default", name="web", container="main", options=PodLogOptions()
         )

@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.authorization_v1 import (
     FieldSelectorAttributes,
@@ -22,14 +22,19 @@ from kube.api.types.rbac_v1 import ClusterRoleBinding, RoleRef, Subject
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import FieldSelectorRequirement, LabelSelectorRequirement, ObjectMeta
 from kube.apiserver.authorization.default_roles import default_rbac_objects
-from kube.apiserver.authorization.interface import Decision, PrivilegedGroups, UnionAuthorizer, Verdict
-from kube.apiserver.authorization.rbac import Policy
-from kube.apiserver.registry.auth.access_reviews import access_review_handlers
+from kube.apiserver.authorization.interface import (
+    AuthorizationVerdict,
+    Decision,
+    PrivilegedGroupAuthorizer,
+    UnionAuthorizer,
+)
+from kube.apiserver.authorization.rbac import RbacPolicy
+from kube.apiserver.registry.auth.access_reviews import build_access_review_handlers
 from kube.apiserver.registry.context import Context
 from kube.base.chance import SeededRandom
-from kube.base.offload import offload
+from kube.base.offload import run_in_thread_if_slow
 
-TABLE = builtin_table()
+TABLE = build_builtin_resource_table()
 JANE = UserInfo(username="jane", groups=("system:authenticated",))
 LIST_PODS = ResourceAttributes(verb="list", resource="pods", namespace="ns")
 HEALTH = NonResourceAttributes(verb="get", path="/healthz")
@@ -37,7 +42,7 @@ HEALTH = NonResourceAttributes(verb="get", path="/healthz")
 
 @pytest.fixture
 def policy():
-    policy = Policy(default_rbac_objects())
+    policy = RbacPolicy(default_rbac_objects())
     policy.set(
         ClusterRoleBinding(
             metadata=ObjectMeta(name="viewers"),
@@ -50,8 +55,10 @@ def policy():
 
 @pytest.fixture
 def ask(policy):
-    reviews = access_review_handlers(
-        UnionAuthorizer(PrivilegedGroups("system:masters"), policy), policy, offload=offload
+    reviews = build_access_review_handlers(
+        UnionAuthorizer(PrivilegedGroupAuthorizer("system:masters"), policy),
+        policy,
+        offload=run_in_thread_if_slow,
     )
 
     async def ask(review, *, user=JANE, namespace="", validated=None):
@@ -197,9 +204,9 @@ async def test_what_a_selector_means_counts_and_the_rest_is_ignored():
     class Judge:
         def authorize(self, attributes):
             seen.append((attributes.label_selector, attributes.field_selector))
-            return Verdict(Decision.ALLOW)
+            return AuthorizationVerdict(Decision.ALLOW)
 
-    reviews = access_review_handlers(Judge(), Policy(()), offload=offload)
+    reviews = build_access_review_handlers(Judge(), RbacPolicy(()), offload=run_in_thread_if_slow)
     row = next(row for row in TABLE if row.kind == "SelfSubjectAccessReview")
 
     async def error(**selectors):
@@ -221,9 +228,9 @@ async def test_what_a_selector_means_counts_and_the_rest_is_ignored():
 async def test_a_denial_is_told_apart():
     class Never:
         def authorize(self, attributes):
-            return Verdict(Decision.DENY, f"no {attributes.verb}")
+            return AuthorizationVerdict(Decision.DENY, f"no {attributes.verb}")
 
-    reviews = access_review_handlers(Never(), Policy(), offload=offload)
+    reviews = build_access_review_handlers(Never(), RbacPolicy(), offload=run_in_thread_if_slow)
     row = TABLE.get("authorization.k8s.io", "v1", "subjectaccessreviews")
     ctx = Context(user=JANE, resource=row, now=0.0, chance=SeededRandom(1))
     status = (await reviews[row.group, row.plural].create(ctx, about("jane"))).object.status

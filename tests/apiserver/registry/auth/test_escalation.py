@@ -19,14 +19,14 @@ from kube.api.types.rbac_v1 import (
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.authorization.interface import UnionAuthorizer
-from kube.apiserver.authorization.rbac import Policy
+from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.registry.auth.escalation import (
     EscalationGuard,
     compact_rules,
     find_uncovered_rules,
     format_rule,
 )
-from kube.client.interface import Options, Request
+from kube.client.interface import Request, RequestOptions
 
 GROUP = "rbac.authorization.k8s.io"
 READ = PolicyRule(verbs=("get", "list"), api_groups=("",), resources=("pods",))
@@ -46,7 +46,7 @@ def grant(name, *rules):
 
 @pytest.fixture
 def policy():
-    return Policy(grant("reader", READ))
+    return RbacPolicy(grant("reader", READ))
 
 
 @pytest.fixture
@@ -64,7 +64,7 @@ def as_eve(api):
             namespace=obj.metadata.namespace,
             name=obj.metadata.name,
             body=obj,
-            options=Options(**options),
+            options=RequestOptions(**options),
         )
         return (await api.verbs.call(request, EVE, [])).object
 

@@ -2,17 +2,17 @@
 
 import pytest
 
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.authentication_v1 import SelfSubjectReview, TokenReview, TokenReviewSpec, UserInfo
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.tokens import BearerAuthenticator, StaticTokenAuthenticator
-from kube.apiserver.registry.auth.identity_reviews import identity_review_handlers
+from kube.apiserver.registry.auth.identity_reviews import build_identity_review_handlers
 from kube.apiserver.registry.context import Context
 from kube.base.chance import SeededRandom
 
-TABLE = builtin_table()
+TABLE = build_builtin_resource_table()
 JANE = UserInfo(username="jane", groups=("dev",), uid="u-1", extra={"k": ("v",)})
-REVIEWS = identity_review_handlers(BearerAuthenticator(StaticTokenAuthenticator({"s3cret": JANE})))
+REVIEWS = build_identity_review_handlers(BearerAuthenticator(StaticTokenAuthenticator({"s3cret": JANE})))
 
 
 async def ask(review, namespace=""):

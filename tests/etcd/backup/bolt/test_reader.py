@@ -14,14 +14,14 @@ from kube.etcd.backup.bolt.pages import (
     NO_FREELIST,
     PAGE,
     PAGE_BYTES,
-    Meta,
-    encode_branch,
+    MetaPage,
+    encode_branch_page,
     encode_inline_leaf,
     encode_leaf,
     encode_meta,
     fnv1a,
 )
-from kube.etcd.backup.bolt.reader import CorruptFileError, Database
+from kube.etcd.backup.bolt.reader import BoltDatabase, CorruptFileError
 
 
 def made(page_bytes: int = PAGE_BYTES, **root: bytes) -> bytearray:
@@ -31,11 +31,11 @@ def made(page_bytes: int = PAGE_BYTES, **root: bytes) -> bytearray:
     rows = sorted((name.encode(), value) for name, value in root.items())
     leaf = encode_leaf(3, 0, rows, BUCKET_ELEMENT)
     pages = [
-        encode_meta(0, Meta(page_bytes, 3, NO_FREELIST, 8, 7)),
-        encode_meta(1, Meta(page_bytes, 9, NO_FREELIST, 8, 6)),
+        encode_meta(0, MetaPage(page_bytes, 3, NO_FREELIST, 8, 7)),
+        encode_meta(1, MetaPage(page_bytes, 9, NO_FREELIST, 8, 6)),
         b"free",
         leaf,
-        encode_branch(4, 0, [(b"a", 5), (b"m", 6)]),
+        encode_branch_page(4, 0, [(b"a", 5), (b"m", 6)]),
         encode_leaf(5, 0, [(b"a", b"1"), (b"b", b"2")]),
         encode_leaf(6, 1, [(b"m", bytes(page_bytes)), (b"n", b"")]),
         b"",
@@ -50,7 +50,7 @@ TREE = BUCKET.pack(4, 0)
 def contents(data: bytes | bytearray) -> dict[bytes, dict[bytes, bytes]]:
     return {
         name: {key: bytes(value) for key, value in bucket.items()}
-        for name, bucket in Database(memoryview(data)).buckets()
+        for name, bucket in BoltDatabase(memoryview(data)).buckets()
     }
 
 
@@ -67,21 +67,21 @@ def test_pages_of_any_size(page_bytes: int) -> None:
 
 
 def test_a_bucket_can_be_walked_more_than_once() -> None:
-    database = Database(memoryview(made(out=TREE)))
+    database = BoltDatabase(memoryview(made(out=TREE)))
     (_, bucket), (_, again) = *database.buckets(), *database.buckets()
     assert list(bucket.items()) == list(bucket.items()) == list(again.items())
 
 
 def test_a_bucket_within_a_bucket_is_a_key_without_a_value() -> None:
     nested = BUCKET.pack(0, 0) + encode_leaf(0, 0, [(b"x", INLINE)], BUCKET_ELEMENT)
-    database = Database(memoryview(made(outer=nested)))
+    database = BoltDatabase(memoryview(made(outer=nested)))
     [(_, outer)] = database.buckets()
     assert [(key, bytes(value)) for key, value in outer.items()] == [(b"x", b"")]
-    [(_, value, _, offset)] = outer.elements()
+    [(_, value, _, offset)] = outer.iter_key_value_entries()
     assert [key for key, _ in database.open_bucket(value, offset).items()] == [b"x"]
 
 
-def metas(first: Meta | None, second: Meta | None, page_bytes: int = PAGE_BYTES) -> bytes:
+def metas(first: MetaPage | None, second: MetaPage | None, page_bytes: int = PAGE_BYTES) -> bytes:
     data = made(page_bytes, out=TREE)
     for page, meta in enumerate((first, second)):
         encoded = bytes(page_bytes) if meta is None else encode_meta(page, meta)
@@ -89,8 +89,8 @@ def metas(first: Meta | None, second: Meta | None, page_bytes: int = PAGE_BYTES)
     return bytes(data)
 
 
-def meta(transaction: int, root: int, page_bytes: int = PAGE_BYTES) -> Meta:
-    return Meta(page_bytes, root, NO_FREELIST, 8, transaction)
+def meta(transaction: int, root: int, page_bytes: int = PAGE_BYTES) -> MetaPage:
+    return MetaPage(page_bytes, root, NO_FREELIST, 8, transaction)
 
 
 @pytest.mark.parametrize("page_bytes", [512, 4096, 8192])
@@ -104,7 +104,7 @@ def test_the_newer_intact_meta_page_is_used(
 ) -> None:
     made_of = [None if each is None else meta(*each, page_bytes) for each in (first, second)]
     data = metas(made_of[0], made_of[1], page_bytes)
-    assert Database(memoryview(data)).meta.root == root
+    assert BoltDatabase(memoryview(data)).meta.root == root
     assert b"out" in contents(data)
 
 
@@ -196,7 +196,7 @@ def test_a_big_endian_machines_file_is_named_in_the_error() -> None:
 
 @pytest.mark.parametrize("pages", [1 << 63, (1 << 64) - 1, 9])
 def test_a_meta_page_with_too_many_pages_takes_no_memory(pages: int) -> None:
-    promising = Meta(PAGE_BYTES, 3, NO_FREELIST, pages, 9)
+    promising = MetaPage(PAGE_BYTES, 3, NO_FREELIST, pages, 9)
     with pytest.raises(CorruptFileError, match="the file ends here"):
         contents(metas(promising, promising))
 

@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from kube.etcd.backup.bolt.pages import BRANCH, FREELIST, LEAF, META, PAGE, PAGE_BYTES, decode_meta
-from kube.etcd.backup.bolt.reader import Database
+from kube.etcd.backup.bolt.reader import BoltDatabase
 from kube.etcd.backup.bolt.writer import LEAF_BYTES, BulkWriter
 
 Contents = dict[bytes, dict[bytes, bytes]]
@@ -18,7 +18,7 @@ class Bucket:
         self.name = name
         self._contents = sorted(contents.items())
 
-    def sizes(self) -> Iterator[tuple[int, int]]:
+    def iter_key_and_value_sizes(self) -> Iterator[tuple[int, int]]:
         return ((len(key), len(value)) for key, value in self._contents)
 
     def items(self) -> Iterator[tuple[bytes, bytes]]:
@@ -29,7 +29,7 @@ def written(contents: Contents) -> bytes:
     writer = BulkWriter([Bucket(name, contents[name]) for name in sorted(contents)])
     for _ in writer.assign_pages():
         pass
-    data = b"".join(node for _, node in writer.encode_nodes())
+    data = b"".join(node for _, node in writer.encode_btree_nodes())
     assert len(data) == writer.size
     return data
 
@@ -37,7 +37,7 @@ def written(contents: Contents) -> bytes:
 def read(data: bytes) -> Contents:
     return {
         name: {key: bytes(value) for key, value in bucket.items()}
-        for name, bucket in Database(memoryview(data)).buckets()
+        for name, bucket in BoltDatabase(memoryview(data)).buckets()
     }
 
 
@@ -89,7 +89,7 @@ def test_every_page_is_in_one_place_and_none_is_lost(contents: Contents) -> None
         assert kind != FREELIST or count == 0
         seen[page] = kind
         at += (further + 1) * PAGE_BYTES
-    database = Database(memoryview(data))
+    database = BoltDatabase(memoryview(data))
     reached = set(_reached(data, database.meta.root))
     for _, value, _, _ in _root(database):
         if root := int.from_bytes(value[:8], "little"):
@@ -97,10 +97,10 @@ def test_every_page_is_in_one_place_and_none_is_lost(contents: Contents) -> None
     assert reached == {page for page, kind in seen.items() if kind in {BRANCH, LEAF}}
 
 
-def _root(database: Database) -> Iterator[tuple[bytes, memoryview, int, int]]:
+def _root(database: BoltDatabase) -> Iterator[tuple[bytes, memoryview, int, int]]:
     from kube.etcd.backup.bolt.reader import Bucket as ReadBucket
 
-    return ReadBucket(database, database.meta.root, 1, None, 0).elements()
+    return ReadBucket(database, database.meta.root, 1, None, 0).iter_key_value_entries()
 
 
 def _reached(data: bytes, page: int) -> Iterator[int]:

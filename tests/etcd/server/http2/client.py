@@ -4,7 +4,7 @@ import struct
 from typing import Any
 
 from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.connection import Connection, Limits
+from kube.etcd.server.http2.connection import Connection, Http2Limits
 from kube.etcd.server.http2.frames import ErrorCode
 from kube.etcd.server.http2.hpack import Headers, encode
 from kube.etcd.server.http2.stream import Stream
@@ -43,7 +43,7 @@ class Peer:
 
     def __init__(self, *, greet: bool = True, **limits: Any) -> None:
         self.now = 0.0
-        self.connection = Connection(lambda: None, lambda: self.now, Limits(**limits))
+        self.connection = Connection(lambda: None, lambda: self.now, Http2Limits(**limits))
         self.heard: dict[int, Heard] = {}
         self.connection.opened = self._opened
         self.connection.start()

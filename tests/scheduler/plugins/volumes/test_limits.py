@@ -21,7 +21,7 @@ from kube.api.types.storage_v1 import (
 )
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.client.cache.store import Indexer
-from kube.scheduler.scheduler import BindInstruction, Scheduler
+from kube.scheduler.scheduler import BindPodInstruction, Scheduler
 
 DRIVERS = ("x.csi", "ebs.csi.aws.com")
 FULL = "node(s) exceed max volume count"
@@ -106,7 +106,7 @@ def test_every_decision_is_that_of_a_plain_count():
             core.pod_changed(None, made, now)
             while (found := core.schedule_one(now)).pod is not made:
                 core.pod_changed(found.pod, None, now)
-            if isinstance(found, BindInstruction):
+            if isinstance(found, BindPodInstruction):
                 assert found.node_name in possible
                 placed[found.node_name].append((made, wanted))
             else:

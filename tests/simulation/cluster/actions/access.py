@@ -15,7 +15,7 @@ from kube.api.helpers.legacy_tokens import TYPE as ACCOUNT_TOKEN
 from kube.api.types.certificates_v1 import CertificateSigningRequest
 from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
 from kube.api.types.rbac_v1 import ClusterRole
-from kube.apimachinery.time import from_seconds
+from kube.apimachinery.time import time_from_unix_seconds
 from kube.base.chance import SeededRandom
 from tests.simulation.cluster.users import NAMESPACES, Users
 
@@ -118,7 +118,7 @@ async def invite_node(users: Users) -> str | None:
     data = {"token-id": token_id, "token-secret": f"{chance.getrandbits(64):016x}"}
     data["usage-bootstrap-signing"] = "true"
     if chance.random() < 0.5:
-        data["expiration"] = from_seconds(users.cluster.system.clock.now() + chance.choice((3, 10)))
+        data["expiration"] = time_from_unix_seconds(users.cluster.system.clock.now() + chance.choice((3, 10)))
     token = _meta(f"{NAME_PREFIX}{token_id}", "kube-system") | {"type": JOIN_TOKEN}
     token["data"] = {name: value.encode() for name, value in data.items()}
     await users.client.create(msgspec.convert(token, Secret))

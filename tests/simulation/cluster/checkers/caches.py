@@ -6,7 +6,7 @@ from typing import Any, Final
 from kube.actors import controller_manager
 from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME, SCHEDULER_NAME
 from kube.actors.node import kubelet
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 from kube.api.types.apps_v1 import DaemonSet, Deployment, ReplicaSet
 from kube.api.types.batch_v1 import Job
 from kube.api.types.core_v1 import Namespace, Node, Pod, Service
@@ -41,7 +41,7 @@ async def differences(cluster: SimulatedCluster) -> list[str]:
     manager = cluster.system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
     assert manager is not None
     for controller, lines in (
-        await manager.ask(controller_manager.CheckConsistency(), timeout=SECONDS)
+        await manager.ask(controller_manager.CheckControllerStateRequest(), timeout=SECONDS)
     ).items():
         found += [f"{controller}: {line}" for line in lines]
     found += [f"scheduler: {line}" for line in actor_differences(cluster.actor(f"/{SCHEDULER_NAME}"))]
@@ -55,7 +55,7 @@ async def differences(cluster: SimulatedCluster) -> list[str]:
 
 async def _watch_caches(cluster: SimulatedCluster) -> Any:
     """Compares the API server's watch caches, from which it answers lists, with the store."""
-    for resource in builtin_table().storage_resources():
+    for resource in build_builtin_resource_table().list_storage_version_resources():
         cached = (await cluster.reader.list(resource, resource_version="0")).items
         stored = (await cluster.reader.list(resource)).items
         if cached != stored:

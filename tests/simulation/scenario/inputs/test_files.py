@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from kube.apimachinery.config_files import ConfigFileError
-from kube.simulation.scenario.inputs.files import load
+from kube.simulation.scenario.inputs.files import load_scenario
 
 ROOT = Path(__file__).parents[4]
 SCENARIO = """\
@@ -24,14 +24,14 @@ SCENARIOS = [path for path in sorted(ROOT.glob("examples/*.yaml")) if "\nduratio
 
 @pytest.mark.parametrize("path", SCENARIOS, ids=lambda path: path.stem)
 def test_examples_are_valid(path: Path) -> None:
-    assert load(path).with_scheduler(ROOT / "examples/packing.yaml").name == f"{path.stem}, packing"
+    assert load_scenario(path).with_scheduler(ROOT / "examples/packing.yaml").name == f"{path.stem}, packing"
 
 
 def test_objects_get_names_and_show_their_workload(tmp_path: Path) -> None:
     (tmp_path / "s.yaml").write_text(SCENARIO)
     (tmp_path / "web.yaml").write_text(f"{POD}---\n{POD.replace('name: web}', 'generateName: x-}')}")
     (tmp_path / "scheduler.yaml").write_text(SCHEDULER)
-    first, second = load(tmp_path / "s.yaml").objects["web"]
+    first, second = load_scenario(tmp_path / "s.yaml").objects["web"]
     assert (first.metadata.name, second.metadata.name) == ("web", "x")
     assert first.metadata.labels == {"simulate.kube-actors.dev/workload": "web"}
 
@@ -61,7 +61,7 @@ def test_a_mistake_is_located(name: str, text: str | None, message: str, tmp_pat
         if content is not None:
             (tmp_path / file).write_text(content)
     with pytest.raises(ConfigFileError) as error:
-        load(tmp_path / "s.yaml")
+        load_scenario(tmp_path / "s.yaml")
     assert str(error.value).startswith(f"{tmp_path / 's.yaml'}{message}")
 
 
@@ -72,18 +72,18 @@ def test_a_wrong_value_in_an_object_is_located(tmp_path: Path) -> None:
     with pytest.raises(
         ConfigFileError, match=r"s\.yaml:8: .*containers\[0\]\.resources\.requests: quantities must match"
     ):
-        load(tmp_path / "s.yaml")
+        load_scenario(tmp_path / "s.yaml")
 
 
 def test_rows_after_the_end_are_reported(tmp_path: Path) -> None:
     workload = "{name: jobs, arrivals: {trace: jobs.csv, from: 10s}}"
     (tmp_path / "s.yaml").write_text(f"duration: 1m\nnodes: [{{}}]\nworkloads: [{workload}]\n")
     (tmp_path / "jobs.csv").write_text("time\n0\n49\n50\n")
-    (warning,) = load(tmp_path / "s.yaml").warnings
+    (warning,) = load_scenario(tmp_path / "s.yaml").warnings
     assert warning.endswith("jobs.csv: 1 of 3 rows come after the end of the simulation")
     (tmp_path / "jobs.csv").write_text("time\n46053.33\n")
     with pytest.raises(ConfigFileError, match=r"s\.yaml:3: .*arrivals\.trace: 1 of 1 rows"):
-        load(tmp_path / "s.yaml")
+        load_scenario(tmp_path / "s.yaml")
 
 
 def test_an_annotation_for_which_no_container_would_start_is_located(tmp_path: Path) -> None:
@@ -97,11 +97,11 @@ def test_an_annotation_for_which_no_container_would_start_is_located(tmp_path: P
         ConfigFileError,
         match=r"s\.yaml:11: .*\.spec\.template\.metadata\.annotations.*: did you mean .*exit-code",
     ):
-        load(tmp_path / "s.yaml")
+        load_scenario(tmp_path / "s.yaml")
     (tmp_path / "s.yaml").write_text(SCENARIO)
     (tmp_path / "web.yaml").write_text(pod)
     with pytest.raises(
         ConfigFileError,
         match=r's\.yaml:5: .*web\.yaml: Pod web: sim.kube-actors.dev/run-time: "5 parsecs" is not',
     ):
-        load(tmp_path / "s.yaml")
+        load_scenario(tmp_path / "s.yaml")

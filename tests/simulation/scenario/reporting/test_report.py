@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from kube.simulation.scenario.reporting.charts import (
     ChartScale,
+    compute_numeric_axis_ticks,
     draw_line_chart,
     draw_stacked_chart,
-    number_ticks,
     time_ticks,
 )
 from kube.simulation.scenario.reporting.report import render_html_report
@@ -144,7 +144,7 @@ def test_round_times(end: float, times: list[float] | None) -> None:
     ("end", "numbers"), [(3, [0, 1, 2, 3]), (107, [0, 50, 100]), (0.04, [0, 0.01, 0.02, 0.03, 0.04])]
 )
 def test_round_numbers(end: float, numbers: list[float]) -> None:
-    assert number_ticks(end, 4) == pytest.approx(numbers)
+    assert compute_numeric_axis_ticks(end, 4) == pytest.approx(numbers)
 
 
 def test_numbers_are_written_out() -> None:

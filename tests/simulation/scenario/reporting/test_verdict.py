@@ -7,10 +7,13 @@ import pytest
 from msgspec.structs import replace
 
 from kube.simulation.scenario.expectations import check_expectations, overall_outcome
-from kube.simulation.scenario.inputs.definition import Expectation
+from kube.simulation.scenario.inputs.definition import ScenarioResultLimits
 from kube.simulation.scenario.inputs.values import ReadyThreshold
 from kube.simulation.scenario.reporting import verdict
-from kube.simulation.scenario.reporting.summary import build_comparison_table, describe_other_problems
+from kube.simulation.scenario.reporting.summary import (
+    build_comparison_table,
+    describe_non_availability_problems,
+)
 from kube.simulation.scenario.result import Result
 from tests.simulation.scenario.objects import of, play, pod_spec, workload
 
@@ -42,7 +45,10 @@ MOUNTED = {
 
 def said(result: Result) -> str:
     return "\n".join(
-        [*verdict.describe_gaps(verdict.sort_by_severity(result)), *describe_other_problems(result)]
+        [
+            *verdict.describe_availability_gaps(verdict.sort_workloads_by_severity(result)),
+            *describe_non_availability_problems(result),
+        ]
     )
 
 
@@ -91,7 +97,7 @@ def test_expectations_hold_fail_or_are_not_checked(lost_zone: Result) -> None:
 
 
 def test_an_interrupted_run_proves_nothing(lost_zone: Result) -> None:
-    expectations = [Expectation(min_ready=ReadyThreshold("50%"))] * 2
+    expectations = [ScenarioResultLimits(min_ready=ReadyThreshold("50%"))] * 2
     found = check_expectations(expectations, ("deployment/pair", ""), replace(lost_zone, duration=3600))
     assert [each.outcome for each in found] == ["unchecked", "fails"]
 
