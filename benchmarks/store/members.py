@@ -14,7 +14,7 @@ from kube.store.local import LocalStore
 try:
     from kube.base.clock import StallTolerantClock
 except ImportError:  # the module's location in release 0.2.0, for --against
-    from kube.base.stall import StallGuard
+    from kube.base.stall import StallGuard as StallTolerantClock
 
 
 @asynccontextmanager
