@@ -157,10 +157,10 @@ async def test_a_client_certificate_names_the_user(cluster, tmp_path):
     url = cluster.instance.url
     now = SystemClock().now()
     status, body = await fetch(
-        cluster, url, "/api/v1/namespaces/default/pods", cluster.authority.admin(now), tmp_path
+        cluster, url, "/api/v1/namespaces/default/pods", cluster.authority.issue_admin_cert(now), tmp_path
     )
     assert (status, json.loads(body)["kind"]) == (200, "PodList")
-    scheduler = cluster.authority.scheduler(now)
+    scheduler = cluster.authority.issue_scheduler_cert(now)
     assert (await fetch(cluster, url, "/api/v1/nodes", scheduler, tmp_path))[0] == 200
     status, body = await fetch(cluster, url, "/api/v1/secrets", scheduler, tmp_path)
     assert json.loads(body)["message"] == (
@@ -232,7 +232,9 @@ async def test_a_restart_keeps_the_port_and_what_is_stored(cluster, tmp_path):
         await cluster.get("services", "kubernetes", namespace="default")
     ).metadata.uid == service.metadata.uid
     assert "view" in await cluster.names("clusterroles", "rbac.authorization.k8s.io")
-    status, _ = await fetch(cluster, url, "/readyz", cluster.authority.admin(SystemClock().now()), tmp_path)
+    status, _ = await fetch(
+        cluster, url, "/readyz", cluster.authority.issue_admin_cert(SystemClock().now()), tmp_path
+    )
     assert status == 200
 
 

@@ -38,8 +38,8 @@ async def test_one_that_retires_serves_its_own_process_only(store, clock, tasks)
         port = instance.port
         _, writer = await asyncio.open_connection("127.0.0.1", port)
         writer.close()
-        await instance.retire()
-        await instance.retire()
+        await instance.stop_http()
+        await instance.stop_http()
         with pytest.raises(ConnectionRefusedError):
             await asyncio.open_connection("127.0.0.1", port)
         client = TypedClient(instance.transport(UserInfo(username="admin", groups=(MASTERS,))))

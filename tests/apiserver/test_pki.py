@@ -32,10 +32,10 @@ def subject(pair: KeyPair):
 @pytest.mark.parametrize(
     ("make", "expected"),
     [
-        (lambda ca: ca.admin(NOW), ("kubernetes-admin", ("system:masters",))),
-        (lambda ca: ca.scheduler(NOW), ("system:kube-scheduler", ())),
-        (lambda ca: ca.node("n1", NOW), ("system:node:n1", ("system:nodes",))),
-        (lambda ca: ca.client("jane", ("dev", "ops"), NOW), ("jane", ("dev", "ops"))),
+        (lambda ca: ca.issue_admin_cert(NOW), ("kubernetes-admin", ("system:masters",))),
+        (lambda ca: ca.issue_scheduler_cert(NOW), ("system:kube-scheduler", ())),
+        (lambda ca: ca.issue_node_cert("n1", NOW), ("system:node:n1", ("system:nodes",))),
+        (lambda ca: ca.issue_client_cert("jane", ("dev", "ops"), NOW), ("jane", ("dev", "ops"))),
     ],
     ids=["admin", "scheduler", "node", "groups"],
 )
@@ -44,7 +44,7 @@ def test_client_certificates_name_user_and_groups(authority, make, expected):
 
 
 def test_server_certificate_covers_every_name_of_the_api(authority):
-    pair = authority.server(NOW, names=("cluster.example", "192.0.2.7", "localhost"))
+    pair = authority.issue_server_cert(NOW, names=("cluster.example", "192.0.2.7", "localhost"))
     names = (
         x509.load_pem_x509_certificate(pair.certificate)
         .extensions.get_extension_for_class(x509.SubjectAlternativeName)
@@ -95,7 +95,7 @@ def test_key_files_are_private_and_replaced_whole(tmp_path, authority):
     path = tmp_path / "admin.key"
     path.write_text("old")
     path.chmod(0o644)
-    authority.admin(NOW).write(tmp_path, "admin")
+    authority.issue_admin_cert(NOW).write(tmp_path, "admin")
     assert stat.S_IMODE(path.stat().st_mode) == 0o600
     assert path.read_bytes().startswith(b"-----BEGIN EC PRIVATE KEY-----")  # fabric8 needs this label
     assert sorted(p.name for p in tmp_path.iterdir()) == ["admin.crt", "admin.key"]

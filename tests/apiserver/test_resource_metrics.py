@@ -26,7 +26,7 @@ class Remote:
     def __init__(self, **answers: HttpResponse) -> None:
         self.answers = answers
 
-    async def page(self, _request, node: str, path: str) -> HttpResponse:
+    async def proxy_request(self, _request, node: str, path: str) -> HttpResponse:
         assert path == "/stats/summary"
         if node not in self.answers:
             raise service_unavailable("no route to host")

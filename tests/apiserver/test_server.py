@@ -144,7 +144,11 @@ async def test_a_request_may_come_in_pieces_and_others_right_behind(serve):
 
 @pytest.mark.parametrize("tls", [False, True], ids=["plain", "TLS"])
 async def test_requests_with_and_without_chunks_share_a_connection(serve, authority, tls):
-    context = create_server_context(authority.server(time.time()), authority.certificate) if tls else None
+    context = (
+        create_server_context(authority.issue_server_cert(time.time()), authority.certificate)
+        if tls
+        else None
+    )
     server = await serve(tls=context)
     asking = client_context(authority) if tls else None
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port, ssl=asking)
@@ -286,7 +290,7 @@ async def test_a_connection_can_change_to_any_protocol(serve):
             self.transport.write(data.upper())
 
     async def upgrading(connection, request, answer):
-        await connection.hand_over(Shout(), b"hello ")
+        await connection.switch_protocol(Shout(), b"hello ")
 
     server = await serve(lambda request: asyncio.sleep(0, HttpStream(Ticker(), websocket=True)))
     with pytest.MonkeyPatch.context() as patch:
@@ -342,7 +346,9 @@ async def test_an_answer_in_pieces(serve):
 async def test_who_dials_while_it_stops_is_hung_up_on(serve, authority, secure, turns):
     """The clients connect in different turns of the loop, and their handshakes are in different states."""
     server = await serve(
-        tls=create_server_context(authority.server(time.time()), authority.certificate) if secure else None
+        tls=create_server_context(authority.issue_server_cert(time.time()), authority.certificate)
+        if secure
+        else None
     )
     address = ("127.0.0.1", server.port)
     clients = [socket.socket() for _ in range(40)]
@@ -392,24 +398,24 @@ async def ask(server, context, host="127.0.0.1"):
 
 async def test_client_certificates_are_optional_and_verified(serve, authority, tmp_path):
     now = time.time()
-    server = await serve(tls=create_server_context(authority.server(now), authority.certificate))
+    server = await serve(tls=create_server_context(authority.issue_server_cert(now), authority.certificate))
     assert server.url == f"https://127.0.0.1:{server.port}"
     assert (await ask(server, client_context(authority)))["certificate"] is False
     assert (await ask(server, client_context(authority), "localhost"))["certificate"] is False
-    assert (await ask(server, client_context(authority, authority.admin(now), tmp_path)))[
+    assert (await ask(server, client_context(authority, authority.issue_admin_cert(now), tmp_path)))[
         "certificate"
     ] is True
     stranger = CertificateAuthority.create(now, SeededRandom(2)).issue_admin_cert(now)
     with pytest.raises((aiohttp.ClientError, ssl.SSLError, ConnectionError)):
         await ask(server, client_context(authority, stranger, tmp_path))
-    serving = authority.server(now)
+    serving = authority.issue_server_cert(now)
     with pytest.raises((aiohttp.ClientError, ssl.SSLError, ConnectionError)):
         await ask(server, client_context(authority, serving, tmp_path))
 
 
 def test_no_key_is_left_on_disk(authority, tmp_path, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    create_server_context(authority.server(time.time()), authority.certificate)
+    create_server_context(authority.issue_server_cert(time.time()), authority.certificate)
     assert list(tmp_path.iterdir()) == []
 
 

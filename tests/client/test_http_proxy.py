@@ -28,7 +28,7 @@ def authority():
 
 @pytest.fixture
 def context(authority, tmp_path):
-    authority.server(time.time()).write(tmp_path, "server")
+    authority.issue_server_cert(time.time()).write(tmp_path, "server")
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     context.load_cert_chain(tmp_path / "server.crt", tmp_path / "server.key")
     return context

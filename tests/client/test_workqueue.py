@@ -77,7 +77,7 @@ def test_a_delayed_item_comes_when_its_time_has_come(queue, clock):
     assert queue.seconds_until_ready() == 0
     assert drain(queue) == ["early"]
     clock.advance(5)
-    queue.release()
+    queue.enqueue_due_items()
     assert len(queue) == 1
     assert drain(queue) == ["late"]
     assert queue.seconds_until_ready() is None

@@ -183,4 +183,4 @@ def test_an_address_keeps_its_name_when_another_service_had_it_before(index):
     old = index.services["shop", "web"]
     index.service_changed(None, service("new", "10.96.0.1"))
     index.service_changed(old, None)
-    assert index.names("10.96.0.1") == ["new.shop"]
+    assert index.reverse_lookup("10.96.0.1") == ["new.shop"]

@@ -27,34 +27,34 @@ def test_slices_add_up_and_an_address_in_two_belongs_to_the_pod_that_runs(tracke
     for pieces in ((first, second), (second, first)):
         for piece in pieces:
             tracker.endpoint_slice_changed(None, piece)
-        assert addresses(tracker.changes()) == ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
+        assert addresses(tracker.pop_changes()) == ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
         for piece in pieces:
             tracker.endpoint_slice_changed(piece, None)
-        assert addresses(tracker.changes()) == []
+        assert addresses(tracker.pop_changes()) == []
 
 
 def test_only_what_matters_is_a_change(tracker) -> None:
     piece = endpoint_slice(endpoint("10.0.0.1"), endpoint("10.0.0.2", ready=False))
     tracker.endpoint_slice_changed(None, piece)
-    assert list(tracker.changes()) == [WEB]
+    assert list(tracker.pop_changes()) == [WEB]
     same = endpoint_slice(endpoint("10.0.0.1"))
     tracker.endpoint_slice_changed(piece, same)
     tracker.service_changed(service(), service(load_balancer_class="other"))
-    assert tracker.changes() == {}
+    assert tracker.pop_changes() == {}
     tracker.endpoint_slice_changed(same, endpoint_slice(endpoint("10.0.0.1"), of=""))
-    assert addresses(tracker.changes()) == [], "the slice has left the service"
+    assert addresses(tracker.pop_changes()) == [], "the slice has left the service"
 
 
 def test_ports_come_and_go_with_their_service(tracker) -> None:
     both = service(ports=(("", "TCP", 80, 0), ("dns", "UDP", 53, 0)))
     dns = ServicePortName("default", "web", "dns", "UDP")
     tracker.service_changed(service(), both)
-    assert list(tracker.changes()) == [dns]
+    assert list(tracker.pop_changes()) == [dns]
     headless = service(ip="None")
     tracker.service_changed(both, headless)
-    assert tracker.changes() == {WEB: None, dns: None}
+    assert tracker.pop_changes() == {WEB: None, dns: None}
     tracker.service_changed(headless, None)
-    assert tracker.changes() == {}
+    assert tracker.pop_changes() == {}
 
 
 def test_what_a_service_says_about_its_port_in_each_family() -> None:

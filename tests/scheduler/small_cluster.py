@@ -56,7 +56,7 @@ class SmallCluster:
         """Another object than a node or a pod comes or changes."""
         cache = self.caches[type(each)]
         cache.put(each)
-        cache.advance(str(int(cache.resource_version or 0) + 1))
+        cache.advance_version(str(int(cache.resource_version or 0) + 1))
 
     def judged(self, each, plugin):
         """For each node the message of its rejection, or else the plugin's score from 0 to 100."""

@@ -27,8 +27,8 @@ SPREAD = TopologySpreadConstraint(
 
 def best_nodes(scheduler, each):
     cycle = scheduler.cycles["default-scheduler"]
-    evaluation = cycle.evaluate_uncached(PodInfo(each, scheduler.cache.facts.of(each)))
-    return {scheduler.cache.columns.names[row] for row in evaluation.best().tolist()}
+    evaluation = cycle.evaluate_uncached(PodInfo(each, scheduler.cache.facts.get_facts(each)))
+    return {scheduler.cache.columns.names[row] for row in evaluation.best_node_indexes().tolist()}
 
 
 @pytest.mark.parametrize("constraints", [(), (SPREAD,)], ids=["free", "spread"])
@@ -45,7 +45,7 @@ def test_each_pod_gets_one_of_the_best_nodes(seed, constraints):
         decision = cluster.scheduler.schedule_one(0.0)
         assert isinstance(decision, BindPodInstruction)
         assert decision.node_name in best
-        cluster.scheduler.bound(decision)
+        cluster.scheduler.on_bound(decision)
         cluster.place(replace(each, metadata=decision.pod.metadata), decision.node_name)
         if chance.random() < 0.3:
             name = chance.choice([name for name, pods in cluster.placed.items() if pods])

@@ -37,19 +37,21 @@ def cycles(cluster):
 def answers(cycle, each):
     """What the scheduler finds, in the form of ``oracle.profile.Judgement``."""
     columns = cycle.cache.columns
-    info = PodInfo(each, cycle.cache.facts.of(each))
+    info = PodInfo(each, cycle.cache.facts.get_facts(each))
     evaluation = cycle.evaluate(info)
     rows = evaluation.feasible_node_indexes()
     names = [columns.names[row] for row in rows]
     diagnosis = evaluation.diagnose()
     rejected = {
-        name: diagnosis.status_of(row) for row, name in enumerate(columns.names) if name and name not in names
+        name: diagnosis.status_for_node(row)
+        for row, name in enumerate(columns.names)
+        if name and name not in names
     }
     found = {"rejected": rejected, "raw": {}, "scores": {}, "totals": {}}
     if names:
         totals = evaluation.total[evaluation.total != REJECTED].tolist()
         found["totals"] = dict(zip(names, totals, strict=True))
-        for name, (raw, normalized) in evaluation.scores().items():
+        for name, (raw, normalized) in evaluation.scores_by_plugin().items():
             found["raw"][name] = dict(zip(names, raw.tolist(), strict=True))
             found["scores"][name] = dict(zip(names, normalized.tolist(), strict=True))
     return found
@@ -156,7 +158,7 @@ def test_preemption_chooses_the_node_and_the_victims_of_the_description():
 def test_every_plugin_that_chooses_nodes_has_a_description():
     cluster = EquippedCluster(0)
     for _ in range(100):  # some plugins come with the first pod that needs them
-        cluster.scheduler.prepare(cluster.random_pod())
+        cluster.scheduler.prepare_explain(cluster.random_pod())
     (cycle, _) = cycles(cluster)
     framework = cycle.framework
     choosing = {plugin.name for plugin in framework.filters} | {

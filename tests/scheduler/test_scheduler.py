@@ -174,7 +174,7 @@ def test_a_pod_that_changes_while_it_is_being_bound_is_not_scheduled_again(sched
     bind = scheduler.schedule_one(0.0)
     scheduler.pod_changed(each, labelled, 0.0)
     assert scheduler.schedule_one(0.0) is None
-    scheduler.bound(bind)
+    scheduler.on_bound(bind)
     scheduler.pod_changed(labelled, replace(labelled, status=PodStatus(message="x")), 0.0)
     assert scheduler.schedule_one(0.0) is None
     assert scheduler.cache.columns.pod_count[0] == 1

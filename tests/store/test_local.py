@@ -417,7 +417,7 @@ async def test_members_of_a_process_take_their_snapshots_one_after_the_other(clu
     for number in range(120):
         await net.store.put(b"k%d" % number, b"v")
         await net.settle()
-        taken.append(sum(replica.storage.snapshot().index > 0 for replica in net.store.front.all()))
+        taken.append(sum(replica.storage.snapshot().index > 0 for replica in net.store.front.all_replicas()))
     assert max(later - before for before, later in itertools.pairwise(taken)) == 1
     assert taken[-1] == 3
 
@@ -545,10 +545,10 @@ async def test_compacted_versions_are_freed_even_if_few_writes_follow(cluster: M
     for number in range(250):
         await store.put(b"k", b"%d" % number)
     await net.tick(3)
-    assert all(replica.storage.snapshot().index > 0 for replica in store.front.all())
+    assert all(replica.storage.snapshot().index > 0 for replica in store.front.all_replicas())
     await store.compact(await store.current_revision())
     await net.tick(60)
-    for replica in store.front.all():
+    for replica in store.front.all_replicas():
         state = replica.storage.snapshot().data
         assert isinstance(state, StateSnapshot)
         assert [kv.value for kv in (*state.kv.bases, *state.kv.changes)] == [b"249"]

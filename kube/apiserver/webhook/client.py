@@ -123,7 +123,7 @@ class WebhookClient:
             port = parts.port or HTTPS_PORT
             host = parts.hostname or ""
             if not is_ip_address(host):
-                host = (await self._library.Resolver().resolve(host, port))[0]["host"]
+                host = (await self._library.CheckedAddressResolver().resolve(host, port))[0]["host"]
             trust = replace(target.trust, server_name=target.trust.server_name or name)
             return await asyncio.open_connection(
                 host,
@@ -215,7 +215,7 @@ class WebhookClient:
         except TrustError:
             raise
         except self._library.FAILURES as error:
-            raise OutgoingRequestError(f"{subject}: {self._library.text(error)}") from error
+            raise OutgoingRequestError(f"{subject}: {self._library.format_failure(error)}") from error
         finally:
             self._in_flight.remove(entry)
 

@@ -22,7 +22,7 @@ def drain(box):
     messages = []
     while box.queue:
         messages.append(box.pop()[0])
-        box.admit()
+        box.admit_blocked_senders()
     return messages
 
 

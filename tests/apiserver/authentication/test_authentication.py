@@ -52,7 +52,7 @@ def authenticator(clock):
 
 
 async def test_a_certificate_names_user_and_groups(authenticator, authority, clock):
-    shown = der(authority.client("jane", ("dev",), clock.now()))
+    shown = der(authority.issue_client_cert("jane", ("dev",), clock.now()))
     user = await authenticator.authenticate(Credentials(certificate=shown))
     assert (user.username, user.groups) == ("jane", ("dev", "system:authenticated"))
     assert user.extra[CREDENTIAL_ID][0].startswith("X509SHA256=")
@@ -60,7 +60,7 @@ async def test_a_certificate_names_user_and_groups(authenticator, authority, clo
 
 
 async def test_a_certificate_expires_while_its_connection_lives(authenticator, authority, clock):
-    credentials = Credentials(certificate=der(authority.client("jane", (), clock.now())))
+    credentials = Credentials(certificate=der(authority.issue_client_cert("jane", (), clock.now())))
     assert (await authenticator.authenticate(credentials)).username == "jane"
     clock.advance(366 * 86400)
     with pytest.raises(ApiError) as caught:
@@ -80,7 +80,9 @@ def nameless(now):
 async def test_requests_leave_nothing_behind(authority, clock):
     """A kubelet has no other metrics beside these that would count and clear recent values."""
     authenticator = CertificateAuthenticator(clock, Metrics())
-    await authenticator.authenticate(Credentials(certificate=der(authority.client("jane", (), clock.now()))))
+    await authenticator.authenticate(
+        Credentials(certificate=der(authority.issue_client_cert("jane", (), clock.now())))
+    )
     assert not authenticator._remaining.recent
 
 

@@ -50,12 +50,12 @@ def test_default_objects_are_valid_and_complete():
 
 
 async def test_default_objects_are_stored_as_if_a_client_had_created_them(server, bootstrap):
-    await bootstrap.namespaces()
+    await bootstrap.ensure_namespaces()
     client = TypedClient(LocalTransport(server.verbs, loopback_user()), resources=server.table)
     for obj in {type(obj): obj for obj in default_rbac_objects()}.values():
         created = await client.create(obj)
         twin = replace(obj, metadata=replace(obj.metadata, name="twin"))
-        await server.verbs.add(twin, loopback_user(), field_manager_for_user(loopback_user()))
+        await server.verbs.add_default_object(twin, loopback_user(), field_manager_for_user(loopback_user()))
         added = await client.get(type(obj), "twin", namespace=obj.metadata.namespace)
         own = {name: getattr(created.metadata, name) for name in ("name", "uid", "resource_version")}
         assert replace(added, metadata=replace(added.metadata, **own)) == created
@@ -78,7 +78,7 @@ async def put(server, verb, plural, obj, group=""):
 
 async def versions(server):
     found = {}
-    for row in server.table.storages():
+    for row in server.table.storage_resources():
         try:
             listed = await server.client.call(Request(verb="list", resource=row))
         except (ApiError, LookupError):
@@ -91,10 +91,10 @@ async def versions(server):
 
 
 async def everything(bootstrap, ip="192.0.2.7", port=6443, others=()):
-    await bootstrap.namespaces()
-    await bootstrap.roles()
+    await bootstrap.ensure_namespaces()
+    await bootstrap.ensure_roles()
     await bootstrap.ensure_priority_classes()
-    await bootstrap.authentication("users", RequestHeader(client_ca=b"proxies"))
+    await bootstrap.ensure_authentication_config("users", RequestHeader(client_ca=b"proxies"))
     await bootstrap.ensure_kubernetes_service("10.96.0.1", port)
     await bootstrap.ensure_kubernetes_endpoints((ApiServerAddress(port, ip), *others))
 
@@ -199,13 +199,13 @@ async def test_what_was_deleted_or_cut_down_comes_back(server, bootstrap):
 
 
 async def test_a_binding_to_another_role_is_made_anew(server, bootstrap):
-    await bootstrap.namespaces()
+    await bootstrap.ensure_namespaces()
     other = ClusterRoleBinding(
         metadata=ObjectMeta(name="system:kube-dns"),
         role_ref=RoleRef(api_group=RBAC, kind="ClusterRole", name="other"),
     )
     await put(server, "create", "clusterrolebindings", other, RBAC)
-    await bootstrap.roles()
+    await bootstrap.ensure_roles()
     assert (
         await get(server, "clusterrolebindings", "system:kube-dns", RBAC)
     ).role_ref.name == "system:kube-dns"
@@ -250,7 +250,7 @@ async def test_what_exists_before_keeps_its_owner(server, bootstrap):
     await put(
         server, "create", "namespaces", Namespace(metadata=ObjectMeta(name="default", labels={"mine": "1"}))
     )
-    await bootstrap.namespaces()
+    await bootstrap.ensure_namespaces()
     found = await server.client.call(Request(verb="list", resource=server.row("namespaces")))
     assert sorted(obj.metadata.name for obj in found.items) == sorted(NAMESPACES)
     assert (await get(server, "namespaces", "default")).metadata.labels["mine"] == "1"

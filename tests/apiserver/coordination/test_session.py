@@ -37,7 +37,7 @@ async def test_a_key_goes_with_its_session(store, clock):
 
 async def test_a_lease_that_ran_out_is_replaced_and_its_keys_are_back(store, clock, session):
     """As after a pause of the process or the store."""
-    await session.hold(b"key", b"value")
+    await session.put_key(b"key", b"value")
     [lease] = await store.leases()
     await store.revoke(lease)
     assert not await held(store, b"key")
@@ -48,7 +48,7 @@ async def test_a_lease_that_ran_out_is_replaced_and_its_keys_are_back(store, clo
     [other] = await store.leases()
     assert other != lease
     await store.revoke(other)
-    await session.hold(b"key", b"another")
+    await session.put_key(b"key", b"another")
     assert (await store.range(b"key")).kvs[0].value == b"another"
 
 

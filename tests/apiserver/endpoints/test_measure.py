@@ -30,7 +30,7 @@ from tests.clock import FakeClock
 def answered(requests, method, target, status, *, waited=0.0, **headers):
     request = HttpRequest(method, target, CIMultiDict(headers))
     info = request_info(method, request.path, request.query)
-    requests.answered(info, request, HttpResponse(status, b"x"), 0.1, waited)
+    requests.record_response(info, request, HttpResponse(status, b"x"), 0.1, waited)
 
 
 class Says(Struct):

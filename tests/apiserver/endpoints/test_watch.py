@@ -368,8 +368,8 @@ async def until(condition):
 async def test_events_of_one_turn_are_one_write():
     stream, writer = new_stream(), Writer()
     stream.deliver([event("a")])
-    stream.started(Handle())
-    stream.opened(writer, writer.finish)
+    stream.on_watch_started(Handle())
+    stream.on_opened(writer, writer.finish)
     stream.deliver([event("b")])
     stream.deliver([event("c"), event("d")])
     await turn()
@@ -382,8 +382,8 @@ async def test_frames_are_made_once_for_all_streams():
     writers = [Writer(), Writer()]
     for writer in writers:
         stream = new_stream()
-        stream.opened(writer, writer.finish)
-        stream.started(Handle())
+        stream.on_opened(writer, writer.finish)
+        stream.on_watch_started(Handle())
         stream.deliver([one])
     await turn()
     assert writers[0].frames[0] is writers[1].frames[0]
@@ -391,8 +391,8 @@ async def test_frames_are_made_once_for_all_streams():
 
 async def test_large_events_are_written_in_several_turns():
     stream, writer = new_stream(), Writer()
-    stream.opened(writer, writer.finish)
-    stream.started(Handle())
+    stream.on_opened(writer, writer.finish)
+    stream.on_watch_started(Handle())
     large = ConfigMap(metadata=ObjectMeta(name="a"), data={"a": "a" * 200_000})
     stream.deliver(
         [StoredEvent("ADDED", StoredObjectVersion(b"a", 5, large, encode(large))) for _ in range(6)]
@@ -431,8 +431,8 @@ async def test_an_event_after_a_long_round_waits_for_no_pause(monkeypatch):
     monkeypatch.setattr(watch_module, "perf_counter", lambda: next(seconds))
     monkeypatch.setattr(watch_module, "_MAX_PAUSE_SECONDS", 1000.0)
     stream, writer = new_stream(), Writer()
-    stream.opened(writer, writer.finish)
-    stream.started(Handle())
+    stream.on_opened(writer, writer.finish)
+    stream.on_watch_started(Handle())
     for name in "ab":
         stream.deliver([event(name)])
         await turn()
@@ -455,8 +455,8 @@ async def test_a_stream_that_cannot_be_written_stops_no_other():
 
 async def test_an_error_is_the_last_event():
     stream, writer = new_stream(), Writer()
-    stream.opened(writer, writer.finish)
-    stream.started(Handle())
+    stream.on_opened(writer, writer.finish)
+    stream.on_watch_started(Handle())
     stream.deliver([event("a")])
     stream.closed(expired("too old resource version: 1 (5)"))
     await turn()
@@ -471,8 +471,8 @@ async def test_a_peer_that_does_not_read_is_cut_off(monkeypatch):
     stream, writer, handle = new_stream(), Writer(), Handle()
     writer.congested = True
     stream.deliver([event(f"i{i}") for i in range(10)])
-    stream.started(handle)
-    stream.opened(writer, writer.finish)
+    stream.on_watch_started(handle)
+    stream.on_opened(writer, writer.finish)
     assert all(stream.deliver([event("x")]) for _ in range(3))
     assert stream.deliver([event("y")]) is False
     stream.closed(None)
@@ -482,22 +482,22 @@ async def test_a_peer_that_does_not_read_is_cut_off(monkeypatch):
 
 async def test_a_congested_stream_goes_on_where_it_stopped():
     stream, writer = new_stream(), Writer()
-    stream.opened(writer, writer.finish)
-    stream.started(Handle())
+    stream.on_opened(writer, writer.finish)
+    stream.on_watch_started(Handle())
     writer.congested = True
     stream.deliver([event("a")])
     await turn()
     assert writer.frames == []
     writer.congested = False
-    stream.resumed()
+    stream.on_resumed()
     await turn()
     assert seen(writer.events) == [("ADDED", "a")]
 
 
 async def test_an_event_that_cannot_be_shown_ends_the_stream(caplog):
     stream, writer, handle = new_stream(), Writer(), Handle()
-    stream.opened(writer, writer.finish)
-    stream.started(handle)
+    stream.on_opened(writer, writer.finish)
+    stream.on_watch_started(handle)
     broken = StoredEvent("ADDED", StoredObjectVersion(b"a", 5, object()))
     stream.deliver([broken])
     await turn()
@@ -507,9 +507,9 @@ async def test_an_event_that_cannot_be_shown_ends_the_stream(caplog):
 
 async def test_a_lost_peer_cancels_the_watch():
     stream, handle, writer = new_stream(), Handle(), Writer()
-    stream.started(handle)
-    stream.opened(writer, writer.finish)
-    stream.lost()
+    stream.on_watch_started(handle)
+    stream.on_opened(writer, writer.finish)
+    stream.on_lost()
     stream.deliver([event("a")])
     await turn()
     assert (handle.cancelled, writer.frames) == (True, [])
@@ -518,7 +518,7 @@ async def test_a_lost_peer_cancels_the_watch():
 async def test_a_watch_that_ends_before_its_stream_is_opened_is_still_told():
     stream, writer = new_stream(ResponseRepresentation()), Writer()
     stream.closed(None)
-    stream.started(Handle())
-    stream.opened(writer, writer.finish)
+    stream.on_watch_started(Handle())
+    stream.on_opened(writer, writer.finish)
     await turn()
     assert writer.finished

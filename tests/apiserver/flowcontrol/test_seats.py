@@ -24,7 +24,7 @@ def level(name, shares, lendable=0, borrowing=None, queues=8):
 
 def take_all(seats, level):
     count = 0
-    while seats.take(level):
+    while seats.try_acquire(level):
         count += 1
     return count
 

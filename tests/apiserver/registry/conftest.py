@@ -47,7 +47,7 @@ class Calls:
     def __getattr__(self, name: str) -> Any:
         return getattr(self.rest, name)
 
-    async def completed(self, _ctx: Context, _old: Any, new: Any) -> Any:
+    async def default_and_track_fields(self, _ctx: Context, _old: Any, new: Any) -> Any:
         return new
 
     async def list_options(self, _: Context) -> ListOptions:

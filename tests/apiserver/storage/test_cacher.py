@@ -82,7 +82,7 @@ class TestLists:
     async def test_a_cache_is_loaded_by_portions(self, cacher, etcd3, fill, monkeypatch):
         monkeypatch.setattr("kube.apiserver.storage.etcd3.PAGE", 2)
         await fill("a", "b", "c", "d", "e")
-        portions, everything = [], type(etcd3).everything
+        portions, everything = [], type(etcd3).iter_all_pages
 
         async def noted(self, **options):
             async for entries, at in everything(self, **options):
@@ -222,7 +222,7 @@ class TestWatch:
         with pytest.raises(ApiError, match="too old resource version: ") as caught:
             await cacher.watch(WatchOptions(resource_version=str(made[0].revision)), sink)
         assert (caught.value.code, caught.value.reason) == (410, "Expired")
-        assert cacher.watches == 0
+        assert cacher.watch_count == 0
 
     async def test_a_deletion_in_the_revision_that_is_compacted_is_not_passed_over(
         self, cacher, store, fill, key, sink
@@ -234,7 +234,7 @@ class TestWatch:
         await cacher.start()
         with pytest.raises(ApiError, match="too old resource version: ") as caught:
             await cacher.watch(WatchOptions(resource_version=str(made[1].revision)), sink)
-        assert (caught.value.code, cacher.watches, sink.seen) == (410, 0, [])
+        assert (caught.value.code, cacher.watch_count, sink.seen) == (410, 0, [])
         await cacher.watch(WatchOptions(resource_version=str(gone.revision)), sink)
         assert sink.seen == []
 
@@ -262,7 +262,7 @@ class TestWatch:
         watch.cancel()
         watch.cancel()
         await fill("a")
-        assert (sink.seen, sink.ends, cacher.watches) == ([], [], 0)
+        assert (sink.seen, sink.ends, cacher.watch_count) == ([], [], 0)
 
     async def test_a_receiver_that_falls_behind_is_closed_and_the_others_are_not(
         self, cacher, fill, sink, make_sink
@@ -272,7 +272,7 @@ class TestWatch:
         await cacher.watch(WatchOptions(), sink)
         await fill("a", "b", "c")
         assert (slow.seen, slow.ends) == ([("ADDED", "a")], [None])
-        assert (len(sink.seen), cacher.watches) == (3, 1)
+        assert (len(sink.seen), cacher.watch_count) == (3, 1)
 
     async def test_a_receiver_that_fails_is_closed_and_the_others_are_not(
         self, cacher, fill, sink, make_sink
@@ -419,21 +419,21 @@ class TestTrouble:
         for _ in range(3):
             clock.advance(1)
             await asyncio.sleep(0)
-        assert (cacher.ready, cacher.holds_state) == (False, True)
+        assert (cacher.ready, cacher.is_populated) == (False, True)
         assert (cacher.get_cached_entry(key("a")), list(cacher.peek_all())) == (a, [a])
 
     async def test_one_that_never_had_a_state_holds_none(self, cacher, store, key):
         await store.put(key("bad"), b"{")
         with pytest.raises(ApiError, match="storage is \\(re\\)initializing"):
             await cacher.start()
-        assert not cacher.holds_state
+        assert not cacher.is_populated
 
     async def test_a_store_that_closes_a_slow_stream_is_followed_from_there(self, cacher, fill, sink):
         await cacher.watch(WatchOptions(), sink)
         await fill("a")
         cacher._follower._stream.cancel()
         await fill("b")
-        cacher._follower._receive(WatchBatch((), cacher.revision, SlowWatcherError(cacher.revision + 1)))
+        cacher._follower._handle_batch(WatchBatch((), cacher.revision, SlowWatcherError(cacher.revision + 1)))
         assert not cacher.ready
         await cacher.start()
         await fill("c")
@@ -448,7 +448,7 @@ class TestTrouble:
         await cacher.delete(key("a"))
         await fill("c")
         await store.compact(await store.current_revision())
-        cacher._follower._receive(WatchBatch((), cacher.revision, SlowWatcherError(cacher.revision + 1)))
+        cacher._follower._handle_batch(WatchBatch((), cacher.revision, SlowWatcherError(cacher.revision + 1)))
         assert names(await cacher.get_list(ListOptions())) == ["b", "c"]
         assert sink.ends == [None]
 
@@ -510,7 +510,7 @@ class TestTrouble:
         answer.set()
         with pytest.raises(ApiError, match="storage is shut down"):
             await waiting
-        assert cacher.watches == 0
+        assert cacher.watch_count == 0
 
     async def test_a_closed_cache_takes_no_memory(self, make_cacher, fill):
         async with TaskOwner("caches") as tasks:

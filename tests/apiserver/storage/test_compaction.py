@@ -27,13 +27,13 @@ async def oldest(store):
 
 async def pruned(store):
     """Wait until the store has freed the compacted history."""
-    while store.front.get_leader_or_any_member().machine.kv.unpruned:  # noqa: ASYNC110  # there is no event for it
+    while store.front.get_leader_or_any_member().machine.kv.remaining_prune_work:  # noqa: ASYNC110  # there is no event for it
         await asyncio.sleep(0.01)
 
 
 async def passes(compactor, clock, seconds):
     clock.advance(seconds)
-    await compactor.check()
+    await compactor.compact_if_needed()
 
 
 async def test_a_revision_is_readable_for_an_interval_at_least(store, clock, write):

@@ -89,7 +89,7 @@ class TestRoom:
     def write(self, manager, leases):
         async def do(count):
             for _ in range(count):
-                lease = await manager.lease(3600)
+                lease = await manager.get_lease(3600)
                 leases.keys[lease].append(b"")
 
         return do

@@ -23,7 +23,7 @@ PREFIX = b"/registry/pods/"
 
 
 def select(cache, selection):
-    found, matches = cache.candidates(selection)
+    found, matches = cache.find_candidates(selection)
     return [entry for entry in found if matches is None or matches(entry.object)]
 
 

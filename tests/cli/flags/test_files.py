@@ -66,7 +66,7 @@ def test_numbers_in_the_rules_for_programs_are_taken_as_written(tmp_path: Path) 
     path = tmp_path / "programs.yaml"
     path.write_text("- image: a\n  command: [sleep, 10]\n  environment: {A: 80, B: 1.10, C: 0755, D: no}\n")
     (rule,) = load_image_rules((), path)
-    assert rule.words == ["sleep", "10"]
+    assert rule.argv == ["sleep", "10"]
     assert rule.environment == {"A": "80", "B": "1.10", "C": "0755", "D": "no"}
 
 

@@ -38,7 +38,7 @@ class World:
         store = ConsistencyStore(self.api.transport(), caches, self.woken.append, self.skipped.append)
         self.reconciler = CacheConsistentReconciler(store, self)
         for cache in caches.values():
-            cache.advance("100")
+            cache.advance_version("100")
 
     async def reconcile(self, key: str) -> Result:
         self.calls += 1
@@ -66,11 +66,11 @@ async def test_a_key_waits_until_all_of_its_writes_are_in_the_caches(world):
     await world.reconciler.reconcile("x")
     assert not await world.run()
     assert not (await world.reconciler.reconcile("y")).deferred
-    world.pods.advance("101")
-    world.maps.advance("103")
+    world.pods.advance_version("101")
+    world.maps.advance_version("103")
     assert not await world.run()
     assert world.woken == []
-    world.pods.advance("102")
+    world.pods.advance_version("102")
     assert world.woken == ["x"]
     assert await world.run()
     assert world.calls == 3
@@ -80,7 +80,7 @@ async def test_a_key_waits_until_all_of_its_writes_are_in_the_caches(world):
 async def test_nobody_is_woken_who_has_not_asked(world):
     world.work = lambda: world.client.create(pod())
     await world.reconciler.reconcile("x")
-    world.pods.advance("101")
+    world.pods.advance_version("101")
     assert world.woken == []
     assert await world.run()
 
@@ -93,7 +93,7 @@ async def test_reading_and_other_resources_are_nothing_to_wait_for(world):
         await world.client.list(Pod)
         await world.client.create(pod("b"), dry_run=True)
 
-    world.pods.advance("102")
+    world.pods.advance_version("102")
     world.work = work
     await world.reconciler.reconcile("x")
     assert await world.run()
@@ -130,7 +130,7 @@ async def test_a_write_whose_answer_is_lost_is_waited_for(world, name, error):
     with pytest.raises(ApiError, match="no leader"):  # the outcome is still unknown
         await world.run()
     assert not await world.run()
-    world.pods.advance("101")
+    world.pods.advance_version("101")
     assert world.woken == ["x"]
     assert await world.run()
 
@@ -154,7 +154,7 @@ async def test_a_conflict_is_waited_out(world):
     with pytest.raises(ApiError, match="modified"):
         await world.reconciler.reconcile("x")
     assert not await world.run()
-    world.pods.advance("102")
+    world.pods.advance_version("102")
     assert await world.run()
 
 
@@ -180,17 +180,17 @@ async def test_a_write_that_came_too_late_waits_for_the_cache_to_see_the_end(wor
         await world.reconciler.reconcile("x")
     going = with_metadata(held, deletion_timestamp=GOING)
     world.pods.put(going)
-    world.pods.advance("102")
+    world.pods.advance_version("102")
     assert not await world.run()
     world.pods.remove(going)
-    world.pods.advance("103")
+    world.pods.advance_version("103")
     assert world.woken == ["x"]
     assert await world.run()
 
 
 async def test_an_object_is_not_gone_because_something_else_was_not_found(world):
     world.pods.put(world.api.put(pod()))
-    world.pods.advance("101")
+    world.pods.advance_version("101")
     world.api.fail("patch", ApiError(404, "NotFound", "the server could not find the requested resource"))
     world.work = free(world)
     with pytest.raises(ApiError, match="requested resource"):
@@ -202,13 +202,13 @@ async def test_removing_the_last_finalizer_of_what_is_going_is_its_end(world):
     """The answer is the object with the version that the cache already has."""
     held = world.api.put(with_metadata(pod(), finalizers=("a.example/b",), deletion_timestamp=GOING))
     world.pods.put(held)
-    world.pods.advance("101")
+    world.pods.advance_version("101")
     world.work = free(world)
     await world.reconciler.reconcile("x")
     assert world.api.objects == {}
     assert not await world.run()
     world.pods.remove(held)
-    world.pods.advance("102")
+    world.pods.advance_version("102")
     assert await world.run()
 
 
@@ -217,7 +217,7 @@ async def test_an_object_of_the_same_name_that_came_meanwhile_is_not_waited_for(
         with pytest.raises(ApiError, match="not found"):
             await free(world)()
         world.pods.put(await world.client.create(pod()))
-        world.pods.advance("103")
+        world.pods.advance_version("103")
 
     held = world.api.put(pod())
     world.pods.put(held)
@@ -232,10 +232,10 @@ async def test_a_deletion_without_a_version_is_seen_when_the_object_goes(world):
     world.pods.put(held)
     world.work = lambda: world.client.delete(Pod, "a")
     await world.reconciler.reconcile("x")
-    world.pods.advance("102")  # somebody else's change
+    world.pods.advance_version("102")  # somebody else's change
     assert not await world.run()
     world.pods.put(with_metadata(held, deletion_timestamp=GOING))
-    world.pods.advance("103")
+    world.pods.advance_version("103")
     assert world.woken == ["x"]
     assert await world.run()
 
@@ -251,7 +251,7 @@ async def test_a_deletion_whose_answer_is_lost_is_waited_for(world):
         await world.reconciler.reconcile("x")
     assert not await world.run()
     world.pods.remove(held)
-    world.pods.advance("102")
+    world.pods.advance_version("102")
     assert world.woken == ["x"]
     assert await world.run()
 

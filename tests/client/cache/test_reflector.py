@@ -41,17 +41,19 @@ def test_events_and_bookmarks_move_the_version(reflector):
     synced(reflector)
     a = reflector.indexer.get("default", "a")
     newer = pod("a", "11")
-    assert reflector.event(WatchEvent("MODIFIED", newer)) == ((a, newer),)
-    assert reflector.event(WatchEvent("BOOKMARK", Pod(metadata=ObjectMeta(resource_version="15")))) == ()
+    assert reflector.apply_event(WatchEvent("MODIFIED", newer)) == ((a, newer),)
+    assert (
+        reflector.apply_event(WatchEvent("BOOKMARK", Pod(metadata=ObjectMeta(resource_version="15")))) == ()
+    )
     assert reflector.watch(0).resource_version == "15"
     gone = pod("a", "16")
-    assert reflector.event(WatchEvent("DELETED", gone)) == ((gone, None),)
+    assert reflector.apply_event(WatchEvent("DELETED", gone)) == ((gone, None),)
     assert reflector.resource_version == reflector.indexer.resource_version == "16"
 
 
 def test_the_cache_is_at_the_lists_version_when_all_of_the_list_is_in_it(reflector):
     synced(reflector)
-    changes = reflector.listed([pod("b", "19"), pod("c", "20")], "20")
+    changes = reflector.apply_list([pod("b", "19"), pod("c", "20")], "20")
     next(changes)
     assert not reflector.indexer.reached("20")
     list(changes)
@@ -144,7 +146,7 @@ def test_a_watch_that_is_not_accepted_is_tried_again_where_nothing_was_lost(refl
 def test_how_it_goes_on_when_the_stream_ends(reflector, error, seen, after, expected):
     synced(reflector)
     if seen:
-        reflector.event(WatchEvent("MODIFIED", pod("a", "11")))
+        reflector.apply_event(WatchEvent("MODIFIED", pod("a", "11")))
     again = reflector.on_watch_closed(error, after)
     assert isinstance(again, expected)
     assert again.resource_version == ("11" if seen else "10")
@@ -153,6 +155,6 @@ def test_how_it_goes_on_when_the_stream_ends(reflector, error, seen, after, expe
 def test_the_first_410_is_listed_at_once_and_a_series_of_them_is_not(reflector):
     synced(reflector)
     assert reflector.on_watch_closed(errors.expired("compacted"), 1.0).after == 0
-    list(reflector.listed([], "20"))
+    list(reflector.apply_list([], "20"))
     reflector.watch(1.0)
     assert reflector.on_watch_closed(errors.expired("compacted"), 2.0).after > 0

@@ -330,7 +330,7 @@ def authority():
 
 @pytest.fixture
 async def secure(authority, tmp_path):
-    pair = authority.server(time.time())
+    pair = authority.issue_server_cert(time.time())
     pair.write(tmp_path, "server")
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cadata=authority.certificate.decode())
     context.load_cert_chain(tmp_path / "server.crt", tmp_path / "server.key")
@@ -356,7 +356,7 @@ async def secure(authority, tmp_path):
 
 
 async def test_a_client_certificate_names_the_user(secure, authority):
-    pair = authority.client("jane", ["dev"], time.time())
+    pair = authority.issue_client_cert("jane", ["dev"], time.time())
     client = secure.client(ca=authority.certificate, client_certificate=pair.certificate, client_key=pair.key)
     assert (await client.get(ConfigMap, "a")).data == {"user": "jane"}
 

@@ -15,25 +15,25 @@ def pacing(clock):
 
 
 def test_a_small_owner_never_waits(pacing):
-    pacing.walked("a", 1, MIN_PODS_TO_THROTTLE - 1)
-    assert pacing.pause("a", 1) is None
+    pacing.record_scan("a", 1, MIN_PODS_TO_THROTTLE - 1)
+    assert pacing.defer_if_throttled("a", 1) is None
 
 
 def test_a_large_one_rests_in_proportion(pacing, clock):
-    pacing.walked("a", 1, 1000)
-    assert pacing.pause("a", 1).requeue_after == pytest.approx(1000 * DELAY_PER_POD)
+    pacing.record_scan("a", 1, 1000)
+    assert pacing.defer_if_throttled("a", 1).requeue_after == pytest.approx(1000 * DELAY_PER_POD)
     clock.advance(1000 * DELAY_PER_POD)
-    assert pacing.pause("a", 1) is None
+    assert pacing.defer_if_throttled("a", 1) is None
 
 
 def test_a_new_generation_does_not_wait(pacing):
-    pacing.walked("a", 1, 1000)
-    assert pacing.pause("a", 2) is None
+    pacing.record_scan("a", 1, 1000)
+    assert pacing.defer_if_throttled("a", 2) is None
 
 
 def test_what_a_burst_has_left_does_not_wait(pacing):
-    pacing.walked("a", 1, 1000, more=True)
-    assert pacing.pause("a", 1) is None
+    pacing.record_scan("a", 1, 1000, more=True)
+    assert pacing.defer_if_throttled("a", 1) is None
 
 
 def test_no_rest_is_longer_than_the_longest(clock):

@@ -36,7 +36,7 @@ def graph():
 
 
 def see(graph, *args, kind="ConfigMap", **more):
-    return graph.observe("v1", kind, meta(*args, **more))
+    return graph.observe_object("v1", kind, meta(*args, **more))
 
 
 def test_an_owner_that_was_not_seen_yet_is_looked_for(graph):
@@ -87,9 +87,9 @@ def test_an_orphaning_deletion_concerns_itself(graph):
 def test_an_owner_that_is_no_longer_blocked_is_looked_at(graph):
     see(graph, "owner")
     see(graph, "child", reference("owner", block=True))
-    assert graph.nodes["uid-child"].blocks(graph.nodes["uid-owner"])
+    assert graph.nodes["uid-child"].blocks_deletion_of(graph.nodes["uid-owner"])
     assert see(graph, "child", reference("owner")) == ["uid-owner"]
-    assert not graph.nodes["uid-child"].blocks(graph.nodes["uid-owner"])
+    assert not graph.nodes["uid-child"].blocks_deletion_of(graph.nodes["uid-owner"])
 
 
 def test_an_owner_in_another_namespace_is_reported(graph):
@@ -120,16 +120,16 @@ def test_a_cluster_scoped_owner_may_have_dependents_anywhere(graph):
 def test_a_denied_owner_leaves_and_its_dependents_are_looked_at(graph):
     see(graph, "child", reference("owner"))
     identity = graph.nodes["uid-owner"].identity
-    assert graph.deny(identity) == ["uid-child"]
+    assert graph.mark_absent(identity) == ["uid-child"]
     assert identity in graph.absent
-    assert graph.deny(identity) == []
+    assert graph.mark_absent(identity) == []
 
 
 def test_dependents_that_disagree_about_an_owner(graph):
     see(graph, "a", reference("owner"))
     see(graph, "b", reference("owner", kind="Secret"))
     first = graph.nodes["uid-owner"].identity
-    assert graph.deny(first) == ["uid-a", "uid-owner"]
+    assert graph.mark_absent(first) == ["uid-a", "uid-owner"]
     second = graph.nodes["uid-owner"].identity
     assert second == ObjectIdentity("v1", "Secret", "default", "owner", "uid-owner")
     assert graph.nodes["uid-owner"].virtual
@@ -139,7 +139,7 @@ def test_what_was_seen_is_not_denied_by_a_wrong_claim(graph):
     see(graph, "owner")
     see(graph, "child", reference("owner", kind="Secret"))
     claimed = ObjectIdentity("v1", "Secret", "default", "owner", "uid-owner")
-    assert graph.deny(claimed) == ["uid-child"]
+    assert graph.mark_absent(claimed) == ["uid-child"]
     assert "uid-owner" in graph.nodes
 
 

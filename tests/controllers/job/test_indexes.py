@@ -16,7 +16,7 @@ def of(values):
 @given(SOME, SOME)
 def test_it_is_a_set(a, b):
     assert of(a).union(of(b)) == of(a | b)
-    assert of(a).overlap(of(b)) == len(a & b)
+    assert of(a).count_common(of(b)) == len(a & b)
     assert len(of(a)) == len(a)
     assert [each for each in range(61) if each in of(a)] == sorted(a)
 
@@ -30,7 +30,7 @@ def test_text_and_back(values, completions):
 @given(SOME, st.integers(0, 20), st.integers(0, 70))
 def test_free_are_the_first_that_are_not_in_it(values, count, completions):
     expected = [each for each in range(completions) if each not in values][:count]
-    assert of(values).free(count, completions) == expected
+    assert of(values).first_missing(count, completions) == expected
 
 
 @pytest.mark.parametrize(

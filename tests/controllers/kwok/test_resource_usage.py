@@ -26,7 +26,7 @@ def rules(expression):
     "expression", ["1.0 / 0.0", "0.0 / 0.0", "1 / 0", "'text'", "pod.spec.nothing", "node.SinceSecond()"]
 )
 def test_an_expression_without_a_usable_number_is_left_out(expression):
-    assert rules(expression).of(POD, Node(), "c") == {}
+    assert rules(expression).container_usage(POD, Node(), "c") == {}
 
 
 @pytest.mark.parametrize(
@@ -39,7 +39,7 @@ def test_an_expression_without_a_usable_number_is_left_out(expression):
     ],
 )
 def test_expressions_know_all_fields_of_the_pod(expression):
-    assert rules(expression).of(POD, Node(), "c") == {"cpu": 1.0}
+    assert rules(expression).container_usage(POD, Node(), "c") == {"cpu": 1.0}
 
 
 @pytest.mark.parametrize(
@@ -56,4 +56,4 @@ def test_expressions_know_all_fields_of_the_pod(expression):
     ],
 )
 def test_expressions_compute_with_quantities(expression):
-    assert rules(expression).of(POD, Node(), "c") == {"cpu": 1.0}
+    assert rules(expression).container_usage(POD, Node(), "c") == {"cpu": 1.0}

@@ -39,8 +39,8 @@ async def test_the_life_of_a_pod(pod):
     assert await runtime.list_pod_sandboxes() == {"uid-1": pod.sandbox}
 
     log = pod.streams.container_log(container)
-    assert await log.wait(1)
-    assert {(log.line(each).stream, log.line(each).text) for each in range(2)} == {
+    assert await log.wait_for_line(1)
+    assert {(log.read_line(each).stream, log.read_line(each).text) for each in range(2)} == {
         ("stdout", b"out\n"),
         ("stderr", b"err\n"),
     }
@@ -56,7 +56,7 @@ async def test_the_life_of_a_pod(pod):
     await runtime.stop_container(container, 0)
     status = (await pod.status()).find("main")
     assert (status.state, status.exit_code, status.reason) == (ContainerState.EXITED, 137, "Error")
-    assert not await log.wait(2)
+    assert not await log.wait_for_line(2)
     await runtime.stop_pod_sandbox(pod.sandbox)
     await runtime.remove_pod_sandbox(pod.sandbox)
     assert (await pod.status()).sandbox is None

@@ -110,7 +110,7 @@ async def test_the_routes_to_a_node_vanish_with_it(hosts):
     router, (one, two) = hosts.router.router, hosts.machines
     await hosts.networks[0].attach("a")
     await hosts.networks[1].attach("c")
-    assert await hosts.router.connect(two, 7) == hosts.ips[1] == ("172.30.0.3", "fd30::3")
+    assert await hosts.router.connect_node(two, 7) == hosts.ips[1] == ("172.30.0.3", "fd30::3")
     await one.close()
     async with asyncio.timeout(60):
         while b"10.244.1.0/24" in await router.run("ip", "route"):

@@ -114,10 +114,10 @@ class Rig:
         return self.runtime.containers.folder / container
 
     def status(self, container):
-        return self.runtime.containers.container(container).record.status
+        return self.runtime.containers.get_container(container).record.status
 
     async def ended(self, container):
-        await self.runtime.containers.container(container).exited.wait()
+        await self.runtime.containers.get_container(container).exited.wait()
         return self.status(container)
 
     def log(self, container):

@@ -46,7 +46,7 @@ async def test_a_container_that_can_not_be_killed(rig, monkeypatch):
     if not rig.machine.is_root:
         pytest.skip("only root can freeze a container")
     stuck, other = [await rig.container(await rig.sandbox(uid)) for uid in ("u", "v")]
-    cgroup = rig.runtime.containers.container(stuck).record.cgroup
+    cgroup = rig.runtime.containers.get_container(stuck).record.cgroup
     state = f"/sys/fs/cgroup/freezer{cgroup}/freezer.state"
     await rig.machine.run("sh", "-c", f"echo FROZEN >{state}")
     try:

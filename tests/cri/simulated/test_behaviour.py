@@ -100,7 +100,7 @@ def test_the_shorter_end_of_a_range_takes_the_unit_of_the_longer():
 
 @pytest.mark.parametrize(("text", "result"), [("False", False), ("no", False), (" TRUE", True), ("on", True)])
 def test_true_and_false_as_people_write_them(text, result):
-    assert read({"readiness": text}).readiness.at(0) is result
+    assert read({"readiness": text}).readiness.value_at(0) is result
 
 
 def test_random_values_with_a_seed_depend_only_on_it_and_on_the_container():

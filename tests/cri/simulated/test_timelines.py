@@ -26,8 +26,8 @@ SQUARE = parse_timeline("1 for 2s, 3 for 1s, repeat", parse_whole_quantity)
     ],
 )
 def test_values_and_their_sums(timeline, age, value, total):
-    assert timeline.at(age) == pytest.approx(value)
-    assert timeline.total(age) == pytest.approx(total)
+    assert timeline.value_at(age) == pytest.approx(value)
+    assert timeline.integral(age) == pytest.approx(total)
 
 
 @pytest.mark.parametrize(("limit", "age"), [(9, 0), (10, 10), (20, 15), (30, inf)])

@@ -45,7 +45,7 @@ async def synchronized(disk, monkeypatch):
         clock=FakeClock(), config=KubeletConfig(node_name="n", node_ip="10.0.0.1"), runtime=disk
     )
     state.node = Node(metadata=ObjectMeta(name="n"))
-    state.warn = lambda *_: None
+    state.record_warning = lambda *_: None
     evicted = []
 
     async def free_images():

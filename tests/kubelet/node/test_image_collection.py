@@ -43,7 +43,7 @@ class Node:
     async def image_fs_info(self):
         return ImageFsInfo((FilesystemUsage(0, "/"),))
 
-    def warn(self, about, reason, message):
+    def record_warning(self, about, reason, message):
         self.events.append((about.kind, about.name, reason))
 
     def warning(self, *_, **__):
@@ -52,7 +52,7 @@ class Node:
     def start(self, work, name):
         self.task = asyncio.create_task(work, name=name)
 
-    def after(self, seconds, call):
+    def call_later(self, seconds, call):
         self.next = (seconds, call)
 
     async def pass_time(self):

@@ -25,7 +25,7 @@ class Node:
             raise RuntimeServiceError("denied")
         return spec.image
 
-    def warn(self, _, reason, __):
+    def record_warning(self, _, reason, __):
         self.reasons.append(reason)
 
 

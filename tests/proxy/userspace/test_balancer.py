@@ -15,19 +15,19 @@ def balancer():
 
 
 def test_every_endpoint_is_tried_once_in_any_order(balancer) -> None:
-    orders = {balancer.choose("client", ENDPOINTS, 0.0) for _ in range(100)}
+    orders = {balancer.order_endpoints("client", ENDPOINTS, 0.0) for _ in range(100)}
     assert len(orders) == 6
     assert {frozenset(order) for order in orders} == {frozenset(ENDPOINTS)}
 
 
 def test_affinity_lasts_from_the_last_connection_and_ends_with_the_endpoint(balancer) -> None:
     balancer.affinity_seconds = 10
-    first = balancer.choose("client", ENDPOINTS, 0.0)[0]
-    assert {balancer.choose("client", ENDPOINTS, 9.0 * i)[0] for i in range(20)} == {first}
+    first = balancer.order_endpoints("client", ENDPOINTS, 0.0)[0]
+    assert {balancer.order_endpoints("client", ENDPOINTS, 9.0 * i)[0] for i in range(20)} == {first}
     rest = tuple(each for each in ENDPOINTS if each != first)
-    second = balancer.choose("client", rest, 180.0)[0]
-    assert balancer.choose("client", ENDPOINTS, 181.0)[0] == second != first
-    assert len({balancer.choose("client", ENDPOINTS, 200.0 + 11 * i)[0] for i in range(50)}) == 3
+    second = balancer.order_endpoints("client", rest, 180.0)[0]
+    assert balancer.order_endpoints("client", ENDPOINTS, 181.0)[0] == second != first
+    assert len({balancer.order_endpoints("client", ENDPOINTS, 200.0 + 11 * i)[0] for i in range(50)}) == 3
 
 
 def test_the_client_that_was_seen_longest_ago_is_forgotten_first() -> None:

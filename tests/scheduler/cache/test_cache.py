@@ -25,7 +25,7 @@ def cache():
 
 def test_an_assumed_pod_counts_and_is_forgotten(cache):
     each = pod(requests={"cpu": "1"})
-    cache.assume(each, cache.facts.of(each), "a")
+    cache.assume(each, cache.facts.get_facts(each), "a")
     assert cpu(cache, "a") == 1000
     assert cache.forget(each.metadata.uid)
     assert cpu(cache, "a") == 0
@@ -34,7 +34,7 @@ def test_an_assumed_pod_counts_and_is_forgotten(cache):
 
 def test_a_confirmed_pod_is_not_counted_twice_and_cannot_be_forgotten(cache):
     each = pod(requests={"cpu": "1"})
-    cache.assume(each, cache.facts.of(each), "a")
+    cache.assume(each, cache.facts.get_facts(each), "a")
     cache.put_pod(bound(each, "a"))
     assert cpu(cache, "a") == 1000
     assert not cache.forget(each.metadata.uid)
@@ -42,7 +42,7 @@ def test_a_confirmed_pod_is_not_counted_twice_and_cannot_be_forgotten(cache):
 
 @pytest.mark.parametrize(("size", "is_kept"), [(100, True), (100_000, False)])
 def test_the_log_of_changes_keeps_no_large_pod_that_is_gone(cache, size, is_kept):
-    each, position = bound(pod(image="x" * size), "a"), cache.columns.position
+    each, position = bound(pod(image="x" * size), "a"), cache.columns.log_position
     cache.put_pod(each)
     cache.remove_pod(each.metadata.uid)
     assert (cache.columns.changes_since_log_position(position) is not None) is is_kept
@@ -51,7 +51,7 @@ def test_the_log_of_changes_keeps_no_large_pod_that_is_gone(cache, size, is_kept
 
 def test_the_api_server_is_right_about_the_node(cache):
     each = pod(requests={"cpu": "1"})
-    cache.assume(each, cache.facts.of(each), "a")
+    cache.assume(each, cache.facts.get_facts(each), "a")
     cache.put_pod(bound(each, "b"))
     assert (cpu(cache, "a"), cpu(cache, "b")) == (0, 1000)
 
@@ -77,7 +77,7 @@ def test_rows_are_reused_and_empty(cache):
     assert cache.columns.row_of["c"] == row
     assert cpu(cache, "c") == 0
     assert cache.columns.pod_count[row] == 0
-    assert not cache.columns.ports.conflicting(("0.0.0.0", "TCP", 80))
+    assert not cache.columns.ports.conflicting_columns(("0.0.0.0", "TCP", 80))
 
 
 def test_columns_grow_and_keep_what_they_hold(cache):
@@ -106,7 +106,7 @@ def test_sums_of_the_largest_amounts_come_back(cache):
 
     def columns():
         names = ("cpu", "memory", "example.com/x")
-        used = [cache.columns.resources.cells(name)[1][row] for name in names]
+        used = [cache.columns.resources.live_amount_views(name)[1][row] for name in names]
         return [*used, cache.columns.non_zero_cpu.item(row), cache.columns.non_zero_memory.item(row)]
 
     for each in (*huge, small):

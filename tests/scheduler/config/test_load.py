@@ -129,7 +129,7 @@ def test_a_file_can_list_every_plugin_at_each_of_its_points():
         point: {"enabled": [{"name": each} for each in text.split()]} for point, text in points.items()
     }
     made = framework(file(**profile(**plugins)))
-    made.admit(user("a claim"))
+    made.load_plugins_for_pod(user("a claim"))
     assert "VolumeZone" in names(made.filters)
 
 

@@ -246,7 +246,7 @@ def test_a_claim_for_all_devices_waits_until_each_has_enough_left():
     assert machine.give(sharing("1", "3")) == [[("one", "a")]]
     everything = sharing("2", "2", count=0, allocation_mode="All")
     assert machine.give(everything) is None
-    machine.allocator.allocated.forget("uid-1")
+    machine.allocator.allocated.release_in_flight("uid-1")
     assert machine.give(everything) == [[("one", "a"), ("one", "b")]]
 
 

@@ -74,7 +74,7 @@ def scheduler(plugin, nodes=2):
 
 
 def confirm(made, bind):
-    made.bound(bind)
+    made.on_bound(bind)
     bound = replace(bind.pod, spec=replace(bind.pod.spec, node_name=bind.node_name))
     made.pod_changed(bind.pod, bound, 0.0)
     return bound
@@ -162,7 +162,7 @@ def test_what_the_columns_cannot_take_leaves_no_trace():
     first, second = pod(requests={"cpu": "1"}), pod(requests={"cpu": "2"})
     first, second = (replace(each, spec=replace(each.spec, node_name="n0")) for each in (first, second))
     made.pod_changed(None, first, 0.0)
-    made.cache.facts.of(second).host_ports = (("neither address nor protocol",),)
+    made.cache.facts.get_facts(second).host_ports = (("neither address nor protocol",),)
     made.pod_changed(None, second, 0.0)
     assert differences(made, made.objects, [first]) == []
 

@@ -126,7 +126,7 @@ def test_the_room_is_kept_for_the_pod():
     assert (failed.nominated, failed.victims) == ("a", (victim,))
     made.pod_changed(victim, None, 1.0)
     assert made.schedule_one(1.0) is None, "its victims are still being deleted"
-    made.preempted(failed, 1.0)
+    made.on_victims_deleted(failed, 1.0)
     made.pod_changed(None, pod("other", {"cpu": 2}), 1.0)
     placed = {}
     for now in (1.0, 2.0, 3.0):

@@ -32,7 +32,7 @@ def test_replication_is_pipelined_up_to_the_window() -> None:
     progress.record_ack(2)
 
     assert not progress.paused
-    progress.acknowledged(6)
+    progress.record_ack(6)
 
     assert list(progress.inflight) == []
 

@@ -545,7 +545,7 @@ async def test_a_deletion_that_only_the_answer_to_a_write_reports_is_noticed(wor
     monkeypatch.setattr(StatusManager, "write", deleted_before)
     await world.create("web")
     await world.settle()
-    kubelet._stream._carry_out(kubelet._stream.reflector.start())
+    kubelet._stream._start_request(kubelet._stream.reflector.start())
     await world.client.wait_for_deletion(Pod, "web", timeout=5)
 
 

@@ -132,14 +132,14 @@ async def test_a_broken_watch_is_opened_again(world):
     node = world.node()
     await node.start(world.system)
     await world.settle()
-    world.kubelet(node)._heartbeat._watch._handle.end()
+    world.kubelet(node)._heartbeat._watch._handle.cancel_and_notify()
     await world.label_node(disk="ssd")
     await world.advance(2)
     assert world.kubelet(node)._state.node.metadata.labels["disk"] == "ssd"
 
 
 async def test_without_a_pod_cidr_the_node_is_not_ready_until_it_gets_one(world):
-    node = world.nodes.node(KubeletConfig(node_name="node-0", node_ip="10.0.0.1"))
+    node = world.nodes.create_node(KubeletConfig(node_name="node-0", node_ip="10.0.0.1"))
     await node.start(world.system)
     ready = find_condition((await world.get_node()).status.conditions, "Ready")
     assert (ready.status, ready.reason) == ("False", "KubeletNotReady")
@@ -324,7 +324,7 @@ async def test_a_kubelet_that_fell_behind_continues(world):
 
 
 async def test_a_pod_cidr_that_comes_late_is_seen_at_once(world):
-    await world.nodes.node(KubeletConfig(node_name="node-0", node_ip="10.0.0.1")).start(world.system)
+    await world.nodes.create_node(KubeletConfig(node_name="node-0", node_ip="10.0.0.1")).start(world.system)
     for _ in range(20):
         await world.advance(10.4)
     assert not is_node_ready(await world.get_node())

@@ -67,7 +67,7 @@ def ask(policy):
             Context(user, row, 0.0, SeededRandom(1), namespace=namespace),
             reviews[row.group, row.plural],
         )
-        checked = await action.checked(ctx, review)
+        checked = await action.validate_body(ctx, review)
         if validated is not None:
             validated.append(checked)
         result = await action.create(ctx, checked)

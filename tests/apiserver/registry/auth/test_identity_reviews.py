@@ -19,7 +19,7 @@ async def ask(review, namespace=""):
     row = next(row for row in TABLE if row.kind == review.kind)
     ctx = Context(user=JANE, resource=row, namespace=namespace, now=0.0, chance=SeededRandom(1))
     action = REVIEWS[row.group, row.plural]
-    return (await action.create(ctx, await action.checked(ctx, review))).object.status
+    return (await action.create(ctx, await action.validate_body(ctx, review))).object.status
 
 
 async def test_a_known_token():
