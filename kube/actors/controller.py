@@ -35,20 +35,20 @@ class AddAfter(Struct, frozen=True):
 
 
 class _RequeueDelayExpired(Struct, frozen=True):
-    """A delayed key is due."""
+    """A timer message that says that a delayed key is ready to be reconciled."""
 
 
 LOG_INTERVAL_SECONDS: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
 STALE_RETRIES: Final = 5
-"""Conflict and NotFound errors are normally blamed on a stale cache. After this many consecutive failures of
-a user-defined controller, they count as real errors.
+"""The number of consecutive Conflict or NotFound errors that are attributed to a stale cache. For a
+user-defined controller, any further ones are treated as real errors.
 """
 
 MAX_DELAY_SECONDS: Final = 600.0
-"""The maximum number of seconds that a delayed key waits. The limit matters if the wall clock is changed
-during the wait.
+"""The longest time for which a key is delayed. Without this limit, a change of the wall clock could postpone
+a reconcile for much too long.
 """
 
 Message = str | Synced | AddAfter | _RequeueDelayExpired
@@ -84,8 +84,8 @@ def _coalescing_key(message: Message) -> Message:
 
 
 class Controller(Actor[Message]):
-    """Runs `reconciler` with at most `workers` keys at a time. `queue` is the name of the work queue in the metrics,
-    if it is not `name`.
+    """Runs `reconciler` on at most `workers` keys at a time. `queue` is the work queue's name in metrics, and
+    defaults to `name`.
 
     A key whose reconcile raises is requeued with a back-off. An idle controller has no task. After a
     restart the queue is empty, and the informers send all keys again.
@@ -116,7 +116,7 @@ class Controller(Actor[Message]):
         self._running = 0
         self._timer: Timer | None = None
         self._causes: dict[str, Cause] = {}
-        """The most recent cause of each queued key."""
+        """For each queued key, the ``Cause`` that records what last triggered it."""
         self._unsynced: dict[str, None] = {}
         self._log_muted_until: dict[str, float] = {}
         """For each failing key, the time until which its failures are not logged."""
@@ -232,7 +232,9 @@ class Controller(Actor[Message]):
             line.error("reconcile failed", exc_info=error)
 
     def _save_cause_for_retry(self, key: str) -> None:
-        """Keep the cause of this reconcile for the retry, unless a newer cause exists."""
+        """Saves what triggered this reconcile, so that the retry is traced to the same trigger. A newer
+        trigger takes precedence.
+        """
         cause = CURRENT.get()
         if cause is not None and cause.parent is not None:
             self._causes.setdefault(key, cause.parent)

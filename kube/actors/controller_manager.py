@@ -68,8 +68,8 @@ RATE_LIMITERS: Final[Mapping[str, Callable[[], RateLimiter]]] = {
 
 
 CONCURRENT_CALLS: Final = 128
-"""The maximum number of concurrent calls in one ``gather``, so that the requests of other reconciles never
-queue behind thousands of calls.
+"""The maximum number of concurrent API calls in one ``gather``. The limit keeps one large batch from delaying
+the requests of other reconciles.
 """
 
 
@@ -122,11 +122,10 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         activated: set[str] | None = None,
         watch_crds: bool = True,
     ) -> None:
-        """``resources`` are the resources that the API serves, by default the built-in ones. Without
-        ``watch_crds``, they must include the custom resources. The names of controllers that start on demand
-        are added to the set ``activated``. A later manager that is given the same set starts those
-        controllers immediately, because they may have to clean up after objects that were deleted while no
-        manager ran.
+        """``resources`` are the served resources, by default the built-in ones. If ``watch_crds`` is false,
+        they must include the custom resources. ``activated`` records which on-demand controllers have been
+        started. Pass the same set to the next manager, which then starts them immediately to clean up after
+        deletions that it missed.
         """
         self._watch_crds = watch_crds
         self._activated = set() if activated is None else activated
@@ -146,7 +145,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
 
     def on_start(self) -> Awaitable[None] | None:
         context = self.context
-        tasks = context.tasks  # `tasks.closed` is set as soon as shutdown begins
+        tasks = context.tasks
         self._writer = WriteRecordingTransport(self._transport, lambda: tasks.closed)
         self._client = TypedClient(self._writer, resources=self._resources)
         self.informers = InformerFactory(
@@ -177,7 +176,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         try:
             for crd in await TypedClient(self._transport).list(CustomResourceDefinition):
                 self._kinds.apply_crd_change(None, crd)
-        except ApiError as error:  # controllers of built-in kinds don't need the CRDs
+        except ApiError as error:  # continue, because controllers of built-in kinds don't need the CRDs
             get_logger(USER).warning("custom resources can't be watched without their CRDs", error=str(error))
         self._start_controllers()
 
@@ -295,7 +294,8 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             controller = initializer(environment)
             self._running[name] = controller, store
             changes = FailedChangeRetrier(controller, self.informers, enqueue_after)
-            # Requeue keys left over from a failed controller, because informers do not replay deletions.
+            # Requeue the keys that were pending when the controller last failed. Informers would not resend
+            # the keys of deleted objects.
             first = (
                 *store.keys_awaiting_cache_sync(),
                 *getattr(controller, "startup_reconcile_keys", tuple)(),
@@ -325,7 +325,7 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
     ) -> list[str]:
         for key in first:
             ref.tell(key)
-        if caches:  # the controller was restarted
+        if caches:  # remove the handlers from before the controller's restart
             self.informers.remove_handlers(f"{name}/")
 
         def add_watch_handler(number: int, watch: Watch[Any]) -> str:

@@ -25,7 +25,7 @@ from kube.client.typed import TypedClient
 log = get_logger(__name__)
 
 EVENT_SOURCES: Final = {"scheduler": "default-scheduler"}
-"""Maps a component to the source name in its Events, where that name differs from the name of the component's Lease."""
+"""Maps a component to the source name of its Events, if that differs from its Lease name."""
 FLUSH_SECONDS: Final = 0.25
 MAX_PART_NAME_LENGTH: Final = 40
 
@@ -41,9 +41,9 @@ class LeaderElectionSettings(Struct, frozen=True, kw_only=True):
     namespace: str = "kube-system"
     predecessors: tuple[str, ...] = ()
     part: str = ""
-    """The name of the subset of controllers that this process runs, or empty if the process runs all
-    controllers. A subset has its own Lease. The subset runs only while no process runs the full component,
-    and stops before the full component starts.
+    """The name of the subset of controllers that this process runs, or empty if it runs all of them. Each
+    subset has its own Lease. A subset yields to any process that runs all controllers, so the two never run
+    together.
     """
 
 
@@ -66,8 +66,8 @@ class LeaderElectedRunner(Actor[None]):
     """Runs ``component`` as a sibling actor while this process is the leader. Startup completes when the
     component is running or another process is the leader.
 
-    If the Lease is lost, the component stops before another process can start its own instance, and this
-    process becomes a candidate again.
+    If the Lease is lost, the component is stopped before another process can start it. This process then
+    rejoins the election.
     """
 
     stop_timeout: ClassVar[float] = 2.0
@@ -93,10 +93,10 @@ class LeaderElectedRunner(Actor[None]):
         context, candidacy = self.context, self._candidacy
         clock = get_non_jumping_clock(
             unwrap_stall_guard(context.clock)
-        )  # the other candidates use the host's clock
+        )  # Lease times must follow the host's clock, which other processes also use
         client = TypedClient(self._transport)
-        # Measure elapsed time with the stopwatch. The event loop's cached time does not advance within an
-        # iteration, so it would miss a suspension of the process.
+        # Use the stopwatch, which also counts time during which the process was suspended. The event loop's
+        # time is only updated between iterations.
         elapsed = context.system.stopwatch if isinstance(clock, SystemClock) else clock.monotonic
         whole = f"kube-{self._component}"
         lease = candidacy.lease or "-".join(filter(None, (whole, candidacy.part)))

@@ -34,10 +34,10 @@ class Controller:
     object that it owns changes, and with backoff after an exception. The function may return the delay until
     its next call.
 
-    ``watches`` maps other kinds to predicates. Each predicate takes a reconciled object and a changed object
-    of that kind, and returns whether to reconcile the former. ``finalizers`` are added to each object before
-    it is reconciled. When the object is deleted, the finalizer functions are called instead of ``reconcile``,
-    each until it returns None. ``name`` is used in logs and by ``apply``.
+    ``watches`` maps other kinds to predicates. When an object of such a kind changes, each of the
+    controller's objects is reconciled if ``predicate(obj, changed)`` is true. ``finalizers`` are added to
+    each object before it is reconciled. When the object is deleted, each finalizer function is called instead
+    of ``reconcile``, until it returns None. ``name`` is used in logs and by ``apply``.
     """
 
     def __init__(
@@ -96,7 +96,7 @@ class Controller:
         async def run_until_stopped() -> None:
             task = asyncio.current_task()
             assert task is not None
-            with suppress(NotImplementedError):  # on Windows
+            with suppress(NotImplementedError):  # Windows has no add_signal_handler
                 asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
             async with Client.from_kubeconfig() as client:
                 await self.run(client, lease=lease)
@@ -123,8 +123,8 @@ class Controller:
         reported = ErrorLoggingTransport(client.transport, get_logger(USER).bind(controller=name))
 
         def create_manager(transport: Transport) -> ControllerManager:
-            # The reconcile function handles its own request errors, so its client bypasses the transport that
-            # logs errors.
+            # Give the reconcile function a client that does not log request errors, because the function
+            # handles them itself.
             inner = (
                 transport.wrap_transport(client.transport)
                 if isinstance(transport, LeaderGatedTransport)

@@ -37,8 +37,8 @@ __all__ = [
 _LOG: Final = get_logger(__name__)
 
 Tell = tuple[Ref[Any], Any]
-"""A (receiving actor, message) pair. An actor that receives keys needs a coalescing mailbox. Other actors
-need a mailbox that blocks senders when it is full.
+"""A (receiving actor, message) pair. The receiver's mailbox must use Overflow.COALESCE if the messages are
+keys, and Overflow.WAIT otherwise.
 """
 
 Handler = Callable[[T | None, T | None], Sequence[Tell]]
@@ -76,8 +76,8 @@ class WatchStream(ListWatch[T]):
 
 
 def _make_message_listener(name: str, handler: Handler[T], on_synced: tuple[Tell, ...]) -> Listener[T]:
-    """Returns a listener that sends the messages from ``handler``, and ``on_synced`` once after the initial
-    list. If the handler raises, nothing is sent.
+    """Returns a listener that sends the messages that ``handler`` returns for each change. After the initial
+    list, it sends ``on_synced``. If the handler raises, nothing is sent for that change.
     """
 
     def send(old: T | None, new: T | None) -> Awaitable[None] | None:
@@ -95,7 +95,9 @@ def _make_message_listener(name: str, handler: Handler[T], on_synced: tuple[Tell
 
 
 def _make_key_listener(ref: Ref[Any], keys: Keys[T], missed: Missed[T], synced: Any) -> Listener[T]:
-    """Returns a listener that sends the result of ``keys`` to ``ref``, and ``synced`` once after the initial list."""
+    """Returns a listener that sends the actor ``ref`` the keys for each change. After the initial list, it
+    also sends the message ``synced``.
+    """
 
     def send_keys_for_change(old: T | None, new: T | None) -> Awaitable[None] | None:
         if old is new is None:
@@ -141,11 +143,12 @@ class Informer(SharedInformer[T]):
         ).get_or_create_series()
 
     def add_handler(self, name: str, handler: Handler[T] | None, *, on_synced: Iterable[Tell] = ()) -> None:
-        """Send the messages that ``handler`` returns: first for each object in the cache, as an addition,
-        then for each change. ``on_synced`` is sent once, after the additions of the first list. An actor that only
-        reads the cache needs no handler.
+        """Call ``handler`` for each cached object and then for each change, and send the messages that it
+        returns. ``on_synced`` is sent once the initial list has been delivered. Pass ``handler=None`` if the
+        actor only reads the cache.
 
-        A handler with the same name is replaced, because an actor adds its handler again after a restart.
+        The new handler replaces any handler with the same name, so an actor can safely add its handler again
+        after a restart.
         """
         require_non_async_function("a handler", handler)
         if handler is None:
@@ -253,8 +256,8 @@ class InformerFactory:
     def stop(self, resource: Resource, *, is_deleted: bool = False) -> None:
         """Stop the informer of a resource that is no longer served.
 
-        Pass ``is_deleted`` if the resource's objects were deleted too. The watch may not have reported that
-        yet, so handlers receive a deletion for each object left in the cache.
+        Set ``is_deleted`` if the resource's objects were deleted too. Handlers then receive a deletion for
+        each object still in the cache, in case the watch has not reported it yet.
         """
         informer = self._informers.pop(resource.gvr, None)
         if informer is not None:

@@ -30,8 +30,8 @@ for line in sys.stdin:
     print(json.dumps(compiled(program).input_text(given).first()), flush=True)
     end_after(0)
 """
-"""The subprocess's source code. An alarm signal terminates the subprocess if it is stuck in an expression
-after the parent process was killed.
+"""The subprocess's source code. It sets an alarm, so that an endless expression can't keep it running after
+the parent process is killed.
 """
 _OPTIONS: Final = ("-P", "-X", "utf8")
 """Interpreter options: don't import modules from the working directory, and use UTF-8 for I/O."""
@@ -64,7 +64,8 @@ class JqProcess:
     async def aclose(self) -> None:
         process, self._process = self._process, None
         if process is not None:
-            with suppress(BrokenPipeError), process:  # the request may not have been read
+            # Closing stdin fails if the subprocess left a request unread.
+            with suppress(BrokenPipeError), process:
                 process.kill()
 
 

@@ -28,8 +28,8 @@ class StoreMember(Actor[Input]):
     """Runs one member of the store. The member is rebuilt from its storage at each start, so a crash or a
     stop loses no acknowledged write.
 
-    The senders limit how many bytes the mailbox holds: ``front.MAX_BYTES_IN_FLIGHT`` limits proposals, and
-    Raft's ``max_inflight_bytes`` limits the leader's entries.
+    The mailbox has no byte limit, because its senders have their own: ``front.MAX_BYTES_IN_FLIGHT`` for
+    proposals, and ``max_inflight_bytes`` for the Raft leader's entries.
     """
 
     mailbox: ClassVar[MailboxSpec] = MailboxSpec(capacity=16_384)
@@ -94,7 +94,7 @@ class StoreMember(Actor[Input]):
         try:
             settling = member.handle(messages)
         except Exception:
-            self._store.front.member_stopped(member)  # so that no client reads partially applied state
+            self._store.front.member_stopped(member)  # stop clients from reading a partially applied batch
             raise
         return self._finish_input_batch(member) if settling else None
 
@@ -102,7 +102,7 @@ class StoreMember(Actor[Input]):
         try:
             await self._run_disk_operation(partial(fsync_and_resume_member, member, self._syncer))
         except Exception:
-            self._store.front.member_stopped(member)  # so that no client reads partially applied state
+            self._store.front.member_stopped(member)  # stop clients from reading a partially applied batch
             raise
 
     async def _run_disk_operation(self, work: Callable[[], Awaitable[None]]) -> None:
@@ -118,8 +118,8 @@ class StoreMember(Actor[Input]):
             ) from error
 
     async def _run_ticker(self, submit: Callable[[Input], bool]) -> None:
-        """Sends periodic Raft ticks. Ticks that were missed during a loop stall or disk wait are dropped. The
-        leader was stalled too, so delivering them late would cause a needless election.
+        """Sends periodic Raft ticks. Ticks missed during a stall are dropped, because a burst of late ticks
+        would trigger a needless election.
         """
         front = self._store.front
         clock, seconds = self.context.clock, front.config.tick

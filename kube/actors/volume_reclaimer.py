@@ -1,8 +1,8 @@
 """Watches PersistentVolumes and removes the data of deleted volumes from this host.
 
-Data is removed only if the volume's deletion was observed. A directory without a PersistentVolume is only
-logged: its data may have been retained on purpose, or the cluster may have been restored from an older
-backup.
+A volume's data is removed only when this actor sees the PersistentVolume being deleted. Directories without a
+PersistentVolume are logged but kept, because they may have been retained on purpose or be newer than a
+restored backup.
 """
 
 from typing import Any, Final
@@ -20,7 +20,7 @@ NAME: Final = "volume-reclaimer"
 
 
 class VolumeReclaimer(Actor[Any]):
-    mailbox = MailboxSpec(capacity=64)  # small, because changes queue up while a directory is removed
+    mailbox = MailboxSpec(capacity=64)  # limits the backlog that builds up while a directory is being removed
 
     def __init__(self, transport: Transport, volumes: ProvisionedVolumes) -> None:
         self._client = TypedClient(transport)

@@ -17,7 +17,7 @@ from kube.base.cost import charge_loop_work_budget
 
 _SCALARS = frozenset((str, int, float, bool))
 _STRUCT_METACLASS = type(Struct)
-"""The metaclass of Structs. Comparing a class's type with it is faster than `isinstance`."""
+"""The metaclass of Structs, used for a type check that is faster than `isinstance`."""
 _FEW = 64
 
 

@@ -18,8 +18,8 @@ from kube.apimachinery.serializer import ensure_decoder
 
 PACKAGE: Final = "kubernetes_validate"
 MINOR: Final = 37
-"""The preferred Kubernetes minor version. If the package has no schemas for it, the closest older version is
-used, or else the closest newer version.
+"""The Kubernetes minor version whose descriptions are preferred. If the package lacks it, the closest older
+version is used, or failing that the closest newer one.
 """
 
 _FOLDER: Final = re.compile(r"v1\.(\d+)\.\d+-local")
@@ -60,7 +60,9 @@ _NONE: Final = OpenAPITypeDescriptions("", {})
 
 
 def select_version_directory(names: Mapping[int, str]) -> str:
-    """Returns the directory of the newest version up to ``MINOR``, else of the oldest version, else an empty string."""
+    """Returns the directory of the newest Kubernetes version that is at most ``MINOR``. Falls back to the
+    oldest version, or to "" if there are no directories.
+    """
     older = [minor for minor in names if minor <= MINOR]
     if older:
         return names[max(older)]

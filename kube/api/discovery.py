@@ -189,7 +189,9 @@ def _build_resource_discovery(row: Resource) -> apidiscovery_v2.APIResourceDisco
 
 
 def _response_kind(row: Resource) -> meta_v1.GroupVersionKind:
-    """Returns the resource's response kind. As upstream, only custom resources include the group and version."""
+    """Returns the resource's ``responseKind`` for discovery. As upstream, the group and version are filled in
+    only for custom resources.
+    """
     if row.is_custom and row.stored:
         return meta_v1.GroupVersionKind(group=row.group, version=row.version, kind=row.kind)
     return meta_v1.GroupVersionKind(kind=row.kind)

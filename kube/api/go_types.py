@@ -55,7 +55,7 @@ def format_expected_go_type(mismatch: TypeMismatch) -> str:
     declared = field.go_type.removeprefix("*")
     for _ in outer[len(inner) :]:
         found = _ELEMENT.fullmatch(declared)
-        if found is None:  # a named list type does not reveal its element type
+        if found is None:  # the element type of a named list type is unknown
             return mismatch.wanted
         declared = found[1]
     version = package.rpartition("/")[2]

@@ -72,7 +72,7 @@ def _field_schema(field: Field) -> SchemaNode:
 def _schema_for_go_type(
     field: Field, kind: GoType, wrappers: tuple[str, ...], *, is_outermost: bool = False
 ) -> SchemaNode:
-    """Returns the merge schema of a Go type, processing its pointer, slice and map wrappers from the outside in."""
+    """Returns the merge schema of a Go type, which may be a pointer, slice or map type."""
     if not wrappers:
         return _schema_for_named_type(field, kind, is_outermost=is_outermost)
     outer, rest = wrappers[0], wrappers[1:]

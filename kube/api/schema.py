@@ -66,7 +66,7 @@ SPECIAL = {
     "runtime.RawExtension": "Raw",
     "apiextensions/v1.JSON": "Raw",
 }
-"""Maps Go types with a custom JSON encoding to the names that this module uses for them."""
+"""Maps each Go type that has a custom JSON encoding to its name in this module."""
 
 ALIASES = {
     "authentication/v1.ExtraValue": "[]string",
@@ -105,9 +105,8 @@ _NAMED_STRINGS = {"UID", "NodeName", "ResourceName", "ConditionStatus", "Protoco
 class GoType(Struct, frozen=True):
     """A parsed Go type expression.
 
-    ``wrappers`` are read from the outside in: ``*``, ``[]``, ``map``. ``name`` is a scalar of Go, one
-    of the special names (``Quantity``, ``Time``, ``MicroTime``, ``Duration``, ``IntOrString``,
-    ``Raw``), or the type's name in ``package``.
+    ``wrappers`` lists ``*``, ``[]`` and ``map``, outermost first. ``name`` is a Go scalar, a type in
+    ``package``, or one of ``Quantity``, ``Time``, ``MicroTime``, ``Duration``, ``IntOrString`` and ``Raw``.
     """
 
     wrappers: tuple[str, ...]

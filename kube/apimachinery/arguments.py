@@ -97,7 +97,7 @@ def _wrap_with_type_checks(
         if each.annotation is not each.empty
         and all(map(_is_isinstance_checkable, _union_members(each.annotation)))
     }
-    """Maps each checked argument to the types that are accepted without further inspection."""
+    """Maps each argument name to the types that need no further check or conversion."""
     if not usual:
         return method
     takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())

@@ -45,8 +45,8 @@ _TYPE_DESCRIPTIONS: Final = {
 
 
 class FieldError(ValueError):
-    """Raised by a Struct's ``__post_init__`` for an invalid value. ``field`` is the field's name in the file,
-    and ``inner`` is the path to the invalid part within the value.
+    """Raised by a Struct's ``__post_init__`` for an invalid value. ``field`` is the field's name in the
+    configuration file. If the value is a list or mapping, ``inner`` is the path to the invalid item.
     """
 
     def __init__(self, field: str, why: str, *inner: str | int) -> None:
@@ -72,8 +72,8 @@ class ConfigFile:
     """A configuration document, given as bytes or as a mapping. ``source`` is its name in error messages. All
     methods raise ConfigFileError.
 
-    Unknown fields and duplicate keys are errors unless ``lenient`` is set. With ``verbatim``, a number or
-    boolean in a string field is read as the string that appears in the file.
+    Unknown fields and duplicate keys are errors unless ``lenient`` is set. With ``verbatim``, string fields
+    also accept unquoted numbers and booleans, and keep their spelling.
     """
 
     def __init__(
@@ -92,7 +92,8 @@ class ConfigFile:
         self._tree: Any = {} if tree is None else tree
 
     def decode(self, form: type[F], decode: Decode | None = None) -> F:
-        tree = [] if self._tree == {} and get_origin(form) is list else self._tree  # an empty file
+        # An empty file counts as an empty list.
+        tree = [] if self._tree == {} and get_origin(form) is list else self._tree
         return self.decode_subtree(tree, (), form, decode)
 
     def decode_versioned_config(self, form: type[F], kind: str, versions: Sequence[str]) -> F:
@@ -288,7 +289,9 @@ def _format_field_path(steps: Path) -> str:
 
 
 def find_line(data: bytes, steps: Path) -> int:
-    """Returns the line of a value in the first document, or of its closest existing parent, or 0 if unknown."""
+    """Returns the line number of a value in the first YAML document. For a missing value, the nearest
+    existing parent is used. Returns 0 if the line is unknown.
+    """
     return _locate_value(data, steps)[0] if data else 0
 
 

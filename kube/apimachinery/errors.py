@@ -332,8 +332,8 @@ def generic_server_response(
     retry_after_seconds: int = 0,
     unexpected: bool = False,
 ) -> ApiError:
-    """Returns the error for a response without a Status. `verb` is the HTTP method; `unexpected` adds the
-    body as a cause.
+    """Returns the error for an HTTP response that has no Status. `verb` is the HTTP method. If `unexpected`
+    is true, the response body is included as a cause.
     """
     resource = _to_group_resource(resource)
     reason, message = _default_reason_and_message(code, verb, server_message)
@@ -442,7 +442,9 @@ def is_too_many_requests(error: BaseException | None) -> bool:
 
 
 class ignoring_errors:  # noqa: N801  # lowercase, like contextlib.suppress
-    """Suppresses errors that match any of the predicates: ``with ignoring(is_not_found, is_conflict): ...``"""
+    """Suppresses errors that match any of the predicates: ``with ignoring_errors(is_not_found, is_conflict):
+    ...``
+    """
 
     def __init__(self, *tests: Callable[[BaseException], bool]) -> None:
         self._tests = tests

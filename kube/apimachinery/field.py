@@ -18,8 +18,8 @@ from kube.apimachinery.time import ZERO_TIME
 class Path(msgspec.Struct, frozen=True):
     """The path of a field: `Path("spec").child("containers").index(0).child("image")`.
 
-    Paths are created often and printed rarely, so each path only stores its last step and a link to its
-    parent. ``Path("")`` is the root of the object, and is printed as `[]`.
+    A path stores only its last step and a link to its parent, which makes it cheap to create. ``Path("")`` is
+    the root of the object, and is printed as `[]`.
     """
 
     name: str | int | tuple[str]
@@ -98,8 +98,8 @@ OMITTED: Final = _OmittedValueMarker.VALUE
 
 
 class GoNamedString(str):
-    """A string that has a named type in Go. Errors print it as JSON, whereas plain strings are printed with
-    Go's `%q`.
+    """A string whose Go type is a named type, such as ``v1.Protocol``. Error messages format it as JSON
+    instead of with `%q`.
     """
 
     __slots__ = ()

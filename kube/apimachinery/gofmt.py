@@ -60,7 +60,7 @@ def format_value(value: object) -> str:
             return f"map[{' '.join(f'{key}:{format_value(value[key])}' for key in sorted(value))}]"
         case list() | tuple():
             return f"[{' '.join(map(format_value, value))}]"
-        case int() if not -(2**63) <= value < 2**63:  # Go decodes such a number as a float64
+        case int() if not -(2**63) <= value < 2**63:  # Go decodes integers beyond int64 as float64
             return format_number(float(value))
         case float() if value.is_integer() and abs(value) < 1e21:
             return str(int(value))
@@ -69,7 +69,7 @@ def format_value(value: object) -> str:
 
 
 def format_number(number: float) -> str:
-    """Formats a number like Go's `%v`, using an exponent for floats at or above 1e6 and below 1e-4."""
+    """Formats a number like Go's `%v`. Floats get an exponent if they are at least 1e6, or less than 1e-4."""
     if isinstance(number, int):
         return str(number)
     sign, digits, exponent = Decimal(repr(number)).normalize().as_tuple()

@@ -25,7 +25,9 @@ Step = Callable[[list[JsonTree]], Iterable[JsonTree]]
 """One step of a path, which maps the values matched so far to the next matches."""
 
 MAX_VALUES: Final = 100_000
-"""The maximum number of matches per step. Without a limit, unions and recursive descents could multiply the matches."""
+"""The maximum number of values that one path step may match. Unions and recursive descents could otherwise
+make the number grow exponentially.
+"""
 
 _INT64: Final = range(-(2**63), 2**63)
 _ESCAPE: Final = re.compile(r"\\(x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U[0-9a-fA-F]{8}|[0-3][0-7]{2}|.)", re.DOTALL)
@@ -73,7 +75,7 @@ def parse_jsonpath(text: str) -> JSONPath:
 
 def _parse_path_segments(text: str) -> Iterator[Step]:
     at = 0
-    while at < len(text) and (char := text[at]) != "}":  # upstream puts the path between braces
+    while at < len(text) and (char := text[at]) != "}":  # as upstream, a closing brace ends the path
         if text.startswith("[?(", at):
             end = _find_filter_end(text, at + 3)
             yield _parse_filter(text[at + 3 : end])
@@ -176,8 +178,8 @@ def _build_constant_evaluator(value: JsonTree) -> Step:
 
 
 def _make_error_raising_step(what: str) -> Step:
-    """Returns a step that raises an error when it is evaluated. Upstream also reports these errors during
-    evaluation rather than parsing, which leaves the printer column empty.
+    """Returns a path step that raises an error when it is evaluated. As upstream, such a path is accepted by
+    the parser, and its printer column is left empty.
     """
 
     def raise_unrecognized(_: list[JsonTree]) -> list[JsonTree]:

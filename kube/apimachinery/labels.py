@@ -134,8 +134,8 @@ def _describe_wrong_value_count(operator: str, count: int) -> str:
 class Selector:
     """A label selector, which matches if all of its requirements do. Immutable and hashable.
 
-    `str()` returns the canonical form, which parses to an equal selector. The exception is NOTHING, whose
-    string is empty.
+    `str()` returns the canonical form, which parses back to an equal selector. This does not hold for
+    NOTHING, which prints as an empty string.
     """
 
     __slots__ = ("_absent", "_equal", "_rest", "_unequal", "requirements", "selectable")
@@ -242,8 +242,8 @@ def parse_selector_or_match_nothing(selector: LabelSelector | None) -> Selector:
 def matches_without_validation(selector: LabelSelector | Labels | None, labels: Labels) -> bool:
     """Returns whether the labels match, assuming that the selector is valid.
 
-    This is fifty times faster than validating the selector first, so use it to narrow down a search through
-    many selectors.
+    Skipping validation makes this function fifty times faster, which helps when searching through many
+    selectors.
     """
     if not isinstance(selector, LabelSelector):
         return selector is not None and selector.items() <= labels.items()
@@ -291,7 +291,7 @@ _END: Final = ""
 _IDENTIFIER: Final = "identifier"
 
 Token = tuple[str, str]
-"""The kind of a token (a symbol, a keyword, `identifier`, or '' at the end) and its text."""
+"""A (kind, text) pair. The kind is a symbol, a keyword, `identifier`, or '' for the end of the input."""
 
 
 def _tokenize(text: str) -> list[Token]:

@@ -1,7 +1,7 @@
 """Parses IP addresses and networks like Go's `net/netip`, with the same error messages.
 
-`ipaddress` accepts the same strings and does the parsing. This module only reproduces Go's messages for
-invalid input.
+Python's `ipaddress` does the parsing, since it accepts the same input as Go. This module adds Go's error
+messages.
 """
 
 from __future__ import annotations
@@ -170,7 +170,7 @@ _DIAGNOSERS: Final[dict[str, Callable[[str], _IPParseFailure]]] = {
     "%": lambda _: _IPParseFailure("missing IPv6 address"),
     "": lambda _: _IPParseFailure("unable to parse IP"),
 }
-"""Maps the first punctuation mark of an address to the function that diagnoses it."""
+"""Maps the first separator in an invalid address to the function that explains the parse error."""
 
 
 def join_host_port(host: str, port: int) -> str:

@@ -1,8 +1,8 @@
 """Resource quantities (`100m`, `1Gi`, `1e3`), always in the form in which the API prints them.
 
-A quantity is an exact multiple of one nano-unit. Finer amounts are rounded away from zero, and binary ones
-are limited to 2^63-1. The printed form is canonical, except for a few forms that upstream keeps as they were
-written (`1.125`, `1E3`).
+A quantity is a whole number of nano-units, rounded away from zero if necessary. Quantities with a binary
+suffix are capped at 2^63-1. Quantities are printed in canonical form, except for a few spellings that
+upstream preserves, such as `1.125` and `1E3`.
 
 Semantics: k8s.io/apimachinery/pkg/api/resource.
 """
@@ -25,8 +25,8 @@ _SPLIT: Final = r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$"
 _SCAN: Final = re.compile(r"([+-]?)([0-9]*)(?:\.([0-9]*))?([eEinumkKMGTP]*[-+]?[0-9]*)", re.ASCII)
 _EXPONENT: Final = re.compile(r"[eE]([+-]?[0-9]{1,9})", re.ASCII)
 _LARGEST_EXPONENT: Final = 999
-"""The largest supported exponent. Upstream accepts any 32-bit exponent, but here the amount would become an
-integer with that many digits.
+"""The largest supported exponent. Upstream accepts any 32-bit exponent, but amounts are exact integers here,
+so a huge exponent would use too much memory.
 """
 
 _CACHED: Final = 16384
@@ -52,7 +52,9 @@ _BINARY_SUFFIX: Final = ("", *_BINARY)
 
 _MAX_DIGITS: Final = 18
 _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
-"""Maps each binary suffix to the maximum number of digits for which upstream prints a quantity as it was written."""
+"""Maps each binary suffix to a number of digits. Up to that many digits, upstream keeps a quantity's original
+spelling.
+"""
 
 
 class Quantity(str, metaclass=PlainStrMeta):
@@ -174,7 +176,8 @@ def _power_of_ten(exponent: int) -> int:
 def format_quantity(nano: int, style: QuantityFormat = QuantityFormat.DECIMAL_SI) -> str:
     """Formats an amount in nano-units as a canonical quantity.
 
-    A binary quantity below 1024, or with a fraction, is printed with decimal suffixes.
+    A quantity with a binary suffix is printed with a decimal suffix instead if it is below 1024 or not a
+    whole number.
     """
     if nano == 0:
         return "0"
@@ -218,7 +221,9 @@ def _result_suffix_format(left: Quantity, right: Quantity) -> QuantityFormat:
 
 
 def add(left: Quantity, right: Quantity) -> Quantity:
-    """Returns the sum, in the suffix style of `left`, or of `right` if `left` is zero."""
+    """Returns the sum, with the same suffix style (binary or decimal) as `left`. If `left` is zero, the style
+    of `right` is used.
+    """
     return from_nano(parse_quantity(left) + parse_quantity(right), _result_suffix_format(left, right))
 
 

@@ -23,17 +23,19 @@ from kube.base.cache import memoize
 from kube.base.cost import LOOP_BUDGET, charge_loop_work_budget
 
 _MEMORY_LIMITS: Final = (256 << 10, 4 << 20)
-"""The RE2 memory limits to try when compiling a pattern, in bytes. RE2 uses the memory that the compiled
-program does not need as a state cache.
+"""The RE2 memory limits in bytes, tried in order when compiling a pattern. The small limit comes first,
+because RE2 fills any spare memory with its state cache.
 """
 _MAX_LENGTH: Final = 250_000
-"""A pattern is passed to RE2 only if its length plus the sum of its repeat counts is at most this. RE2
-expands all repetitions before it checks its own memory limit.
+"""The largest pattern that is passed to RE2, measured as its length plus its repeat counts. The limit is
+needed because RE2 expands repetitions before it checks its own memory limit.
 """
 _COUNT: Final = re.compile(r"([0-9]{1,4}),?\}")
 _UNCLOSED: Final = "missing closing )"
 _MAX_JOINED: Final = 2_000
-"""The maximum number of optional repetitions that RE2 is allowed to coalesce."""
+"""Patterns with more optional repetitions than this are rewritten, because RE2 would take quadratic time to
+compile them.
+"""
 _OPTIONAL: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
 _GO_ERROR_MESSAGES: Final[Mapping[str, str]] = {
@@ -70,7 +72,8 @@ class Regexp:
         """Returns whether the pattern matches anywhere in the string."""
         if text.isascii():
             return self._program.search(text.encode()) is not None
-        return next(self.find_all(text), None) is not None  # RE2 would match \B inside a multibyte character
+        # find_all skips RE2's false \B matches inside multibyte characters.
+        return next(self.find_all(text), None) is not None
 
     def find_all(self, text: str) -> Iterator[str]:
         """Yields all matches from left to right, skipping an empty match that directly follows another match."""
@@ -88,7 +91,9 @@ class Regexp:
         return (match.span() for match in self._program.finditer(octets))
 
     def _encode_input(self, text: str) -> bytes:
-        """Encodes the input as bytes, which saves the RE2 wrapper from converting offsets to characters."""
+        """Encodes the input as bytes. With a string, the RE2 wrapper would spend time converting byte offsets
+        to character offsets.
+        """
         if self._alphabet is not None and not text.isascii():
             charge_loop_work_budget(5 * len(text))
             text = self._alphabet.reduce_string(text)
@@ -124,8 +129,8 @@ def _compile_char_class(pattern: str) -> Any:
 
 
 def _check_pattern_syntax(parts: list[tuple[str, str]]) -> None:
-    """Raises RegexpError if the pattern has invalid syntax. To avoid compiling the pattern, this adds an
-    unclosed group, so RE2 parses everything and then always fails.
+    """Raises RegexpError if the pattern has invalid syntax. An unclosed group is added on purpose, so that
+    RE2 parses the whole pattern but stops before the expensive compilation.
     """
     classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
     rest = "".join(classes.get(key, key[0]) for key in parts)
@@ -166,7 +171,7 @@ def _compile(text: str) -> Regexp:
         return _InterpretedRegexp(pattern)
     except TooLargeError:
         raise RegexpError("expression too large", text) from None
-    except RegexpError as error:  # the error may quote the rewritten pattern
+    except RegexpError as error:  # quote the user's pattern in the error, not the rewritten one
         raise RegexpError(error.problem, error.where if error.where in text else text) from None
 
 
@@ -209,14 +214,14 @@ def _compile_re2_program(pattern: str) -> Any:
     for max_bytes in _MEMORY_LIMITS:
         options = re2.Options()
         options.log_errors = False
-        options.never_capture = True  # captures would be tracked for every search state
+        options.never_capture = True  # groups are not needed, and tracking them is expensive
         options.max_mem = max_bytes
         try:
             return re2.compile(pattern, options)
         except re2.error as error:
             detail = error.args[0].decode(errors="replace") if error.args else ""
         finally:
-            re2.purge()  # re2's own cache would keep 128 programs of any size
+            re2.purge()  # free re2's internal cache, which has no limit on its memory
         problem, _, where = detail.partition(": ")
         if not problem.startswith("pattern too large"):
             raise RegexpError(_GO_ERROR_MESSAGES.get(problem, problem), where)

@@ -1,10 +1,9 @@
-r"""Rewrites the Unicode classes in a pattern, so that RE2 supports all of Go's classes and its program stays
-as small as Go's.
+r"""Rewrites the Unicode classes in a pattern, to support classes that RE2 lacks and to keep the compiled
+pattern small.
 
-Go needs one instruction for ``\pL``. RE2 matches bytes and needs 1,200 instructions for each repetition of
-it. However, most characters are interchangeable for a given pattern, so they can be put into a few groups.
-Each class is rewritten to match one representative per group, and each input character is replaced by its
-group's representative. ASCII characters represent themselves.
+RE2 needs 1,200 instructions for each repetition of ``\pL``, where Go needs one. To shrink such patterns,
+characters that the pattern treats alike are grouped, and one character represents each group. Both the
+pattern and the input are rewritten to use these representatives. ASCII characters are left unchanged.
 """
 
 import re
@@ -18,8 +17,8 @@ from typing import Any, Final
 from kube.base.cache import memoize
 
 MAX_CLASSES: Final = 32
-"""The maximum number of distinct classes and non-ASCII characters in a pattern that uses a Unicode class.
-Each of them requires a scan of all code points.
+"""The maximum number of distinct character classes and non-ASCII characters in a pattern that uses a Unicode
+class. It is limited because each one requires a scan of all code points.
 """
 _MAX_WRITTEN: Final = 2 << 20
 
@@ -40,8 +39,8 @@ _TOKEN: Final = re.compile(
 _PART: Final = re.compile(rf"(?P<named>{_NAMED})|{_ESCAPE}", re.DOTALL)
 _NON_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _UNICODE_SENSITIVE_TOKEN: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
-"""Matches pattern tokens that may treat non-ASCII characters differently from each other. All other tokens
-treat them alike, except for the characters in ``_FOLD_TO_ASCII``.
+"""Matches the pattern tokens that can tell non-ASCII characters apart. Other tokens can't, except for the
+case folding of the characters in ``_FOLD_TO_ASCII``.
 """
 _FOLD_TO_ASCII: Final = ((0x17F, 0x180), (0x212A, 0x212B))
 
@@ -59,7 +58,7 @@ _ALIASES: Final = dict(
 _NOT_IN_RE2: Final = {
     "Ascii": r"[\x00-\x7f]",
     "Assigned": r"[\pL\pM\pN\pP\pS\pZ\pC]",
-    "C": r"[^\pL\pM\pN\pP\pS\pZ]",  # RE2's version omits unassigned code points
+    "C": r"[^\pL\pM\pN\pP\pS\pZ]",  # RE2's own \pC omits unassigned code points
     "Cn": r"[^\pL\pM\pN\pP\pS\pZ\pC]",
     "Lc": r"[\p{Lu}\p{Ll}\p{Lt}]",
 }
@@ -97,7 +96,9 @@ class UnicodeClassPartition:
         return self._stand_ins[bisect_right(self._starts, ord(character[0])) - 1]
 
     def format_character_class(self, bounds: _Bounds) -> str:
-        """Returns a character class that matches the representatives of the code points in ``bounds``."""
+        """Returns a character class for the code point ranges ``bounds``, using one representative character
+        per group.
+        """
         members = {letter for letter in self._letters if bisect_right(bounds, letter) % 2}
         ranges = _format_ranges(sorted(members ^ {letter + 1 for letter in members}))
         return f"(?-i:[{ranges}])" if ranges else r"[^\x00-\x{10ffff}]"
@@ -123,8 +124,8 @@ def tokenize_pattern(pattern: str) -> Iterator[tuple[str, str]]:
 
 
 def reduce_pattern_alphabet(pattern: str, compile_class: _Compile) -> tuple[str, UnicodeClassPartition]:
-    """Rewrites the pattern for a reduced alphabet. Raises TooLargeError, or the error of ``compile_class``
-    for a bad class.
+    """Rewrites the pattern to use a smaller alphabet. Raises TooLargeError. Errors from ``compile_class`` are
+    passed on.
     """
     counts = Counter(
         key
@@ -168,11 +169,12 @@ def translate_class_names(token: str, flags: str, compile_class: _Compile) -> st
             try:
                 compile_class(known)
             except ValueError:
-                return written  # so that the error quotes the original spelling
+                return written  # keep an invalid name as is, so that the error quotes it
             return known
         ranges = _format_ranges(_matching_code_points(_NOT_IN_RE2[name], compile_class))
         ranges = _format_ranges(_matching_code_points(f"{flags}[{'^' * is_negated}{ranges}]", compile_class))
-        return rf"\P{{Any}}{ranges}\P{{Any}}"  # the empty classes stop an adjacent dash from forming a range
+        # \P{Any} matches nothing, but stops an adjacent dash from forming a range.
+        return rf"\P{{Any}}{ranges}\P{{Any}}"
 
     replaced = _PART.sub(replace, token)
     return flags + (f"[{replaced}]" if seen and token[0] != "[" else replaced)

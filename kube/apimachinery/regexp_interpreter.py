@@ -28,22 +28,25 @@ class _RepetitionInstruction(NamedTuple):
 
     @property
     def radix(self) -> int:
-        """The number of values that this loop's counter can take. The counters of all nested loops are packed
-        into one integer, in which each counter is a digit with this base.
+        """The number of values that this loop's counter can take. It is used as the base when the counters of
+        nested loops are packed into one integer.
         """
         return max(self.least, self.most, 1) + 1
 
 
 Program = list[str | int | tuple[int, int] | _RepetitionInstruction | None]
-"""A list of instructions. A string is FLAGS:TOKEN to match, an int is a relative jump, and a pair is a branch
-with the preferred jump first. None pushes a counter for the following loop.
+"""The instructions of a compiled pattern. The type of an instruction determines its meaning:
+- str: match a token, written as FLAGS:TOKEN.
+- int: jump by this offset.
+- pair: try both offsets, preferring the first.
+- None: push a counter for the loop that follows.
 """
 
 
 def compile_tokens(tokens: Iterable[tuple[str, str]]) -> Program:
     """Compiles the (token, flags) pairs of a valid pattern into a program. Raises TooLargeError."""
     program: Program = []
-    groups: list[list[int]] = [[0]]  # where the alternatives of each open group begin
+    groups: list[list[int]] = [[0]]  # for each open group, the start index of each alternative
     last, is_repeated = 0, False
     for part, flags in (*tokens, (")", "")):
         counts = REPETITION.fullmatch(part)
@@ -105,7 +108,7 @@ def _find_first_match_span(
     program: Program, text: bytes, first: int, compile_part: Callable[[str], Any]
 ) -> tuple[int, int] | None:
     found = None
-    threads: list[tuple[int, int, int]] = []  # the next step, the counters, and the start of the match
+    threads: list[tuple[int, int, int]] = []  # each is (instruction index, loop counters, match start)
     for at in range(first, len(text) + 1):
         if at < len(text) and text[at] & 0xC0 == 0x80:
             continue

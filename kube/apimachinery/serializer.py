@@ -78,8 +78,8 @@ _DECODERS: Final = LockedLazyDict[type[Any], msgspec.json.Decoder[Any]](
 )
 """Maps each type to its decoder. Decoders are created on first use, under a lock.
 
-While msgspec creates a decoder, it attaches incomplete type information to each Struct. If another thread
-decoded such a Struct at that moment, the process would segfault.
+The lock prevents a segfault. While msgspec creates a decoder, the type information on its Structs is
+incomplete, so no other thread may use it.
 """
 _ENCODER: Final = msgspec.json.Encoder(enc_hook=enc_hook, order="deterministic")
 
@@ -91,8 +91,8 @@ encode_into: Final = _ENCODER.encode_into
 
 
 def ensure_decoder(kind: type[T]) -> type[T]:
-    """Creates the type's decoder under a lock, and returns the type. Call this before passing a type directly
-    to msgspec, if the type contains API types or is used from several threads.
+    """Creates the type's decoder under a lock, and returns the type. msgspec's own decoder creation is not
+    thread-safe, so call this before passing it a type that contains API types or is shared between threads.
     """
     _DECODERS[kind]
     return kind
@@ -125,9 +125,8 @@ def decode_strict(
     """Decodes an object and, unless the mode is Ignore, reports its unknown and duplicate fields. Raises
     DecodeError.
 
-    ``encoded`` means that this process encoded the data, so it has no duplicate fields. ``converts`` means
-    that upstream converts this data from an unstructured object instead of decoding JSON (see
-    ``DecodeContext``).
+    If ``encoded`` is true, this process encoded the data, so the check for duplicate fields is skipped.
+    ``converts`` is passed to ``DecodeContext``.
 
     The caller turns the reported fields into warnings in Warn mode, or into ``strict_decoding_message`` in
     Strict mode.
@@ -137,7 +136,8 @@ def decode_strict(
     except _FAILURES:
         decoded = _decode_like_go(kind, data, DecodeContext(converts=converts))
         return DecodeResult(decoded.object) if mode == IGNORE else decoded
-    # The fast decoder detects neither duplicate fields nor invalid data inside free-form values.
+    # The fast decoder misses duplicate fields and invalid data in raw JSON values, so check for them
+    # separately.
     if encoded or (
         jsontext.is_well_formed(data) if mode == IGNORE else not jsontext.may_have_duplicate_keys(data)
     ):

@@ -30,7 +30,7 @@ _MAX_CLOCK_SKEW: Final = 600.0
 _EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001  # naive UTC, so that isoformat() omits the offset
 _FIRST: Final = -62_135_596_800
 _LAST: Final = 253_402_300_799
-"""The Unix timestamp of the last second of the year 9999. ``_FIRST`` is the first second of the year 0001."""
+"""The Unix timestamp of the last second of the year 9999."""
 
 
 class TimeError(ValueError):
@@ -42,7 +42,9 @@ _ZERO_TIMES: Final = frozenset(("0001-01-01T00:00:00Z", "0001-01-01T00:00:00.000
 
 
 class _ZeroTime(str):
-    """An explicit zero time. Some API rules distinguish a pointer to the zero time from a nil pointer."""
+    """The type of ``ZERO_TIME``. It is needed because some API rules treat an explicit zero time differently
+    from an unset time.
+    """
 
     __slots__ = ()
 
@@ -194,9 +196,8 @@ def to_seconds(moment: Time | MicroTime) -> float:
 
 
 def elapsed_seconds(since: float, now: float) -> float:
-    """Returns the seconds between two Unix timestamps. If ``since`` is more than ten minutes in the future,
-    the clock must have been set back. The result is then infinite, so that nothing waits for the clock to
-    catch up.
+    """Returns the seconds between two Unix timestamps. Returns infinity if ``since`` is over ten minutes in
+    the future, so that timeouts still expire after the clock was set back.
     """
     return inf if since > now + _MAX_CLOCK_SKEW else now - since
 
@@ -218,7 +219,7 @@ def time_from_unix_seconds(seconds: float) -> Time:
 def micro_from_seconds(seconds: float) -> MicroTime:
     """Converts a Unix timestamp to a MicroTime, clamped to the years 0001 to 9999."""
     whole, micros = divmod(round(seconds * 1e6), 1_000_000)
-    # Adding a million and slicing off the leading 1 is faster than zero-padding.
+    # Add a million and drop the leading 1 to get six digits. This is faster than a format specifier.
     return f"{_from_whole_seconds(whole)[:-1]}.{str(micros + 1_000_000)[1:]}Z"  # type: ignore[return-value]  # cast() is slow
 
 

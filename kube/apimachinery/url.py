@@ -17,10 +17,10 @@ _PATH: Final = re.compile(f"[^{_LETTERS}$&+,/:;=@]")
 _FRAGMENT: Final = re.compile(f"[^{_LETTERS}!$&()*+,/:;=?@]")
 _USER: Final = re.compile(f"[^{_LETTERS}$&+,;=]")
 _HOST: Final = re.compile(rf"""[^{_LETTERS}!"$&'()*+,:;<=>\[\]]""")
-"""Each pattern finds what must be escaped in one part of a URL."""
+"""Each of these patterns matches the characters that must be escaped in that part of a URL."""
 
 _KEPT: Final = re.compile(r"[!$&'()*+,;=:@\[\]%]")
-"""Characters whose original escaping, or lack of it, is preserved in a path or fragment."""
+"""Characters that stay escaped or unescaped in a path or fragment, exactly as they were written."""
 
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f]")
 _SCHEME: Final = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*)?:")
@@ -201,7 +201,9 @@ def _split_port(host: str) -> tuple[str, str]:
 
 
 def _unescape_host(text: str, in_zone: bool = False) -> str:
-    """Unescapes a host, in which only non-ASCII bytes may be escaped. A zone may also escape valid host characters."""
+    """Decodes the percent escapes in a host. Only non-ASCII bytes may be escaped, except in an IPv6 zone
+    (``in_zone``), which also allows escaped host characters.
+    """
     for match in re.finditer(r"%.{0,2}|[\x00-\x7f]", text, re.DOTALL):
         found = match[0]
         if found[0] != "%":
@@ -228,7 +230,9 @@ def _find_invalid_escape(text: str) -> str:
 
 
 def _first_three_bytes(text: str) -> str:
-    """Returns the first three bytes, even if that splits a character, as Go does when it quotes a bad escape."""
+    """Returns the first three UTF-8 bytes, even if that splits a character. Go's error messages quote an
+    invalid escape this way.
+    """
     return text[:3].encode("utf-8", "surrogateescape")[:3].decode("utf-8", "surrogateescape")
 
 

@@ -34,7 +34,7 @@ class WatchEvent(msgspec.Struct, Generic[T], frozen=True):
     object: T
     """The object after the change, or its last state if it was deleted."""
     cause: Cause | None = None
-    """What triggered the change, if this process knows."""
+    """The trigger of this change, for tracing, or None if it is unknown."""
 
 
 AnyWatchEvent = WatchEvent[Any]

@@ -53,10 +53,9 @@ if TYPE_CHECKING:
 class AuthnAuthzStack:
     """Holds the API server's authenticators and authorizers.
 
-    ``service_account_key`` (PEM) signs service account tokens, and ``tokens`` are the static tokens.
-    ``client`` lazily creates the client for identity providers and webhooks. ``has_gangs`` is True if
-    PodGroups are served, which adds rules to some default roles. ``client_ca`` has the CAs for client
-    certificates.
+    ``service_account_key`` (PEM) signs service account tokens. ``tokens`` are the static tokens, and
+    ``client_ca`` holds the CAs for client certificates. ``client`` returns the HTTP client for identity
+    providers and webhooks. ``has_gangs`` says whether PodGroups are served.
     """
 
     def __init__(
@@ -146,7 +145,9 @@ class AuthnAuthzStack:
         )
 
     def _reload_authorization(self, found: AuthorizationOptions) -> None:
-        """Applies a reloaded authorization configuration, in which Webhook is the only mode that may be removed."""
+        """Applies a reloaded authorization configuration. Raises ConfigurationError if it removes any mode
+        other than Webhook.
+        """
         if missing := set(self._authorization.modes) - set(found.modes) - {"Webhook"}:
             raise ConfigurationError(f"missing required types: {sorted(missing)}")
         self._authorization = found
@@ -185,8 +186,8 @@ class AuthnAuthzStack:
         )
 
     def _external_authenticators(self, options: AuthenticationOptions) -> Iterator[TokenAuthenticator]:
-        """Yields the authenticators that call external servers. The webhook comes last, because it gets every
-        unknown token.
+        """Yields the authenticators that call external servers. The webhook comes last, so that it only
+        receives tokens that no other authenticator accepts.
         """
         for config in options.configuration.jwt:
             from kube.apiserver.authentication.oidc import OidcAuthenticator  # noqa: PLC0415  # imports CEL

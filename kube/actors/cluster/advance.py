@@ -1,8 +1,8 @@
 """Advances a cluster's clock from one timer to the next, waiting for the cluster to become idle before each
 jump.
 
-Between jumps the clock runs at normal speed. So if pending work delays the next jump and itself waits for a
-timer, the timer still fires and there is no deadlock.
+Between jumps, the clock runs at normal speed. Timers therefore still fire while a busy cluster delays the
+next jump, which prevents a deadlock.
 """
 
 import asyncio
@@ -24,12 +24,14 @@ IDLE_ITERATIONS: Final = 12
 cluster is in fact still busy, its work just finishes later in cluster time, as on a slow machine.
 """
 FINAL_IDLE_ITERATIONS: Final = 200
-"""The number of loop iterations without a request after which the cluster counts as idle, before the first
-clock jump and after the last jump. It is high because the test must then see all results.
+"""A stricter version of ``IDLE_ITERATIONS``, used before the first clock jump and after the last one. It
+ensures that all work has finished when ``advance`` returns.
 """
 _POLL_SECONDS: Final = 0.001
 _ROUNDING: Final = 1e-6
-"""Seconds by which a jump overshoots a timer, so that the timer is due on all derived clocks despite rounding."""
+"""Each clock jump goes this many seconds past the timer's deadline, so that rounding errors can't keep the
+timer from firing.
+"""
 
 
 def require_clock_jump_support(
@@ -63,9 +65,11 @@ async def advance_clock(
     else:
         async with clock.suspend_timers():
             with _ClusterIdleDetector(clock, loopback) as activity:
-                # Start measuring the duration only after the test's last writes have set their timers.
+                # Let the cluster process recent writes first, because they may set timers that the jump must
+                # include.
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
-                end = guard().monotonic() + seconds  # guard's clock excludes host stalls
+                # This clock does not count time in which the host was stalled.
+                end = guard().monotonic() + seconds
                 while (left := end - guard().monotonic()) > 0:
                     step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING
                     guard().record_jump(step)
@@ -76,9 +80,7 @@ async def advance_clock(
 
 
 class _ClusterIdleDetector:
-    """Detects when a cluster is idle. Unrelated work on the event loop delays detection by a bounded number
-    of iterations.
-    """
+    """Detects when a cluster is idle. Other tasks on the event loop can delay the detection only briefly."""
 
     def __init__(self, clock: AdvanceableClock, loopback: LoopbackBackend) -> None:
         self._clock = clock
@@ -114,8 +116,8 @@ class _ClusterIdleDetector:
             await asyncio.sleep(_POLL_SECONDS)
 
     def _has_external_work(self) -> bool:
-        """Returns whether a thread or webhook call is pending. Such work takes real time, so a clock jump
-        would make it seem to last minutes.
+        """Returns whether a thread or webhook call is still running. The clock must not jump meanwhile, or
+        the call would appear to take minutes.
         """
         instance = self._loopback.instance
         return has_pending_thread_calls(self._loop) or (

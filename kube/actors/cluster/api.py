@@ -180,10 +180,12 @@ class ClusterApiServer:
         )
 
     def _build_server_options(self, documents: Mapping[str, bytes]) -> ServerOptions:
-        config: Any = self._config  # file arguments are already parsed, so their declared types don't apply
+        # Typed as Any, because settings that are declared as file paths have been parsed by now.
+        config: Any = self._config
         host, port = config.listen or ("127.0.0.1", 0)
         return ServerOptions(
-            listen=config.listen is not None or config.runtimes() != {RUNTIMES[0]},  # real pods need a socket
+            # Real containers reach the API over HTTPS.
+            listen=config.listen is not None or config.runtimes() != {RUNTIMES[0]},
             host=host,
             port=port,
             tokens=dict(config.tokens),

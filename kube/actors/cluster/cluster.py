@@ -172,8 +172,8 @@ class Cluster:
         if config.is_store_shared:
             self._session = KeepAliveLeaseSession(store, guard)
             await self._session.start()
-        # With an external store, another process may become leader while this process is suspended. Fencing
-        # then rejects this process's late writes.
+        # If this process is suspended, another process that shares the external store may become leader.
+        # FencedStore rejects the writes that this process makes after losing leadership.
         served = store if config.store is None else cast("Store", FencedStore(store))
         if config.may_have_existing_data and (await store.range(_DEFAULT_NAMESPACE)).kvs:
             self._steps = StartupTaskRunner(has_data=True)
@@ -297,8 +297,8 @@ class Cluster:
             if machines is not None:
                 parts.push_async_callback(machines.shared.broadcaster.aclose)
             if self.loopback.instance is not None:
-                # Stop serving HTTP early, or leader election candidates in other processes would acquire the
-                # Leases through this API server.
+                # Stop serving HTTP before the components release their Leases. Otherwise, another process
+                # could become leader through this API server, which is about to stop.
                 parts.push_async_callback(self.loopback.instance.stop_http)
             parts.push_async_callback(self._api.aclose)
             if system is not None:

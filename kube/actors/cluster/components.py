@@ -37,8 +37,8 @@ CONTROLLER_MANAGER_NAME: Final = "controller-manager"
 
 class ClusterComponents:
     """Starts and stops the scheduler and the controller manager. ``machines`` simulates the Nodes that users
-    create. With a ``candidacy``, each component runs only while it is the leader. ``scheduler`` is None for
-    the default profile.
+    create. ``candidacy``, if given, enables leader election. ``scheduler`` is the scheduler's configuration,
+    or None for the default.
     """
 
     def __init__(

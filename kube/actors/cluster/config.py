@@ -70,7 +70,7 @@ _FILE_ARGUMENTS: Final = (
 )
 
 _LENIENT_CONVERSIONS: Final[Conversions] = {"max_events": int, "seed": identity_converter}
-"""Lenient conversions for the arguments that existing programs may pass with a type other than the declared one."""
+"""Converters for arguments that are also accepted with a different type, for backward compatibility."""
 
 
 def _default_image_dir() -> str:
@@ -98,8 +98,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     """
     snapshot: Snapshot | File | None = None
     """A snapshot to start from: the result of ``Cluster.snapshot``, a snapshot file, or a dump of a real
-    cluster. The copy is in memory. It has the snapshot's nodes, plus any in ``nodes`` that the snapshot
-    lacks.
+    cluster. The new cluster runs in memory. Its nodes are those of the snapshot, plus any others in
+    ``nodes``.
     """
     manifests: Any = None
     """Manifests to apply during startup, in any form that ``Client.apply`` accepts."""
@@ -145,8 +145,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     node_monitor_grace_period: float = 50.0
     """The seconds without a heartbeat after which a node is no longer ready."""
     namespace_deletion_delay: float | None = None
-    """Seconds between the deletion of a namespace and the deletion of its content. ``kubectl delete -f``
-    needs this delay to find the objects when a file contains both. The default is 5, or 0 without ``listen``.
+    """Seconds between the deletion of a namespace and the deletion of its content. The delay lets ``kubectl
+    delete -f`` find the objects in a file that also contains their namespace. The default is 5, or 0 without
+    ``listen``.
     """
     kubernetes_version: str | None = None
     """The Kubernetes version, such as ``"1.34"``. Defaults to the version of the data directory or snapshot,
@@ -228,13 +229,12 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     simulation: ClusterScript | Configuration | None = None
     """A script that defines the behavior of simulated nodes and pods."""
     node_groups: Sequence[NodeGroup] = ()
-    """Node groups to create in addition to ``nodes``. The autoscaler resizes the groups that set ``max``. A
-    node from ``nodes`` or the snapshot replaces a group's node with the same name.
+    """Node groups to create in addition to ``nodes``. The autoscaler resizes the groups that set ``max``. If
+    ``nodes`` or the snapshot has a node with the same name as a group's node, that node is used instead.
     """
     tracing: TracingOptions | Configuration | None = None
-    """Where OpenTelemetry traces are exported, and which requests start a trace. A string such as
-    ``http://localhost:4318`` is an OTLP endpoint that receives a trace of every request, so a configuration
-    file must be a ``Path``.
+    """Configures OpenTelemetry tracing. A string such as ``http://localhost:4318`` is an OTLP endpoint, which
+    receives a trace of every request. To use a configuration file, pass a ``Path``.
     """
     seed: int | None = None
     """Makes generated names, uids and random choices repeatable."""
@@ -316,7 +316,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     def _validate_api_server_settings(self) -> None:
         if self.kubernetes_version is not None:
             force_setattr(self, "kubernetes_version", minor_version(self.kubernetes_version))
-        # If the version comes from an existing store, the features can only be checked at startup.
+        # An existing store may supply the Kubernetes version. In that case the feature gates are checked
+        # later, at startup.
         if self.kubernetes_version is not None or not self.may_have_existing_data:
             resolve_features(self.kubernetes_version, self.feature_gates, self.runtime_config)
         if self.runtime_config and (unknown := self.runtime_config.keys() - list_runtime_config_keys()):
@@ -338,7 +339,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         if len({each.version for each in ranges}) < len(ranges):
             raise ValueError("the service cluster IP range can have only one network of each IP family")
         is_simulated = self.runtimes() == {RUNTIMES[0]}
-        least = 8 if is_simulated else 16  # the DNS Service uses the tenth address
+        least = 8 if is_simulated else 16  # real nodes need the tenth address for the DNS Service
         if any(each.num_addresses < least for each in ranges):
             raise ValueError(f"the service cluster IP range must be at least {least} IP addresses")
         if self.is_store_shared or self.data_dir is not None:
@@ -458,8 +459,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         return ElectionConfig() if is_on else None
 
     def node_configs(self, numbers: Iterable[int] | None = None) -> tuple[KubeletConfig, ...]:
-        """Return the configurations of the initial nodes. If ``nodes`` is only a count, ``numbers`` supplies
-        the N of each name ``node-N``, by default starting at 0.
+        """Return the configurations of the initial nodes. If ``nodes`` is a count, the nodes are named
+        ``node-N``. N is taken from ``numbers``, and by default counts from 0.
         """
         given, original = self._build_explicit_node_configs(numbers), self.snapshot_contents
         for group in self.node_groups:

@@ -54,7 +54,7 @@ def _load_config_from_mapping_or_file(given: Given, name: str, reader: Reader[T]
 
 
 def _read_config_and_poll_changes(given: Given, name: str, reader: Reader[T]) -> tuple[T, Changes[T] | None]:
-    """Returns the parsed configuration and, if it is a file, a source of its later changes."""
+    """Parses a configuration. For a file, also returns a function that polls the file for changes."""
     if isinstance(given, Mapping):
         return reader(given, name), None
     path = Path(given).expanduser()
@@ -100,7 +100,9 @@ def _parse_audit_options(given: Given) -> AuditOptions:
 
 
 def _read_key_from_file_or_pem(given: bytes | str | os.PathLike[str], reader: Callable[[bytes], T]) -> T:
-    """Reads a key from a file or a PEM string. Treating PEM as a file name would leak the key in the error message."""
+    """Reads a key given as a file name or as PEM text. PEM text is detected first, because a "file not found"
+    error would print the key.
+    """
     if isinstance(given, bytes) or (isinstance(given, str) and "-----BEGIN" in given):
         source, data = "the PEM text", given if isinstance(given, bytes) else given.encode()
     else:

@@ -131,8 +131,8 @@ class ClusterNodes:
             self.cloud.recover_nodes(await self._list_with_retry(Node))
 
     def allocate_initial_pod_cidrs(self) -> Iterator[str]:
-        """Yields the pod CIDRs that the nodeipam controller would allocate to a new cluster's initial nodes,
-        so that they can register as Ready. This is safe because no other node exists yet.
+        """Yields a pod CIDR for each initial node of a new cluster, as the nodeipam controller would. The
+        nodes can then register as Ready immediately.
         """
         config = self._config
         if config.may_have_existing_data or "," in config.cluster_cidr:
@@ -297,8 +297,8 @@ class ClusterNodes:
         )
 
     async def stop_failure_injection(self) -> None:
-        """Call this before the actors stop, because scheduled failures and the simulated cloud would
-        otherwise keep stopping and starting node actors.
+        """Stops failure injection and the simulated cloud. Call this before stopping the actors, or nodes
+        could be restarted during shutdown.
         """
         if self.cloud is not None:
             await self.cloud.aclose()

@@ -51,8 +51,8 @@ async def _wait_for_caches(system: ActorSystem) -> None:
 
 
 async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:
-    """Waits until the nodes in ``late`` are Ready and have lost the not-ready taint. Meanwhile, ``late`` maps
-    each pending node to the reason why it is pending.
+    """Waits until the nodes named in ``late`` are Ready and no longer have the not-ready taint. While
+    waiting, keeps ``late`` updated with the reason why each remaining node is not ready.
     """
     tainted, ranged = "nodelifecycle" in controllers, "nodeipam" in controllers
 
@@ -75,7 +75,7 @@ async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], lat
 async def _wait_for_namespaces(reader: TypedClient, controllers: Collection[str], *, has_data: bool) -> None:
     """Wait until the system namespaces have the objects that pods need."""
     spaces = set(NAMESPACES)
-    if has_data:  # a user may have deleted a system namespace
+    if has_data:  # in an existing cluster, skip system namespaces that a user has deleted
         found = (await reader.list(Namespace)).items
         spaces &= {each.metadata.name for each in found if each.status.phase == "Active"}
     if "serviceaccount" in controllers:

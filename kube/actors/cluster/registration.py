@@ -1,5 +1,5 @@
-"""Registers a starting control plane in its store, which determines its node numbers and its leader election
-identity.
+"""Registers a starting control plane in its store. Registration assigns the numbers in its node names
+(``node-N``) and its identity for leader election.
 """
 
 from collections.abc import Sequence

@@ -1,8 +1,7 @@
 """Tracks the steps of cluster startup and reports why a step is delayed.
 
-Stored policies, webhooks, quotas and roles can block startup, but a user can only remove them while the
-cluster runs. So if the store has existing data, a blocked step moves to the background and startup continues
-with a warning.
+Stored policies, webhooks, quotas and roles can block a startup step. Users need a running cluster to remove
+such objects, so startup logs a warning and continues while the blocked step finishes in the background.
 """
 
 from collections.abc import Callable, Coroutine, Iterator
@@ -18,13 +17,11 @@ from kube.base.tasks import TaskOwner, wait_for_task
 START_SECONDS: Final = 60.0
 """The timeout for cluster startup."""
 CHECK_INTERVAL_SECONDS: Final = 1.0
-"""The interval between checks. A step is blocked if one of its requests is rejected or stuck on a webhook in
-two consecutive checks.
+"""How often a startup step is checked. The step counts as blocked if two checks in a row find the same
+request rejected or waiting for a webhook.
 """
 TIMEOUT_SECONDS: Final = 20.0
-"""The total time allowed for steps that are slow but not blocked. It is long enough for a dead leader's Lease
-to expire.
-"""
+"""The total time to wait for slow startup steps. It is long enough for a dead leader's Lease to expire."""
 _MAX_REASONS: Final = 3
 
 
@@ -39,17 +36,17 @@ class StartupTaskRunner:
         self._obstacles: FailureTrackingBackend | None = None
         self._seen: set[str] = set()
         self._waited = 0.0
-        # Ignore task errors here. `wait_until_done_or_blocked` raises them, or the actors report them if
-        # startup has already continued without the step.
+        # Task errors are ignored here, because `wait_until_done_or_blocked` or the failing actor reports
+        # them.
         self._tasks = TaskOwner("start", on_error=lambda *_: None)
         self.begin_startup_step("the store was")
 
     def begin_startup_step(
         self, subject: str, concerns: Concerns = _match_any_request, state: Callable[[], str] = str
     ) -> None:
-        """Begins a startup step. ``subject`` is the text before "not ready" in messages, such as "the store
-        was". ``concerns`` selects the requests that the step depends on. ``state`` returns a description of
-        what is missing.
+        """Begins a startup step. ``subject`` starts its "not ready" message, for example "the store was".
+        ``concerns`` selects the API requests that the step depends on. ``state`` returns what the step is
+        still waiting for.
         """
         self._subject, self._concerns, self._state = subject, concerns, state
 
@@ -77,7 +74,7 @@ class StartupTaskRunner:
                 return self._warn_not_ready(self._describe_delay())
         try:
             return task.result()
-        except ApiError as error:  # stored objects can't be read
+        except ApiError as error:  # for example, a stored object cannot be decoded
             return self._warn_not_ready(error.message)
 
     def timeout_error(self, seconds: float) -> TimeoutError:

@@ -119,7 +119,7 @@ class ClusterStore:
             await thread.run(open_in_thread)
         except asyncio.CancelledError:
             thread.close()
-            for directory in opened:  # the thread finishes its work even if this is cancelled
+            for directory in opened:  # cancellation does not stop the thread, so close what it opened
                 directory.close()
             raise
         finally:

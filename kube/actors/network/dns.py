@@ -1,7 +1,7 @@
 """The cluster's DNS server. It watches Services, EndpointSlices and namespaces, and answers queries about
 them.
 
-Queries don't pass through the mailbox, so they never wait for changes.
+DNS queries are answered directly, without going through the actor's mailbox.
 """
 
 from collections.abc import Callable, Sequence

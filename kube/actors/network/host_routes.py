@@ -96,5 +96,5 @@ def _routes_for_node(node: Node | None) -> Mapping[str, TunnelEndpoint]:
         return {}
     ips = map(
         parse_ip, get_node_addresses_of_type(node, "InternalIP")
-    )  # the API does not validate node addresses
+    )  # None for an invalid address, which the API does not reject
     return dict.fromkeys((*node.spec.pod_cidrs, *[str(ip) for ip in ips if ip is not None]), host)

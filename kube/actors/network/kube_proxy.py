@@ -1,7 +1,8 @@
 """kube-proxy: watches Services and EndpointSlices, and configures a proxier to forward connections to the
 endpoints.
 
-Changes that arrive while the proxier works are batched. An idle kube-proxy has no timer.
+Service and endpoint changes that arrive during a sync are applied together in the next sync. An idle
+kube-proxy has no timer.
 """
 
 from collections.abc import Callable, Sequence

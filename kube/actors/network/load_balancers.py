@@ -94,7 +94,7 @@ class LoadBalancers(Controller):
                 service, WARNING, LOAD_BALANCER_FAILED, f"Error syncing load balancer: {error}"
             )
             raise
-        # With ipMode Proxy, kube-proxy creates no rules for the address.
+        # Use ipMode Proxy, so that kube-proxy does not intercept traffic to this address.
         await self._write_status(service, LoadBalancerIngress(ip=self._addresses[key], ip_mode="Proxy"))
         return Result()
 

@@ -79,8 +79,8 @@ def parse_published_node_ports(texts: Iterable[str]) -> dict[NodePort, int]:
 
 
 class RealNodeNetworkAccess:
-    """Gives access to the network of the real nodes, which the callback ``running`` lists. Sockets are opened
-    in the first node's network.
+    """Opens sockets inside the network of the nodes with real containers. ``running`` returns these nodes,
+    and the first one is used.
     """
 
     def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:

@@ -1,8 +1,8 @@
 """The network of this process's real nodes, which connects their pods to the API server, cluster DNS and pods
 on other hosts.
 
-On every host, the kube-actors process has the same address in the node network. So the endpoints of the
-``kubernetes`` and ``kube-dns`` Services lead every pod to the process on its own host.
+The kube-actors process has the same node network address on every host. The ``kubernetes`` and ``kube-dns``
+Services therefore send each pod to the process on its own host.
 """
 
 import asyncio
@@ -31,12 +31,15 @@ class ClusterNetwork:
     """The network that real nodes share. Start it before the first node. The DNS server and the routes to
     other hosts need ``transport`` and are disabled without it.
 
-    ``enter`` is a callback that makes the API server accept connections on an open socket. ``service_ip`` is
-    the cluster IP of the ``kube-dns`` Service; without it, pods query the DNS server directly. ``upstreams``
-    resolve external names and default to the host's resolvers. ``host`` is the address at which other hosts
-    reach this process, or empty for a single host. ``node_ips`` and ``lasting`` are passed to NodeNetwork.
-    ``number`` distinguishes this process from others on its host, and is random by default. ``cluster_cidr``
-    is the pod CIDR, or comma-separated IPv4 and IPv6 CIDRs.
+    The other arguments are:
+    - ``enter``: a callback that makes the API server accept connections on an open socket.
+    - ``service_ip``: the cluster IP of the ``kube-dns`` Service. Without it, pods query the DNS server
+      directly.
+    - ``upstreams``: the DNS servers for external names, by default the host's.
+    - ``host``: the address at which other hosts reach this process, or empty for a single host.
+    - ``node_ips`` and ``lasting``: passed to NodeNetwork.
+    - ``number``: distinguishes this process from others on its host, and is random by default.
+    - ``cluster_cidr``: the pod CIDR, or comma-separated IPv4 and IPv6 CIDRs.
     """
 
     def __init__(
@@ -113,8 +116,8 @@ class ClusterNetwork:
 
 
 def get_reachable_host_address(listening: str) -> str:
-    """Returns the address at which other hosts reach a server bound to ``listening``. A loopback address is
-    returned unchanged, because all processes of the cluster then run on this host.
+    """Returns the address that other hosts use to reach a server bound to ``listening``. A loopback address
+    implies a single-host cluster, and is returned unchanged.
     """
     try:
         return listening if ip_address(listening).is_loopback else advertised_address(listening)

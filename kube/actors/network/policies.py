@@ -141,7 +141,8 @@ class NetworkPolicyEnforcer(Actor[Any]):
 
     def _schedule_rule_load(self) -> None:
         if not self._unsynced_kinds and not self._rules.has_policies:
-            # If no policy exists, pods need not wait for the rules, which this kernel may be unable to load.
+            # Without policies, let the waiting pods start immediately. This also works on kernels that can't
+            # load nftables rules.
             for _, reply in self._waiting:
                 reply.answer(None)
             self._waiting.clear()

@@ -68,16 +68,16 @@ _FIRST_HASHED_NUMBER: Final = 2000
 """The first number assigned to nodes whose names are not of the form ``node-7``."""
 _HASHED_NUMBER_COUNT: Final = 2000
 _VOLUMES: Final = "persistent_volumes"
-"""The name of the directory for PersistentVolume data, next to the node directories. The name is not a valid
-node name, so it can't collide with a node's directory.
+"""The name of the directory for PersistentVolume data. The underscore keeps it from colliding with the node
+directories next to it.
 """
 
 
 class ContainerNodeFactory:
-    """Creates a cluster's real nodes. ``folder`` stores their files across restarts; None means a temporary
-    directory. ``proxy`` is the transport for kube-proxy; if it is None, neither kube-proxy nor the
-    NetworkPolicy enforcer runs. ``make_api`` creates a kubelet's server. With ``lasting``, containers keep
-    running after the process exits.
+    """Creates a cluster's nodes with real containers. ``folder`` keeps their files across restarts; None
+    means a temporary directory. ``proxy`` is kube-proxy's API transport; None disables kube-proxy and
+    NetworkPolicies. ``make_api`` creates a kubelet's server. If ``lasting`` is true, containers outlive this
+    process.
     """
 
     def __init__(
@@ -203,8 +203,8 @@ class ContainerNodeFactory:
 
 
 def _node_number_from_name(name: str) -> int:
-    """Derives a number from a node's name, so that all processes of a cluster agree on it and collisions are
-    unlikely.
+    """Derives a number from a node's name, so that every process computes the same number. For ``node-N`` it
+    is N. Other names are hashed.
     """
     number = parse_generated_node_number(name)
     return _FIRST_HASHED_NUMBER + crc32(name.encode()) % _HASHED_NUMBER_COUNT if number is None else number

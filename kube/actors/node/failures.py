@@ -52,7 +52,7 @@ class NodeFailureInjector:
             await self._apply_active_failures(node)
         elif not self._active[node, kind]:
             node.spawn(self._system)
-            await self._apply_active_failures(node)  # reapply other active failures to the new connection
+            await self._apply_active_failures(node)  # the restarted node must keep its other active failures
 
     def _get_simulated_node(self, name: str, kind: FailureKind) -> SimulatedNode:
         """Returns the node. Raises ValueError for an unknown kind, KeyError for an unknown node, and

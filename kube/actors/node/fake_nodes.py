@@ -66,7 +66,8 @@ class FakeNodeManager:
         name = node.metadata.name
         if self._running.get(name) != node.metadata.uid:
             await self._stop_node(name)  # stop the kubelet of an earlier Node with this name
-        # The KWOK annotation must not restart one of the cluster's own nodes after it was killed.
+        # Don't start a kubelet if the node already has one, or if it is a regular cluster node that was
+        # killed.
         killed = self._killed(name)
         if name in self._nodes or (killed is not None and killed.register_node):
             return
@@ -141,14 +142,13 @@ def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
     """
     name, labels, status = node.metadata.name, node.metadata.labels, node.status
     given = {resource: str(amount) for resource, amount in status.capacity.items()}
-    # Keep only the allocatable values that differ from the capacity. The omitted values follow the capacity,
-    # even if a user later changes its extended resources.
+    # Omit the allocatable values that equal the capacity, so that they follow later changes to the capacity.
     allocatable = {key: amount for key, amount in status.allocatable.items() if amount != given.get(key)}
     config = replace(
         usual,
         node_name=name,
         node_ip=next(filter(_is_ip, get_node_addresses_of_type(node, "InternalIP")), usual.node_ip),
-        register_node=False,  # so that a kubelet that starts late can't recreate a deleted Node
+        register_node=False,  # a kubelet that registers itself could recreate a deleted Node
         capacity={**CAPACITY, **given},
         pod_cidr=node.spec.pod_cidr,
         architecture=labels.get("kubernetes.io/arch") or status.node_info.architecture or usual.architecture,

@@ -55,9 +55,9 @@ class SimulatedNodes:
         *,
         simulation: "ClusterScript | None" = None,
     ) -> None:
-        """``programs`` run on this host for pods with matching images. ``client_of``, if given, returns a
-        node's own client by node name, and ``client`` is then only used to register nodes. ``simulation`` has
-        rules for pods and images.
+        """``programs`` are the host programs to run for pods with matching images. ``client_of`` optionally
+        returns a separate client for each node name; ``client`` is then used only to register nodes.
+        ``simulation`` defines how pods and images behave.
         """
         self.client = client
         self.client_of = client_of
@@ -105,7 +105,9 @@ class KubeletNode(ABC):
         return self.ref
 
     def spawn(self, parent: ActorSystem | Context[Any], *, first_range: str = "") -> Ref[Any]:
-        """Starts the kubelet without waiting. See ``NodeState`` for ``first_range``. Raises NameTakenError."""
+        """Starts the kubelet without waiting for it. ``first_range`` is passed on to ``NodeState``. Raises
+        NameTakenError.
+        """
         self.ref = parent.spawn(
             self._make_kubelet_factory(parent, first_range), name=f"kubelet-{self.config.node_name}"
         )

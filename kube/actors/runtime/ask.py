@@ -39,14 +39,14 @@ class Reply(Generic[R]):
         asker: "Reply[Any] | None" = None,
     ) -> None:
         self.mailbox = mailbox
-        """The mailbox of the answering actor. The mailbox identifies the actor, because it stays the same
-        across restarts.
+        """The mailbox of the answering actor. It serves as the actor's identity, because it survives
+        restarts.
         """
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker = asker
-        """The `Reply` that the asking actor owes for the message it was handling, or None if the caller is
-        not an actor. These links are used to detect ask cycles.
+        """If the caller is an actor, the `Reply` for the message that it was handling when it asked.
+        Otherwise None. Following these links reveals ask cycles.
         """
         self.deferred = False
         self.deadline: asyncio.TimerHandle | None = None
@@ -76,8 +76,8 @@ and is None outside of actors.
 def create_reply(mailbox: MailboxAddress, future: "asyncio.Future[Any]") -> Reply[Any]:
     """Creates the ``Reply`` for a new ask.
 
-    Raises AskCycleError if the receiver is waiting, directly or indirectly, for the asking actor. An ask that
-    was already answered does not count as waiting, even if tasks that it started are still running.
+    Raises AskCycleError if the receiver is itself waiting for the asking actor, directly or through other
+    actors. Only unanswered asks count as waiting.
     """
     asker = link = HANDLING.get()
     paths = [mailbox.path]

@@ -51,8 +51,8 @@ class Behavior(Generic[M]):
         return self.on_stop()
 
     def on_overflow(self, lost: int) -> Awaitable[None] | None:  # noqa: ARG002  # used by subclasses
-        """Runs if `lost` messages were dropped because the mailbox was full (Overflow.CLOSE), after the
-        messages queued before them have been handled. The mailbox then accepts messages again.
+        """Called after `lost` messages were dropped from a full mailbox with Overflow.CLOSE. The messages
+        that were already queued are handled first. From this call on, the mailbox accepts messages again.
         """
         return None
 

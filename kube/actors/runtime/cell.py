@@ -1,4 +1,4 @@
-"""The supervision tree. A `ActorCell` manages the lifecycle of one actor, and its `Supervisor` holds the
+"""The supervision tree. An `ActorCell` manages the lifecycle of one actor, and its `Supervisor` holds the
 cells of the actor's children.
 """
 
@@ -74,8 +74,8 @@ class ActorCell:
         self._factory = factory
         self._stopped: asyncio.Future[None] = asyncio.get_running_loop().create_future()
         self._starter: asyncio.Future[None] | None = None
-        """The future that `start` is waiting on, if any. While `start` waits, a failure is raised there
-        instead of being reported to the supervisor.
+        """The future that `start` awaits, or None. If it is set, a failure is raised from `start` instead of
+        being reported to the supervisor.
         """
         actor = factory()
         self.mailbox = make_mailbox(mailbox if mailbox is not None else actor.mailbox, path)
@@ -185,7 +185,7 @@ class ActorCell:
                 log.info("actor failed", reason=str(error))
             else:
                 log.error("actor failed", exc_info=error)
-        finally:  # even if the log can't be written
+        finally:  # report the failure even if logging raises
             if self.parent is None:
                 self.system.on_root_failed(error)
             else:
@@ -262,8 +262,8 @@ class ActorCell:
             self.system.on_actor_stopped(self)
 
     def _compute_stop_timeout(self, deadline: float | None) -> float:
-        """Returns the timeout for one shutdown step. The timeout is positive even after the deadline, which
-        may have passed only because the event loop was blocked.
+        """Returns the timeout for one shutdown step. Even after the deadline, the step gets a short grace
+        period, because a blocked event loop may have used up the time.
         """
         timeout = self.actor.stop_timeout
         if deadline is not None:
@@ -285,15 +285,17 @@ class ActorCell:
 class Supervisor:
     """Supervises an actor's children, which are kept in start order.
 
-    A child in state RESTARTING is restarted by a recovery task of the parent. There is one such task per
-    failed child, or a single one under REST_FOR_ONE, which restarts several children.
+    Failed children are restarted by recovery tasks of the parent. Each failed child has its own task, except
+    under REST_FOR_ONE, where one task restarts all affected children.
     """
 
     def __init__(self, owner: ActorCell) -> None:
         self._owner = owner
         self.cells: dict[str, ActorCell] = {}
         self._recoveries: dict[ActorCell | None, asyncio.Task[None]] = {}
-        """The running recoveries, by failed child. REST_FOR_ONE has one at a time, with the key None."""
+        """The running recovery tasks, keyed by failed child. Under REST_FOR_ONE there is a single task, with
+        the key None.
+        """
 
     def spawn(
         self,
@@ -343,8 +345,8 @@ class Supervisor:
         return cell
 
     async def stop_all(self, kind: type, deadline: float) -> None:
-        """Stops all children that are instances of ``kind``, concurrently. If thousands were stopped
-        sequentially, the last ones would keep working and slow the shutdown.
+        """Stops all children that are instances of ``kind``. They are stopped concurrently, which is much
+        faster for thousands of busy children.
         """
         cells = [cell for cell in reversed(self.cells.values()) if isinstance(cell.actor, kind)]
         await asyncio.gather(*[self.stop(cell, deadline) for cell in cells])
@@ -356,8 +358,8 @@ class Supervisor:
         if recovery is not None:
             recovery.cancel()
             await wait_for_task(recovery)
-            # Under REST_FOR_ONE, the cancelled recovery task had also stopped siblings of this child, which
-            # must still be restarted.
+            # Under REST_FOR_ONE, the cancelled task was also restarting other children. Schedule their
+            # restarts again.
             for other in self.cells.values():
                 if other.state is ActorState.RESTARTING:
                     self.schedule_child_restart(other)
@@ -381,8 +383,8 @@ class Supervisor:
         return cell if self._owner.actor.supervision.strategy is Strategy.ONE_FOR_ONE else None
 
     def _children_to_restart(self, scope: ActorCell | None) -> list[ActorCell]:
-        """Returns the children to restart, in order: the failed child, or under REST_FOR_ONE also all later
-        children.
+        """Returns the children to restart, in start order. This is the failed child and, under REST_FOR_ONE,
+        every child started after it.
         """
         cells = [scope] if scope is not None else list(self.cells.values())
         first = next(
@@ -402,7 +404,7 @@ class Supervisor:
                 if not await self._wait_before_restart(first, first.failure):
                     return
                 if self._children_to_restart(scope) != cells:
-                    continue  # an earlier child has failed meanwhile
+                    continue  # the set of children to restart changed during the wait
             for cell in cells:
                 if cell.state is ActorState.RESTARTING and not await self._restart(cell):
                     break

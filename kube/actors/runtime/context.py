@@ -46,8 +46,8 @@ class Context(Generic[M]):
 
     @property
     def causes(self) -> Sequence[Cause | None]:
-        """The cause of each message passed to `receive_batch`. The first message's cause is set as the
-        current cause.
+        """The `Cause` of each message in the current `receive_batch` call. Logs and traces use the first of
+        them.
         """
         return self._turns.causes
 
@@ -62,7 +62,9 @@ class Context(Generic[M]):
         return get_logger(type(self._cell.actor).__module__).bind(actor=self.path)
 
     def new_cause(self, name: str) -> Cause:
-        """Return a new cause whose parent is the cause of the current message, for use in `with because(cause):`."""
+        """Return a new `Cause`, as a child of the current message's cause. Use it in `with
+        because(cause):`.
+        """
         return self.system.causes.create_cause(name)
 
     def spawn(
@@ -99,7 +101,7 @@ class Context(Generic[M]):
         """Defer the reply to the current ask. Return the `Reply` from `receive`, and call its `answer` method
         at any later time.
 
-        If the actor fails or stops first, the ask fails.
+        If the actor fails or stops before it answers, the caller of `ask` gets an error.
         """
         return self._cell.turns.defer_reply()
 
@@ -107,7 +109,7 @@ class Context(Generic[M]):
         """Run `work` in an owned task and answer the current ask with its result. Meanwhile the actor handles
         other messages.
 
-        Exceptions in `work` are treated as in a handler.
+        An exception in `work` has the same effect as an exception in a message handler.
         """
         reply: Reply[R] = self.defer()
 
@@ -122,12 +124,13 @@ class Context(Generic[M]):
         except RuntimeError:
             work.close()
             raise
-        task.add_done_callback(lambda _: work.close())  # the task may be cancelled before it awaits work
+        # Avoids a "never awaited" warning if the task is cancelled early.
+        task.add_done_callback(lambda _: work.close())
         return reply
 
     def after(self, seconds: float, message: M) -> Timer:
         """Send `message` to this actor after `seconds` on the system's clock."""
-        if len(self._timers) >= self._prune_at:  # prune rarely, or many timers would take quadratic time
+        if len(self._timers) >= self._prune_at:  # pruning on every call would take quadratic time
             self._timers[:] = [each for each in self._timers if each.active]
             self._prune_at = 2 * len(self._timers)
         timer = self.system.timers.call_later(seconds, self._cell.mailbox.force_put, message)

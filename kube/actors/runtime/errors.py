@@ -15,7 +15,7 @@ class ActorStoppedError(ActorError):
 
 
 class ActorFailedError(ActorError):
-    """The receiver failed before it answered. `error` is its exception, as is `__cause__`."""
+    """The receiver failed before it answered. The receiver's exception is in `error` and in `__cause__`."""
 
     def __init__(self, path: str, error: BaseException) -> None:
         super().__init__(f"{path} failed: {type(error).__name__}: {error}")

@@ -63,9 +63,8 @@ _METRICS: Final = (
     ("kube_actor_dead_letters_total", "dead_letters", "Messages for actors that had stopped"),
     ("kube_actor_slowest_handler_seconds", "slowest", "The longest that one message or batch took"),
 )
-"""The name, `ActorInfo` attribute and help text of each metric. A series per actor would grow with the
-cluster, so values are summed per actor class. The metrics in `_MAX_AGGREGATED` use the maximum instead of the
-sum.
+"""The name, `ActorInfo` attribute and help text of each metric. To keep the number of series small, values
+are aggregated by actor class: as a maximum for `_MAX_AGGREGATED`, and as a sum otherwise.
 """
 
 _MAX_AGGREGATED: Final = ("high_water", "slowest")

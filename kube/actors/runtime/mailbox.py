@@ -30,13 +30,14 @@ class Overflow(Enum):
     """`tell_wait` and `ask` wait in line; `tell` raises MailboxFullError."""
 
     COALESCE = "coalesce"
-    """A message always replaces a queued message with the same key, and takes its place in the queue. If the
-    mailbox is full, a message with a new key is treated as under WAIT.
+    """A new message replaces the queued message that has the same key. If no queued message has that key and
+    the mailbox is full, the WAIT policy applies.
     """
 
     CLOSE = "close"
-    """On overflow, `tell` drops this message and all later ones, and returns False. The actor handles the
-    queued messages, then runs `on_overflow`, where it should resume the stream from its last version.
+    """On overflow, `tell` drops the message and returns False, as it does for all later messages. Once the
+    queued messages are handled, `on_overflow` runs and the mailbox reopens. The actor should restart its
+    watch there.
     """
 
 
@@ -109,7 +110,8 @@ class Mailbox:
     def force_put(self, message: Any, reply: Reply[Any] | None = None) -> None:
         """Queue a message even if the mailbox is full.
 
-        This is used for asks, whose senders already wait for the reply, and for an actor's own timers.
+        Asks use this because their senders already block until the reply. An actor's timers use it because
+        they can't wait.
         """
         self._enqueue_and_wake((message, _current_cause(), reply))
 

@@ -80,8 +80,8 @@ class Ref(Generic[M_contra]):
 
 
 def _on_ask_timeout(reply: Reply[Any], message: object, seconds: float) -> None:
-    """Fails an ask at its deadline. If the event loop was blocked, the actor had no chance to reply, so the
-    timeout restarts.
+    """Fails an ask that has timed out. If the event loop was blocked at the deadline, the timeout is
+    restarted instead, to give the actor a chance to reply.
     """
     loop = asyncio.get_running_loop()
     assert reply.deadline is not None

@@ -45,8 +45,8 @@ class Restart(Enum):
 class Supervision(Struct, frozen=True):
     """A child that fails more than `max_restarts` times within `period` seconds fails its supervisor.
 
-    OTP counts the failures of all children together. Here each child has its own limit, because a supervisor
-    may have thousands of them: if 5,000 kubelets lose the same API server once, no kubelet is broken.
+    Unlike in Erlang/OTP, the limit applies to each child separately. Otherwise, one API server outage that
+    fails thousands of kubelets would also fail their supervisor.
     """
 
     strategy: Strategy = Strategy.ONE_FOR_ONE

@@ -30,10 +30,9 @@ class ActorSystem:
 
     `spawn` and `start` create top-level actors, and work like the `Context` methods of the same names.
 
-    `stopwatch` measures the duration of message handlers, in seconds. With a SystemClock, it defaults to the
-    performance counter. With any other clock it defaults to that clock, so that runs on virtual time don't
-    depend on the host's speed. The stopwatch of the most recently created system also measures the event
-    loop's time slices.
+    `stopwatch` measures the duration of message handlers, in seconds. It defaults to the performance counter
+    with a SystemClock, and otherwise to `clock`, which keeps runs on virtual time deterministic. The newest
+    system's stopwatch also times the event loop's time slices.
     """
 
     def __init__(

@@ -95,8 +95,8 @@ class MessageDispatcher:
         """Runs one turn: handles messages until BATCH messages or TURN seconds are reached, or a handler
         returns an awaitable.
 
-        ``begin`` is the stopwatch time at the start of the turn, and the time at its end is returned. The
-        next turn can reuse that time instead of reading the stopwatch again.
+        ``begin`` is the stopwatch reading at the start of the turn. Returns the reading at the end, which the
+        caller can pass to the next turn.
         """
         info, mailbox, stopwatch = self._info, self._mailbox, self._stopwatch
         queue, pop, receive, batch = mailbox.queue, mailbox.pop, self._receive, self._receive_batch
@@ -117,7 +117,8 @@ class MessageDispatcher:
                     result = receive(message)
                 else:
                     messages, causes = [message], [cause]
-                    while queue and left and queue[0][2] is None:  # a batch stops at the next ask
+                    # Asks are not batched, so stop at the first one.
+                    while queue and left and queue[0][2] is None:
                         message, cause, _ = pop()
                         messages.append(message)
                         causes.append(cause)
@@ -149,7 +150,9 @@ class MessageDispatcher:
         return last
 
     def _receive_ask(self, message: Any, reply: Reply[Any]) -> Any:
-        """Handles an ask or the overflow marker. Returns a result only if it must be awaited."""
+        """Handles an ask, or calls `on_overflow` if messages were dropped. Returns an awaitable if the
+        handler is async, otherwise None.
+        """
         if reply is OVERFLOW_MARKER:
             return self._actor.on_overflow(self._mailbox.reopen_after_overflow())
         if not reply.wanted:
@@ -189,7 +192,7 @@ class MessageDispatcher:
 
     def _on_handler_task_done(self, task: "asyncio.Task[None]") -> None:
         self.handler = None
-        if self._waiting is not None:  # the task ended only to yield to the event loop
+        if self._waiting is not None:  # the task ended at its time limit, and another handler is pending
             self._start_handler_task()
         elif task.cancelled() and self.running:
             get_logger(__name__).warning("handler was cancelled from outside", actor=self._mailbox.path)

@@ -129,7 +129,7 @@ class SchedulerActor(Actor[Message]):
         self._pending_explains: list[tuple[Pod, Reply[Explanation]]] = []
         """The pending ``Explain`` requests, which wait until the informers that the plugins need have synced."""
         self._causes: dict[str, Cause] = {}
-        """The cause of the event that queued each pod."""
+        """For each queued pod, the ``Cause`` of the watch event that queued it."""
 
     # Start and stop
 
@@ -343,7 +343,8 @@ class SchedulerActor(Actor[Message]):
             try:
                 self._continue_queued = self.context.self_ref.tell(_CONTINUE_SCHEDULING)
             except MailboxFullError:
-                self._continue_queued = False  # the next message in the mailbox resumes scheduling
+                # Scheduling resumes anyway when the next queued message is handled.
+                self._continue_queued = False
 
     def _set_backoff_timer(self) -> None:
         """Arms a single timer for the earliest backoff deadline."""

@@ -28,10 +28,12 @@ only pass on error messages.
 
 
 class BindingCycleRunner:
-    """Runs binding cycles concurrently. The callbacks ``bound`` and ``failed`` receive the result of a
-    binding and its duration in seconds. The last argument of ``failed`` says whether the pod or its namespace
-    is being deleted. ``permitted`` receives the result and duration of a Permit wait. ``wake`` is called when
-    scheduling can resume. ``nominate`` writes a waiting pod's nominated node.
+    """Runs binding cycles concurrently, and reports through these callbacks:
+    - ``bound`` and ``failed`` get a binding's result and its duration in seconds. The last argument of
+      ``failed`` is true if the pod or its namespace is being deleted.
+    - ``permitted`` gets the result and duration of a Permit wait.
+    - ``wake`` is called when scheduling can resume.
+    - ``nominate`` writes a waiting pod's nominated node.
     """
 
     def __init__(
@@ -48,9 +50,7 @@ class BindingCycleRunner:
     ) -> None:
         self._context = context
         self._loop = asyncio.get_running_loop()
-        """The running event loop. It is cached because every binding needs it, and before Python 3.12 looking
-        it up takes a system call.
-        """
+        """The running event loop, cached because looking it up takes a system call before Python 3.12."""
         self._client = client
         self._core = core
         self._nominate = nominate
@@ -59,7 +59,9 @@ class BindingCycleRunner:
         self._permitted = permitted
         self._wake = wake
         self.waiting: deque[tuple[BindPodInstruction, Cause | None]] = deque()
-        """Decisions that wait to be bound. If there are BINDINGS of them, scheduling pauses until a binding ends."""
+        """The scheduled pods that wait to be bound. When too many are waiting, scheduling pauses until a
+        binding finishes.
+        """
         self._binding = 0
         self._idle: list[asyncio.Future[tuple[BindPodInstruction, Cause | None]]] = []
         """The futures on which idle binding tasks wait for their next pod."""
@@ -137,8 +139,8 @@ class BindingCycleRunner:
         return await framework.run_bind(state, pod, node)
 
     async def _recheck_failed_binding(self, bind: BindPodInstruction, status: Status) -> tuple[Status, bool]:
-        """Reads the pod after a failed bind request. Returns the actual status, and whether the pod is being
-        deleted.
+        """Reads the pod after a bind request failed, because the binding may still have succeeded. Returns
+        the corrected status, and whether the pod is being deleted.
         """
         metadata = bind.pod.metadata
         try:

@@ -14,7 +14,9 @@ from kube.client.tls import create_tls_context
 from kube.scheduler.extenders import Extender, ExtenderError, TLSConfig
 
 MAX_RESPONSE_BYTES: Final = 256 * 1024 * 1024
-"""Large enough for an extender without a node cache to send back all nodes of the largest cluster."""
+"""The maximum size of an extender's response. It is large because an extender may send back every Node in the
+cluster.
+"""
 DEFAULT_SECONDS: Final = 5.0
 
 

@@ -17,7 +17,7 @@ _BUCKETS: Final = tuple(0.001 * 2**i for i in range(15))
 _VICTIMS: Final = (1, 2, 4, 8, 16, 32, 64)
 _SLI_BUCKETS: Final = tuple(0.01 * 2**i for i in range(20))
 _MAX_ATTEMPTS_LABEL: Final = 15
-"""Attempt counts of this value or more share one label value."""
+"""The largest value of the ``attempts`` metric label. Higher counts are grouped with it."""
 
 
 class SchedulerMetrics:

@@ -124,7 +124,9 @@ class SchedulerWriter:
     # Preemption
 
     async def preempt(self, failed: SchedulingFailureReport) -> None:
-        """Deletes the preemption victims concurrently, except for the last one, which is deleted after the others."""
+        """Deletes the preemption victims. All but the last are deleted concurrently, and then the last one is
+        deleted.
+        """
         core, now = self._core, self._context.clock.monotonic
         began, outcome = now(), "success"
         for pod in failed.displaced:

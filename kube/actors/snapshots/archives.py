@@ -40,7 +40,9 @@ _MAX_RATIO: Final = 200
 
 
 class _CountingReader(io.RawIOBase):
-    """A stream that reports the number of bytes read and exposes its first bytes as ``head``, even for a pipe."""
+    """A stream that reports how many bytes have been read. Its first bytes are available as ``head``, without
+    seeking.
+    """
 
     def __init__(
         self, stream: IO[bytes] | gzip.GzipFile, count: Callable[[int], None], head: bytes = b""
@@ -127,7 +129,7 @@ class DumpReader:
                     yield from self._iter_archive_files(
                         _CountingReader(file, lambda _: None), f"{name}: {member.name}", is_member=True
                     )
-        while stream.read(_CHUNK):  # gzip's checksum is at the end
+        while stream.read(_CHUNK):  # read to the end, so that gzip verifies its checksum
             pass
 
     def _should_read(self, path: PurePath, *, is_regular: bool) -> bool:
@@ -161,7 +163,7 @@ def _read_without_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
     end = tail = ""
     while line := lines.readline(_CHUNK):
         if end:
-            tail = tail[-len(end) :] + line.rstrip()  # a log need not end with a line break
+            tail = tail[-len(end) :] + line.rstrip()  # the END marker may follow log text on the same line
             end = "" if tail.endswith(end) else end
         elif line.startswith("====") and (start := _START_OF_LOG.match(line.rstrip())):
             end, tail = f"==== END {start[1]}", ""

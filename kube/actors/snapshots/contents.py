@@ -77,9 +77,9 @@ def encode(contents: SnapshotContents) -> bytes:
 
 
 def _decompress(packed: bytes, name: str) -> bytearray:
-    """Decompresses a snapshot. The output size is limited by the store's capacity and the host's memory, not
-    by a compression ratio, because valid snapshots can compress 1000 times. The size is measured before any
-    output is kept, so an oversized file uses no memory.
+    """Decompresses a snapshot. The result must fit in the store and in the host's memory, which is checked
+    before the output is kept. The compression ratio is not limited, because valid snapshots can compress
+    1000-fold.
     """
     size = 0
     with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:

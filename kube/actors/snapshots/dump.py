@@ -61,8 +61,8 @@ def convert_dump_to_snapshot(data: bytes, name: str) -> tuple[SnapshotContents, 
 def convert_dump_files(
     files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
 ) -> tuple[SnapshotContents, list[str]]:
-    """Like ``convert``, but for several (name, content) pairs. ``skipped`` names the files that were not
-    read, and is only iterated after ``files``.
+    """Like ``convert_dump_to_snapshot``, but for several (name, content) pairs. ``skipped`` names the files
+    that were not read. It is iterated after ``files``, so it may still grow while they are read.
     """
     items, inventory, is_cluster_info = list[sources.ManifestItem](), DumpInventory(), False
     for file, data in files:
@@ -139,8 +139,8 @@ def _namespaced_name(tree: Mapping[str, Any]) -> str:
 
 
 def _register_crds(inventory: DumpInventory) -> None:
-    """Registers the resources that the dump's CRDs define. A CRD with a conversion webhook loses the webhook,
-    and uses the version that kubectl dumped as its storage version.
+    """Registers the resources that the dump's CRDs define. Conversion webhooks are removed, and such a CRD's
+    storage version is set to the version found in the dump.
     """
     for found in inventory.list_by_kind(CustomResourceDefinition):
         definition, spec = found, found.spec
@@ -228,8 +228,8 @@ def _controllers_without_hpa(inventory: DumpInventory) -> tuple[str, ...] | None
 
 
 def _build_snapshot_contents(inventory: DumpInventory) -> SnapshotContents:
-    """Builds the snapshot contents with new resourceVersions. Objects with a TTL get a lease whose ID equals
-    that TTL.
+    """Builds the snapshot contents, with new resourceVersions. Objects that expire share one lease per TTL,
+    and the TTL doubles as the lease ID.
     """
     keys = [
         KeyValue(

@@ -13,8 +13,8 @@ from kube.kubelet.config import KubeletConfig
 def build_kubelet_configs(
     inventory: DumpInventory,
 ) -> tuple[tuple[KubeletConfig, ...], tuple[KubeletConfig, ...]]:
-    """Returns the kubelet configurations of the running nodes, and of the nodes that stay off because they
-    are not Ready.
+    """Returns two sets of kubelet configurations: one for the nodes to start, and one for the nodes that stay
+    off because they are not Ready in the dump.
     """
     running: list[KubeletConfig] = []
     killed: list[KubeletConfig] = []

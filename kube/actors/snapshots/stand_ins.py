@@ -1,5 +1,5 @@
-"""Adds placeholders for objects that pods need but a partial dump, such as ``kubectl get all``, lacks. This
-module does no I/O.
+"""Adds placeholders for the objects that pods depend on but that are missing from a partial dump, such as the
+output of ``kubectl get all``. This module does no I/O.
 """
 
 from collections.abc import Iterator, Mapping
@@ -40,8 +40,8 @@ _BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
 
 
 def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
-    """Adds placeholders for missing objects. If the dump has any object of a kind, no placeholder of that
-    kind is added, because the missing object does not exist in the real cluster either.
+    """Adds placeholders for missing objects, but only for kinds that the dump lacks entirely. If the dump
+    includes a kind, a missing object is assumed to be missing in the real cluster too.
     """
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}

@@ -39,7 +39,7 @@ async def read_snapshot_contents(store: Store, others: Mapping[bytes, bytes]) ->
         start = page.kvs[-1].key + b"\0"
     leases = {}
     for lease in sorted({kv.lease for kv in keys} - {0}):
-        with suppress(LeaseNotFoundError):  # the lease just expired, so its keys are dropped
+        with suppress(LeaseNotFoundError):  # if the lease has just expired, its keys are left out below
             leases[lease] = LeaseSnapshot(lease, math.ceil((await store.time_to_live(lease)).ttl))
     alive = tuple(kv for kv in keys if not kv.lease or kv.lease in leases)
     return SnapshotContents(revision=revision + 1, keys=alive, leases=tuple(leases.values()))
@@ -72,8 +72,8 @@ def load_keys(
 def _encrypt_values(
     keys: tuple[KeyValue, ...], configuration: bytes, chance: SeededRandom
 ) -> Iterator[KeyValue]:
-    """Encrypts plaintext values according to the configuration, and checks that it can decrypt already
-    encrypted values.
+    """Encrypts plaintext values as the encryption configuration specifies. For values that are already
+    encrypted, checks that the configured keys can decrypt them.
     """
     from kube.apiserver.storage import encryption_configuration  # noqa: PLC0415  # few clusters encrypt
 
@@ -83,8 +83,8 @@ def _encrypt_values(
         if not kv.key.startswith(_OBJECTS):
             yield kv
             continue
-        # Find the resource from the key. A custom resource's key begins with its group and plural, and a
-        # built-in resource's key with a prefix of one or two segments.
+        # Find the resource from the key. The key of a built-in resource begins with its storage prefix, which
+        # has one or two segments. The key of a custom resource begins with GROUP/PLURAL.
         first, second, *_ = *kv.key.removeprefix(_OBJECTS).decode(errors="replace").split("/"), ""
         group, plural = builtin.get(f"{first}/{second}") or builtin.get(first) or (first, second)
         transformer = encryption.transformer_for_resource(group, plural, chance.token)

@@ -43,9 +43,9 @@ def annotate_pods_to_preserve_state(inventory: DumpInventory) -> None:
 
 
 def _sync_statefulset_revisions(inventory: DumpInventory) -> None:
-    """Updates or creates each StatefulSet's ControllerRevision to match the pod template exactly, so that the
-    pods are not replaced. The dump may lack the revision, or the revision may lack defaults that this server
-    applies.
+    """Makes each StatefulSet's ControllerRevision match its pod template exactly, creating it if necessary.
+    Otherwise the controller would replace the pods. A dump may lack the revision, or lack defaults that this
+    server applies.
     """
     known = {
         (each.metadata.namespace, each.metadata.name): each
@@ -64,8 +64,8 @@ def _sync_statefulset_revisions(inventory: DumpInventory) -> None:
 
 
 def _simulation_annotations(pod: Pod) -> Iterator[tuple[str, str, str]]:
-    """Yields (key, container, value) for the simulation annotations that keep each container running, failing
-    or unready, as in the dump.
+    """Yields (key, container name, value) for simulation annotations that reproduce each container's state in
+    the dump: running, failing or not ready.
     """
     for container, type_, status in containers_with_status(pod):
         name, state = container.name, status.state

@@ -35,9 +35,9 @@ class CompiledExpression(Struct, frozen=True):
 
 
 class AdmissionCelCompiler:
-    """Compiles admission CEL expressions. If `params` is true, the CEL variable `params` is declared; if
-    `composed` is true, `variables` is. `known` gives types to otherwise dynamic variables. `without` lists
-    forbidden functions.
+    """Compiles admission CEL expressions. `params` declares the CEL variable `params`, and `composed`
+    declares the CEL variable `variables`. `known` gives static types for variables that would otherwise be
+    `dyn`. `without` lists forbidden functions.
     """
 
     asks = False

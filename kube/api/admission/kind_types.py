@@ -1,7 +1,7 @@
 """The CEL types of Kubernetes kinds, used to type-check policy expressions.
 
-The types of built-in kinds match the types that upstream derives from its OpenAPI schemas. As upstream, a map
-or list of quantities has no CEL type.
+The CEL types of built-in kinds match those that upstream derives from OpenAPI. As upstream, maps and lists of
+quantities are not visible to CEL.
 """
 
 from collections.abc import Iterator, Mapping

@@ -32,7 +32,9 @@ def type_check_policy(
     table: ResourceTable,
     definitions: Sequence[CustomResourceDefinition] = (),
 ) -> tuple[ExpressionWarning, ...]:
-    """Returns warnings about expressions that don't fit the policy's kinds. Unknown kinds are left out."""
+    """Returns warnings for expressions that fail type checking against the kinds that the policy matches.
+    Unknown kinds are skipped.
+    """
     kinds = [
         _resolve_builtin_kind(table.get(group, version, plural))
         or _resolve_custom_kind(

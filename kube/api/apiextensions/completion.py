@@ -18,8 +18,8 @@ from kube.base.cost import charge_loop_work_budget
 _ABSENT: Final = object()
 _CONTAINERS: Final = (dict, list)
 _VALUE_BYTES: Final = 8
-"""The number of bytes charged for each default value in addition to its JSON size, so that many tiny defaults
-also reach the size limit.
+"""The overhead in bytes that each default value adds to the size count. It makes a large number of tiny
+defaults reach the size limit sooner.
 """
 
 
@@ -27,8 +27,8 @@ def prune_and_default(value: JsonTree, schema: StructuralSchema | None) -> JsonT
     """Returns the value with defaults applied and unknown fields pruned. Without a schema, all fields are
     pruned.
 
-    Raises ApiError (413) if the defaults exceed the request body limit, which can happen because every list
-    item is defaulted.
+    Raises ApiError (413) if the defaults exceed the request body limit. This can happen if every item of a
+    long list gets defaults.
     """
     room = [MAX_BYTES]
     if type(value) is dict and schema is not None:
@@ -39,8 +39,8 @@ def prune_and_default(value: JsonTree, schema: StructuralSchema | None) -> JsonT
 def _prune_and_default_value(
     value: JsonTree, schema: StructuralSchema | None, lenient: bool, room: list[int]
 ) -> JsonTree:
-    """Prunes and defaults a value. With ``lenient``, unknown fields at the top level of the value are kept.
-    ``room[0]`` is the number of bytes that defaults may still add.
+    """Prunes unknown fields from a value and applies defaults. If ``lenient`` is true, unknown top-level
+    fields are kept. ``room[0]`` is the remaining size budget for defaults, in bytes.
     """
     if type(value) is dict:
         if schema is None:
@@ -82,8 +82,8 @@ def _prune_and_default_object(
 
 
 def _get_null_field_replacement(schema: StructuralSchema | None, room: list[int]) -> JsonTree:
-    """Returns the replacement for a null field: None if it is nullable, otherwise its default, or ``_ABSENT``
-    to remove it.
+    """Returns the value to use for a null field. This is None if the field is nullable, or else its default.
+    Without a default, it is ``_ABSENT``, which removes the field.
     """
     if schema is None or schema.keeps_null:
         return None

@@ -63,7 +63,9 @@ OVERLAPPING: Final = _deleted(
     "OverlappingBuiltInResource", "instances overlap with built-in resources in storage"
 )
 _BUILT_IN: Final = ("apiservices.apiregistration.k8s.io", "customresourcedefinitions.apiextensions.k8s.io")
-"""The built-in resources whose storage keys begin with their group, like the keys of custom resources."""
+"""The built-in resources whose storage keys could collide with those of a CRD, because both begin with the
+API group.
+"""
 
 _CONFLICTS: Final = (
     ("plural", "PluralConflict"),
@@ -90,9 +92,7 @@ def collides_with_builtin_resource(definition: CustomResourceDefinition) -> bool
 
 
 def is_being_cleaned_up(definition: CustomResourceDefinition) -> bool:
-    """Returns whether the CRD's custom resources should be deleted. The cleanup finalizer alone does not show
-    that, because a CRD that was copied from another cluster may have the finalizer.
-    """
+    """Returns whether the CRD is being deleted and its custom resources still have to be removed."""
     meta = definition.metadata
     return meta.deletion_timestamp is not None and CLEANUP_FINALIZER in meta.finalizers
 
@@ -111,8 +111,8 @@ def compute_crd_status(
     """Returns the CRD's status with updated accepted names and conditions, or the same object if nothing
     changes.
 
-    ``group`` holds all CRDs of the API group; their accepted names are unavailable. As upstream, ``group``
-    includes this CRD, so a new short name can't equal the CRD's own singular name.
+    ``group`` holds all CRDs of the API group, whose accepted names are already taken. As upstream, this
+    includes the CRD itself, so a new short name can't equal its own singular name.
     """
     status = definition.status
     wanted, accepted = definition.spec.names, status.accepted_names
@@ -129,7 +129,7 @@ def compute_crd_status(
     if has_condition(status.conditions, ESTABLISHED):
         return status
     if not has_condition(status.conditions, NAMES_ACCEPTED):
-        if find_condition(status.conditions, NAMES_ACCEPTED) is None:  # a client removed the condition
+        if find_condition(status.conditions, NAMES_ACCEPTED) is None:  # a client removed NamesAccepted
             return status
         return with_condition(status, _NOT_ACCEPTED, now)
     is_usable = not ca_bundle_error(get_conversion_webhook_ca_bundle(definition))

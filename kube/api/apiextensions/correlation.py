@@ -35,14 +35,14 @@ def elements_by_key(elements: JsonTree, schema: JSONSchemaProps) -> dict[bytes, 
 def is_unchanged(new: JsonTree, old: JsonTree, schema: StructuralSchema | None) -> bool:
     """Returns whether a value is unchanged, in which case ratcheting allows it to remain invalid.
 
-    The order of the elements in a list of type map is ignored. An object counts as changed if one of its
-    fields has no schema. So the root object always counts as changed, because ``metadata`` has no schema.
+    The order of items in a list of type map is ignored. A JSON object counts as changed if any of its fields
+    has no schema. This is always true of the root object, whose ``metadata`` has no schema.
     """
     if schema is None:
         return False
     if schema.declares_all_nested_fields and is_json_equal(
         new, old
-    ):  # a 3 % speedup for patches in the apiserver/custom benchmark
+    ):  # a shortcut that makes patches 3% faster in the apiserver/custom benchmark
         return True
     if type(new) is dict and type(old) is dict:
         charge_loop_work_budget(COST_PER_ITEM * len(new))
@@ -58,7 +58,7 @@ def is_unchanged(new: JsonTree, old: JsonTree, schema: StructuralSchema | None) 
 
 
 class OldNewValuePair:
-    """Holds a part of a changed object together with the same part of the old object."""
+    """A value in the updated object, paired with the corresponding value in the old object."""
 
     def __init__(self, new: JsonTree, old: JsonTree, schema: StructuralSchema) -> None:
         self.new = new
@@ -66,8 +66,8 @@ class OldNewValuePair:
         self.schema = schema
 
     def field(self, name: str) -> "OldNewValuePair | None":
-        """Returns the correlation of a field or map entry, or None if the old object has no such field or the
-        schema does not declare it.
+        """Returns the old and new values of a field or map entry. Returns None if either value is missing, or
+        if the schema does not declare the field.
         """
         new, old = self.new, self.old
         if not (isinstance(new, dict) and isinstance(old, dict) and name in new and name in old):
@@ -76,8 +76,8 @@ class OldNewValuePair:
         return None if schema is None else OldNewValuePair(new[name], old[name], schema)
 
     def element(self, index: int) -> "OldNewValuePair | None":
-        """Returns the correlation of an element, or None if the old list has no element with its key. Only
-        lists of type map have keys.
+        """Returns the new and old values of a list item. Returns None if the old list has no item with the
+        same key, or if the list is not of type map.
         """
         items = self.schema.items
         if not self._old_list_items_by_key or items is None:

@@ -1,8 +1,7 @@
 """Represents custom resources as Structs with typed metadata. All other fields are plain JSON trees.
 
-The objects of a kind may have any fields besides ``metadata``. Each set of field names has a Struct of its own, so
-that msgspec encodes custom resources as it does built-in ones, and ``msgspec.structs.replace`` works on them. The cache
-and all readers share the trees, which must not be changed.
+A Struct class is generated for each set of top-level field names, so custom resources work with msgspec like
+built-in kinds do. The JSON trees are shared between the cache and all readers, and must not be modified.
 """
 
 import re
@@ -34,7 +33,7 @@ class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_WIRE):
     """The base class of all custom resources. An object with only kind, apiVersion and metadata has exactly
     this type.
 
-    ``spec`` and ``status`` are None if they are absent, so that a caller can wait for the first status.
+    ``spec`` and ``status`` are None if the object lacks them, so reading them never raises an error.
     """
 
     spec: ClassVar[Any] = None
@@ -61,8 +60,8 @@ def _attribute_name(name: str, position: int) -> str:
 
 
 _STRUCTS: Final[WeakValueDictionary[tuple[str, ...], type[CustomObject]]] = WeakValueDictionary()
-"""Caches the Struct class for each tuple of field names. A class must stay cached while it has instances,
-because instances of different classes are never equal.
+"""The Struct class for each tuple of field names. Objects compare equal only if they have the same class, so
+a class stays cached as long as it has instances.
 """
 
 

@@ -19,8 +19,8 @@ from kube.apimachinery.meta.struct import NO_RAW
 _ANY_OBJECT: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
 
 _Steps = tuple[str | None, ...]
-"""The path from an object to a value inside its kind, apiVersion or metadata. The path is empty for a value
-outside those fields. A step of None stands for a list element.
+"""The path to a value under an object's kind, apiVersion or metadata, in which None stands for a list item.
+It is empty for all other values.
 """
 
 
@@ -78,7 +78,9 @@ def _default_value_errors(schema: StructuralSchema, field: Field) -> Iterable[Fi
 
 
 def _cel_rule_errors_for_default(schema: StructuralSchema, field: Field) -> Iterable[FieldError]:
-    """Evaluates the CEL rules on a default value twice: as an unchanged value in an update, and as a new value."""
+    """Returns the CEL rule errors for a default value. The rules are evaluated for an update that keeps the
+    value, and then for a create.
+    """
     from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # importing CEL takes 100 ms
 
     place, value = Field(field.name, field.parent), schema.declared_default

@@ -28,9 +28,8 @@ _COST_PER_FIELD: Final = 30
 def embeds_objects(schema: JSONSchemaProps) -> bool:
     """Returns whether the schema contains an embedded resource.
 
-    The first object of a kind triggers several traversals of the schema, and this function makes the first.
-    It charges the cost of all traversals, so that a schema with thousands of fields is processed off the
-    event loop.
+    This is the first of several traversals of a new schema, so it charges the cost of all of them to the
+    event loop's work budget. That moves the processing of a very large schema to a thread.
     """
     charge_loop_work_budget(_COST_PER_FIELD)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)

@@ -90,7 +90,7 @@ class CustomObjectHandler(ObjectHandler):
     def for_unserved_version(self, api_version: str) -> ObjectHandler:
         if api_version not in self._sources:
             raise RemovedVersionError(f"request to convert CR to an invalid group/version: {api_version}")
-        if self.is_converted_by_webhook:  # the webhook is reached only through served versions
+        if self.is_converted_by_webhook:  # webhook conversion supports only served versions
             return super().for_unserved_version(api_version)
         return CustomObjectHandler(api_version, self.kind, self._sources[api_version])
 
@@ -114,9 +114,7 @@ class CustomObjectHandler(ObjectHandler):
         return super().describe_type_mismatch(obj)
 
     def _can_read_version(self, api_version: str) -> bool:
-        """Returns whether the CRD has this version. A stored object may have any of the CRD's versions,
-        because it is only converted when it is updated.
-        """
+        """Returns whether the CRD has this version. Stored objects can be in any of the CRD's versions."""
         return api_version in self._api_versions
 
     def convert_to_own_version(self, obj: Any) -> Any:
@@ -170,8 +168,8 @@ class CustomObjectHandler(ObjectHandler):
     def default(self, obj: Any) -> Any:
         """Returns the object with unknown fields pruned and schema defaults applied.
 
-        An object that is stored in another version is processed with that version's schema, because this
-        handler's version may lack some of the object's fields.
+        An object stored in another API version is processed with that version's schema, so that no fields are
+        lost.
         """
         return _apply_schema(obj, self._schemas.get(obj.api_version, self.schema))
 
@@ -205,12 +203,12 @@ class CustomObjectHandler(ObjectHandler):
     def with_target_api_version(self, tree: JsonTree, source: ObjectHandler) -> JsonTree:  # noqa: ARG002  # built-in kinds need it
         return {**tree, "apiVersion": self.api_version}
 
-    def replaced_fields_finder(self, old: Any, new: Any) -> FieldSet | None:  # noqa: ARG002  # trees are compared
+    def replaced_fields_finder(self, old: Any, new: Any) -> FieldSet | None:  # noqa: ARG002  # custom resources have no fast path
         return None
 
     def encode_changes(self, old: Any, new: Any) -> bytes:
-        """Encodes the difference between two objects. If the CRD has a conversion webhook, both objects are
-        encoded in full, because a change to one field may affect any field of another version.
+        """Encodes the difference between two objects. With a conversion webhook, both objects are encoded in
+        full, because any field may affect the conversion.
         """
         return (
             encode((old, new))
@@ -235,8 +233,8 @@ def _apply_schema(obj: CustomObject, schema: StructuralSchema) -> CustomObject:
 
 
 def _unknown_metadata_fields(problems: tuple[str, ...]) -> Iterator[str]:
-    """Yields the unknown-field problems, prefixed with ``metadata.``. Duplicate fields are already reported
-    for the whole object.
+    """Yields the messages about unknown metadata fields, with ``metadata.`` prepended to their paths.
+    Messages about duplicate fields are dropped, because those are reported elsewhere.
     """
     for problem in problems:
         kind, _, path = problem.partition(' field "')

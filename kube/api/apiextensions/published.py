@@ -46,7 +46,9 @@ def _rewrite_for_openapi(schema: Schema, builder: SchemaBuilder) -> None:
 
 
 def _unfold_int_or_string(schema: Schema) -> None:
-    """Adds the types that ``x-kubernetes-int-or-string`` stands for, because other validators ignore it."""
+    """Adds an explicit integer-or-string ``anyOf`` for ``x-kubernetes-int-or-string``, because generic
+    OpenAPI validators ignore that extension.
+    """
     if not schema.get("x-kubernetes-int-or-string"):
         return
     every: list[Any] = schema.get("allOf", [])

@@ -92,8 +92,8 @@ class CustomResource(Resource, frozen=True, kw_only=True):
 
 
 def is_crd_served(definition: CustomResourceDefinition) -> bool:
-    """Returns whether the CRD's names were ever accepted and its storage keys don't collide with a built-in
-    resource.
+    """Returns whether the CRD is served. Its names must have been accepted at some point, and its storage
+    keys must not collide with those of a built-in resource.
     """
     is_accepted = is_condition_true(definition, "NamesAccepted") or is_condition_true(
         definition, "Established"

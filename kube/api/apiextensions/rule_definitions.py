@@ -32,8 +32,8 @@ _SHOWN: Final = 4
 def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], faulty: set[int]) -> None:
     """Check all rules in the schema of a version.
 
-    ``ruled`` holds the ``id()`` of each subschema that contains rules; other subschemas are skipped.
-    ``faulty`` holds the ``id()`` of each invalid subschema, whose rules are not compiled.
+    ``ruled`` and ``faulty`` identify subschemas by ``id()``. Only the subschemas in ``ruled`` contain rules.
+    Those in ``faulty`` are invalid, so their rules are not compiled.
     """
     findings = _RuleValidationState(ruled, faulty)
     declared = None if id(schema) in faulty else cel_self_type(schema, is_root=True)
@@ -50,8 +50,8 @@ def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], fault
 
 @dataclass
 class _RuleValidationState:
-    """Accumulates the total estimated cost and the compilation errors, which are reported after all other
-    rule errors.
+    """Collects the total estimated cost of a schema's CEL rules, and their compilation errors. These are
+    reported last.
     """
 
     ruled: set[int]
@@ -63,20 +63,24 @@ class _RuleValidationState:
 
 @dataclass(frozen=True)
 class _SchemaNodeContext:
-    """A position in a CRD schema, with the cardinality and CEL type that follow from its parent schemas."""
+    """Describes a subschema of a CRD: its CEL type, and how often it can occur in one object."""
 
     schema: JSONSchemaProps
     field: Field
     findings: _RuleValidationState
     declared: Type | None
     count: int | None = 1
-    """The maximum number of values that one object can have at this position, or None if unbounded."""
+    """The maximum number of times that this subschema's value can occur in one object, or None if
+    unbounded.
+    """
     unrelated: Field | None = None
-    """The outermost enclosing list whose elements can't be correlated with old elements, if any."""
+    """The outermost enclosing list whose items can't be matched to their old values, or None. Rules inside
+    such a list can't use `oldSelf`.
+    """
 
     def validate(self) -> bool:
-        """Validates the rules of this schema and of its nested schemas, and returns whether all are
-        well-formed. This schema's rules are compiled only if the nested rules are well-formed.
+        """Validates the CEL rules of this schema and its nested schemas, and returns whether all are
+        well-formed. If a nested rule is malformed, this schema's own rules are not compiled.
         """
         results = [part.validate() for part in self._child_contexts()]
         rules = self.schema.x_kubernetes_validations
@@ -99,7 +103,7 @@ class _SchemaNodeContext:
             reason = "unable to convert structural schema to CEL declarations"
             field.internal_error(ValueError(f"internal error: {error}: {reason}"))
             return
-        # If the enclosing lists and maps are unbounded, assume as many values as fit into one request.
+        # If the number of values is unbounded, assume the most that fit into one request.
         count = MAX_REQUEST // (declared.min_size + 1) if self.count is None else self.count
         for place, source in field.iter_items(self.schema.x_kubernetes_validations):
             self._validate_rule(

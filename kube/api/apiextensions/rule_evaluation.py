@@ -223,7 +223,7 @@ class _RuleEvaluator:
         """Reports a rule that the value breaks."""
         source, at = rule.source, self.field
         if source.field_path:
-            with suppress(ValueError):  # an earlier release may have accepted the path
+            with suppress(ValueError):  # a CRD stored by an earlier release may have an invalid fieldPath
                 at = self.place.field.child(str(resolve_field_path(source.field_path, self.node.schema)[0]))
         stopped = False
         try:

@@ -18,7 +18,7 @@ from kube.cel.syntax.tree import references_variable
 from kube.cel.types import BOOL, STRING, Type, optional_of
 
 _SELF_TYPE: Final = "selfType"
-"""The name of the type of `self` in messages. Upstream adds a random number."""
+"""The name that error messages use for the CEL type of `self`. Upstream appends a random number to it."""
 
 
 def cel_self_type(schema: JSONSchemaProps, *, is_root: bool = False) -> Type | None:

@@ -27,8 +27,8 @@ class StructuralSchema:
     def __init__(
         self, source: JSONSchemaProps, *, is_embedded: bool = False, is_in_metadata: bool = False
     ) -> None:
-        """``is_embedded`` marks an object with kind, apiVersion and metadata. ``is_in_metadata`` marks a
-        value inside those three fields, which are never pruned.
+        """``is_embedded`` is true if the schema describes a whole Kubernetes object. ``is_in_metadata`` is
+        true if it describes a value in such an object's kind, apiVersion or metadata, which are never pruned.
         """
         self.source = source
         self.is_embedded = is_embedded or source.x_kubernetes_embedded_resource
@@ -69,7 +69,9 @@ class StructuralSchema:
 
     @cached_property
     def keeps_null(self) -> bool:
-        """Whether a null value is kept. Otherwise it is replaced by the default, or the field is removed."""
+        """Whether a null value is kept. If not, it is replaced by the default, or removed if there is no
+        default.
+        """
         return self.nullable
 
     @cached_property
@@ -94,7 +96,7 @@ class StructuralSchema:
 
     @cached_property
     def declares_all_nested_fields(self) -> bool:
-        """Whether every nested value that survives pruning has a schema."""
+        """Whether every nested field that is not pruned has a schema."""
         return not (self.is_embedded or self.is_in_metadata or _allows_undeclared_fields(self.source))
 
     @cached_property
@@ -143,7 +145,7 @@ class StructuralSchema:
 def _allows_undeclared_fields(source: object) -> bool:
     """Returns whether the schema or any nested schema allows undeclared fields."""
     if not isinstance(source, JSONSchemaProps):
-        return isinstance(source, bool)  # a boolean additionalProperties
+        return isinstance(source, bool)  # additionalProperties may be a bool instead of a schema
     if source.x_kubernetes_preserve_unknown_fields or source.x_kubernetes_embedded_resource:
         return True
     parts = (source.items, source.additional_properties, *source.properties.values())

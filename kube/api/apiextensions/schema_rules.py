@@ -45,8 +45,8 @@ _AT_ROOT: Final = (
 def validate_schema(
     schema: JSONSchemaProps, field: Field, *, has_status: bool, tolerated: Container[tuple[str, str]] = ()
 ) -> None:
-    """Validates a CRD version's schema. ``has_status`` is whether it has the status subresource. Errors whose
-    (path, detail) is in ``tolerated`` are suppressed.
+    """Validates a CRD version's schema. ``has_status`` says whether the version has the status subresource.
+    ``tolerated`` holds the (path, detail) pairs of errors to ignore.
     """
     start = len(field.errors)
 

@@ -35,8 +35,8 @@ _NOT_WITHIN: Final = {
         "x_kubernetes_int_or_string",
     ),
 }
-"""Maps a word of the error message to the schema attributes that it applies to. These attributes are
-forbidden inside allOf, anyOf, oneOf and not.
+"""The schema attributes that are forbidden inside allOf, anyOf, oneOf and not. They are grouped by the word
+that their error message uses, as in "must be false".
 """
 
 _COST_PER_SCHEMA: Final = 150
@@ -123,8 +123,8 @@ def _validate_type_meta(schema: JSONSchemaProps, level: Level, field: Field) -> 
 def _validate_value_constraints(
     schema: JSONSchemaProps, field: Field, *, may_say_int_or_string: bool = False
 ) -> None:
-    """Validates allOf, anyOf, oneOf, not and pattern. An ``anyOf`` of integer and string is allowed, to match
-    ``x-kubernetes-int-or-string``.
+    """Validates allOf, anyOf, oneOf, not and pattern. If ``may_say_int_or_string`` is true, ``anyOf: [{type:
+    integer}, {type: string}]`` is allowed.
     """
     if schema.any_of and not (may_say_int_or_string and schema.any_of == _INT_OR_STRING):
         field.child("anyOf").validate_each(schema.any_of, _validate_composed_subschema)

@@ -67,7 +67,9 @@ class SchemaErrors(dict[str, field.FieldError]):
             self.setdefault(key, error)
 
     def merge_closest_match(self, failures: Iterable[tuple[int, "SchemaErrors"]]) -> int:
-        """Adds the errors of the alternative that passed the most checks, and returns its number of passed checks."""
+        """Adds the errors of the anyOf or oneOf alternative that passed the most checks. Returns how many
+        checks it passed.
+        """
         count, errors = max(failures, key=itemgetter(0))
         self.merge(errors)
         return count
@@ -80,10 +82,10 @@ def validate(
     errors: SchemaErrors,
     old: OldNewValuePair | None = None,
 ) -> int:
-    """Adds a value's errors to ``errors``. Returns the number of checks passed, counted as upstream does.
+    """Adds a value's errors to ``errors``. Returns the number of checks that passed, which is used to rank
+    the alternatives of anyOf and oneOf.
 
-    If all alternatives of an anyOf or oneOf fail, the errors of the alternative that passed the most checks
-    are reported.
+    If no alternative of an anyOf or oneOf matches, the errors of the closest match are reported.
     """
     if old is not None and is_unchanged(value, old.old, schema):
         return 1
@@ -158,7 +160,9 @@ def _validate_string_value(value: str, schema: StructuralSchema, path: str, erro
 
 
 def _pattern_mismatch_message(value: str, schema: StructuralSchema) -> str:
-    """Returns the pattern to show in the error if the value does not match, or an empty string if it matches."""
+    """Returns "" if the value matches the schema's pattern. Otherwise returns the pattern, for use in the
+    error message.
+    """
     pattern = schema.pattern
     if isinstance(pattern, str):
         return f"{schema.source.pattern}, but pattern is invalid: {pattern}"
@@ -173,7 +177,7 @@ def _check_number(value: float, schema: StructuralSchema, path: str, errors: Sch
         errors.add_without_path(f"Checked value must be of type {schema.types[0]} {form} in {path}")
 
     def truncate_limit_if_integer(limit: float) -> float:
-        """Returns the limit to compare the value with. For an integer value, the limit is truncated to an integer."""
+        """Truncates the limit to an integer if the value being checked is an integer."""
         return int(limit) if is_integer else limit
 
     if source.multiple_of is not None:
@@ -265,8 +269,8 @@ def _validate_object_value(
 def _validate_schema_combinators(
     value: JsonTree, schema: StructuralSchema, path: str, errors: SchemaErrors
 ) -> int:
-    """Checks allOf, anyOf, oneOf and not. Ratcheting is disabled here, because an unchanged field would
-    satisfy every alternative and fail ``not``.
+    """Checks allOf, anyOf, oneOf and not. Ratcheting does not apply inside them, because it would treat an
+    unchanged value as matching every subschema, even the one under ``not``.
     """
 
     def validate_alternatives(alternatives: Iterable[StructuralSchema]) -> Iterator[tuple[int, SchemaErrors]]:

@@ -1,8 +1,8 @@
 """Validates the versions of a CRD: schemas, subresources, printer columns and selectable fields.
 
-Errors in settings shared by all versions are reported on the spec, where upstream's internal type keeps them.
-The behavior follows apiextensions-apiserver's pkg/apis/apiextensions/validation (validation.go) and
-v1/conversion.go.
+If all versions share a setting, its errors are reported under ``spec`` instead of ``spec.versions``, as
+upstream does. The behavior follows apiextensions-apiserver's pkg/apis/apiextensions/validation
+(validation.go) and v1/conversion.go.
 """
 
 from __future__ import annotations
@@ -58,8 +58,8 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
 def validate_shared_attributes(versions: Versions, field: Field, known: Versions) -> None:
     """Check the schema, columns and subresources that all versions share. ``field`` is the path of the spec."""
     shared = _find_shared_attributes(versions)
-    # If any version has the status subresource, the shared schema must obey the restrictions for that
-    # subresource.
+    # Prefer a version that has the status subresource, because that places extra restrictions on the shared
+    # schema.
     first = max(versions, key=_has_status, default=_EMPTY)
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:
@@ -73,7 +73,9 @@ def validate_shared_attributes(versions: Versions, field: Field, known: Versions
 
 
 def _clear_shared_version_attributes(versions: Versions, shared: set[str]) -> Versions:
-    """Returns the versions with their shared attributes cleared, as error messages display them."""
+    """Returns the versions without the attributes that all of them share. Upstream's error messages show
+    versions in this form.
+    """
     none = {attribute: getattr(_EMPTY, attribute) for attribute in shared}
     return tuple(replace(version, **none) for version in versions)
 
@@ -217,4 +219,6 @@ _VERSION_ATTRIBUTES: Final[Mapping[str, tuple[str, str, Callable[[Version, Field
     ),
     "selectable_fields": ("selectableFields", "selectableFields", _validate_selectable_fields),
 }
-"""Maps each version attribute to its field name in a version, its field name in the spec, and its validator."""
+"""Maps each attribute of a CRD version to (JSON name under ``spec.versions``, JSON name under ``spec``,
+validator).
+"""

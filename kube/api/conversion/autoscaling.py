@@ -60,7 +60,7 @@ def hpa_from_v1(hpa: v1.HorizontalPodAutoscaler) -> v2.HorizontalPodAutoscaler:
     )
     if spec.target_cpu_utilization_percentage is not None:
         metrics = (*metrics, _build_cpu_utilization_metric(spec.target_cpu_utilization_percentage))
-    if not metrics:  # apply v1's default metric only if the annotation has no metrics either
+    if not metrics:  # neither the v1 spec nor the annotation has a metric, so use the default
         metrics = (_build_cpu_utilization_metric(CPU_UTILIZATION),)
     if not current and status.current_cpu_utilization_percentage is not None:
         used = v2.MetricValueStatus(average_utilization=status.current_cpu_utilization_percentage)

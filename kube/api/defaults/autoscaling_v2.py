@@ -24,8 +24,8 @@ SCALE_UP: Final = v2.HPAScalingRules(
     stabilization_window_seconds=0, select_policy="Max", policies=(_FOUR, _DOUBLE)
 )
 SCALE_DOWN: Final = v2.HPAScalingRules(select_policy="Max", policies=(_DOUBLE,))
-"""The default rules for scaling down. They have no stabilization window, because its default comes from a
-flag of the controller.
+"""The default rules for scaling down. The stabilization window is left unset, so that the HPA controller's
+own setting applies.
 """
 
 DEFAULTS: Final[Mapping[type, Default]] = {

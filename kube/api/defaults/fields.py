@@ -1,12 +1,11 @@
 """Builds defaulting functions from field names and default values.
 
 ``make_field_defaulter(replicas=1, template=default_pod_template_spec)`` returns a function that applies
-defaults to
-a struct. An attribute is unset if it has the same value as in an empty struct. Each keyword argument is one
-of:
+defaults to a struct. An attribute counts as unset if it has the same value as in an empty struct. Each
+keyword argument is one of:
 - a plain value, which is assigned if the attribute is unset;
-- a function, which is applied to a set attribute, or to each element of a list;
-- a struct, which replaces an unset attribute, or fills in the unset fields of a set attribute.
+- a function, which is applied to the attribute if it is set, or to each item of a list;
+- a struct, whose values fill in the attribute's unset fields.
 """
 
 from __future__ import annotations

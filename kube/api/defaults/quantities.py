@@ -22,6 +22,6 @@ def _round_up_to_milli(quantity: Quantity) -> Quantity:
 def default_resource_list(quantities: Mapping[str, Quantity]) -> Mapping[str, Quantity]:
     """Rounds the quantities up to thousandths. Returns the same mapping if nothing changes."""
     for quantity in quantities.values():
-        if _round_up_to_milli(quantity) != quantity:  # `is` would fail for equal copies
+        if _round_up_to_milli(quantity) != quantity:
             return {name: _round_up_to_milli(each) for name, each in quantities.items()}
     return quantities

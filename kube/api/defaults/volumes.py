@@ -83,7 +83,9 @@ _ALL_SOURCES: Final = tuple(name for name in v1.Volume.__struct_fields__ if name
 
 
 def default_volume(volume: v1.Volume) -> v1.Volume:
-    """Applies the defaults of the volume's source. Validation rejects volumes with more than one source."""
+    """Applies the defaults of the volume's source. Only one source needs defaults, because a volume with
+    several sources fails validation anyway.
+    """
     if volume.empty_dir is not None or volume.persistent_volume_claim is not None:
         return volume
     for name in _COMMON:

@@ -9,6 +9,8 @@ def is_api_service_available(service: APIService) -> bool:
 
 
 def has_only_simulated_backend(service: APIService) -> bool:
-    """Returns whether the extension server's pods are simulated and run no program. Such a server has no objects."""
+    """Returns whether the extension server's pods are only simulated, so that no real process serves its
+    API.
+    """
     found = find_condition(service.status.conditions, "Available")
     return found is not None and "no program answers" in found.message

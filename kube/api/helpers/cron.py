@@ -95,8 +95,8 @@ class SpecSchedule(Struct, frozen=True):
         return datetime(year, month, day, tzinfo=self.zone).astimezone(UTC)
 
     def _day_matches(self, local: datetime) -> bool:
-        """Checks the day of month and day of week. Both must match if either is a wildcard; otherwise one
-        match is enough.
+        """Returns whether the date matches the day-of-month and day-of-week fields. If both fields are
+        restricted, matching either one is enough.
         """
         of_month = local.day in self.day_of_month.values
         of_week = local.isoweekday() % 7 in self.day_of_week.values

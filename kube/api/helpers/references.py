@@ -97,7 +97,9 @@ def pv_secret_refs(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
 
 
 def find_api_object_reference(pod: Pod) -> str:
-    """Returns the type of an API object that the pod references, worded for an error message, or an empty string."""
+    """Returns the name of a resource that the pod references, such as "secrets", for use in an error message.
+    Returns "" if there is none.
+    """
     spec = pod.spec
     if spec.service_account_name:
         return "serviceaccounts"

@@ -78,7 +78,7 @@ def is_extended_resource_name(name: str) -> bool:
 
 
 def may_be_dra_resource(name: str) -> bool:
-    """Returns whether the resource may be provided by DRA devices instead of a node's allocatable amounts."""
+    """Returns whether the resource can be provided through dynamic resource allocation (DRA)."""
     return name.startswith(DEVICE_CLASS_PREFIX) or is_extended_resource_name(name)
 
 

@@ -61,8 +61,8 @@ def is_restartable_init_container(container: v1.Container) -> bool:
 
 
 def sum_effective_container_resources(spec: v1.PodSpec, of: Callable[[v1.Container], Quantities]) -> Amounts:
-    """Returns a pod's effective amount of each resource (KEP-753). This is the sum over its containers and
-    sidecars, or the peak while init containers run if that is larger.
+    """Returns a pod's effective amount of each resource (KEP-753). This is the larger of two values: the
+    total of its containers and sidecars, and the peak while its init containers run.
     """
     total: Amounts = {}
     for container in spec.containers:
@@ -132,9 +132,9 @@ def pod_requests(
 ) -> Amounts:
     """The amounts that scheduling and admission count for a pod.
 
-    With ``use_status``, a resize in progress counts as the maximum of the desired, allocated and actual
-    requests. ``non_missing`` gives defaults for requests that a container omits, as used in scheduler
-    scoring.
+    If ``use_status`` is true, a container that is being resized counts with the largest of its desired,
+    allocated and actual requests. ``non_missing`` holds default values for omitted requests, which scheduler
+    scoring uses.
     """
     total = _container_requests(pod, use_status, non_missing or {})
     if pod.status.node_allocatable_resource_claim_statuses:

@@ -23,7 +23,9 @@ RANGE_FINALIZER: Final = "networking.k8s.io/service-cidr-finalizer"
 
 NO_LOAD_BALANCER: Final = "NoLoadBalancer"
 LOAD_BALANCER_FAILED: Final = "SyncLoadBalancerFailed"
-"""This and ``NO_LOAD_BALANCER`` are the reasons of the Events that explain why a load balancer has no address."""
+"""The reason of an Event that explains why a load balancer has no address. ``NO_LOAD_BALANCER`` is used in
+the same way.
+"""
 
 
 def is_headless(service: Service) -> bool:

@@ -20,7 +20,9 @@ SELECTED_NODE: Final = "volume.kubernetes.io/selected-node"
 STORAGE_PROVISIONER: Final = "volume.kubernetes.io/storage-provisioner"
 LEGACY_STORAGE_PROVISIONER: Final = "volume.beta.kubernetes.io/storage-provisioner"
 LOCAL_PATH: Final = "/var/local-path-provisioner"
-"""The parent directory in the paths of provisioned volumes, as in kind. Real nodes store the data elsewhere."""
+"""The parent directory that provisioned volumes show in their paths, as in a kind cluster. Nodes with real
+containers actually store the data in another directory.
+"""
 PROVISIONED_BY: Final = "pv.kubernetes.io/provisioned-by"
 
 NO_PROVISIONER: Final = "kubernetes.io/no-provisioner"

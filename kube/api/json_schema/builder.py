@@ -1,7 +1,7 @@
 """Builds OpenAPI v2 or v3 schemas for API types.
 
-In v3, a reference with siblings is wrapped in ``allOf``, and defaults and enums are included. In v2, the
-siblings stay next to ``$ref``, as Swagger tools and kubectl expect, and there are no defaults.
+In v3, a ``$ref`` with sibling keys is wrapped in ``allOf``, and schemas include defaults and enums. In v2,
+sibling keys stay next to the ``$ref``, and there are no defaults.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -285,8 +285,8 @@ def _build_x_kubernetes_extensions(field: Field) -> Schema:
 
 
 def _zero_value_default_keyword(kind: GoType, body: Schema) -> Schema:
-    """Returns a ``default`` entry with the type's zero value, or nothing for enums and for structs with
-    required fields.
+    """Returns the schema's ``default`` keyword with the type's zero value. Enums, and structs with required
+    fields, get no default.
     """
     if kind.is_struct:
         fields = schema.fields_of(kind.package, kind.name)
@@ -295,7 +295,9 @@ def _zero_value_default_keyword(kind: GoType, body: Schema) -> Schema:
 
 
 def _field_default(field: Field, body: Schema) -> Schema:
-    """Returns a ``default`` entry with the declared default, or with the zero value if Go always encodes the field."""
+    """Returns the schema's ``default`` keyword for a field. If the field declares no default but Go always
+    encodes it, the zero value is used.
+    """
     if field.default and not field.default.startswith("ref("):
         return {"default": msgspec.json.decode(field.default)}
     if field.type.wrappers or not (field.type.is_struct or field.presence in _ZERO_DEFAULTS):

@@ -103,7 +103,9 @@ ALSO_REQUIRED: Final = {
     "storage/v1.CSINode": "spec",
     "storagemigration/v1.StorageVersionMigrationSpec": "resource",
 }
-"""The fields that are required although Go omits them when empty, or although they are non-pointer structs."""
+"""The required fields that the default rule would treat as optional: ``omitempty`` fields and non-pointer
+structs.
+"""
 
 NOT_REQUIRED: Final = {
     "core/v1.TypedObjectReference": "apiGroup",

@@ -20,8 +20,8 @@ from kube.base.version import minor_version
 V2_PROTOBUF_ACCEPTED: Final = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """The media type with which clients request the v2 document as protobuf."""
 V2_PROTOBUF: Final = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-"""The content type of protobuf responses. It differs from the requested media type, because clients can't
-parse a content type that contains ``@``.
+"""The content type of protobuf responses. Clients request a similar type that contains ``@``, but can't parse
+that in a response.
 """
 
 _FORMAT: Final = b"4"
@@ -55,7 +55,9 @@ class OpenAPIDocumentBuilder:
         self._v3: dict[str, EncodedOpenAPIDocument] = {}
 
     def _drop_stale_documents(self) -> None:
-        """Drops the v2 document when the table has changed, and those v3 documents whose content has changed."""
+        """Drops the cached documents that are outdated after a change of the resource table. This is always
+        the v2 document, and any v3 document whose content changed.
+        """
         if self._revision != self._table.revision:
             self._revision = self._table.revision
             self._v2 = {}
@@ -81,8 +83,8 @@ class OpenAPIDocumentBuilder:
     def make_v2_document_builder(
         self, form: Literal["json", "protobuf"], others: Sequence[ExtensionServerDocument] = ()
     ) -> Callable[[], EncodedOpenAPIDocument]:
-        """Returns a function that builds ``/openapi/v2``. Building can take a second with many CRDs, so the
-        returned function is safe to call in another thread.
+        """Returns a function that builds ``/openapi/v2``. The function may be called in another thread, since
+        building can take a second with many CRDs.
 
         ``others`` are the documents of extension servers.
         """
@@ -126,9 +128,9 @@ class OpenAPIDocumentBuilder:
         return tuple(sorted(found))
 
     def get_v3_document_builder(self, path: str) -> Callable[[], EncodedOpenAPIDocument] | None:
-        """Returns a function that builds ``/openapi/v3/PATH``, or None for an unknown path. Building is slow
-        for large CRDs, so the returned function is safe to call in another thread. The document's ETag equals
-        the hash that the v3 index lists for it.
+        """Returns a function that builds ``/openapi/v3/PATH``, or None for an unknown path. The function may
+        be called in another thread, since building is slow for large CRDs. The document's ETag is its hash in
+        the v3 index.
         """
         self._drop_stale_documents()
         items, rows, kept = self._path_items(path), self._resources_for_path(path), self._v3

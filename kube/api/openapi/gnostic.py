@@ -1,8 +1,8 @@
 """Encodes the OpenAPI v2 document as gnostic's protobuf message ``openapi.v2.Document``.
 
-Its media type is ``application/com.github.proto-openapi.spec.v2@v1.0+protobuf``, which kubectl before 1.27
-requests. Field numbers come from gnostic's OpenAPIv2.proto. Arbitrary values are YAML strings, written here
-as JSON, which is valid YAML.
+The media type is ``application/com.github.proto-openapi.spec.v2@v1.0+protobuf``, which kubectl requests
+before 1.27. Field numbers come from gnostic's OpenAPIv2.proto. gnostic expects free-form values as YAML text;
+this module writes JSON, which is valid YAML.
 """
 
 from collections.abc import Callable, Mapping

@@ -57,7 +57,9 @@ class Operation(Struct, frozen=True, kw_only=True):
     action: str = ""
     """``x-kubernetes-action``: get, list, post, put, patch, delete, deletecollection, connect."""
     kind: tuple[str, str, str] | None = None
-    """Group, version and kind of the object that is read or written, or of a connection's options."""
+    """The group, version and kind of the operation's object. For a connection such as exec, this is the
+    options kind.
+    """
     parameters: tuple[Parameter, ...] = ()
     body: SchemaKey | None = None
     body_required: bool = True

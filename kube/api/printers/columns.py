@@ -31,9 +31,8 @@ class TablePrinter(Struct, frozen=True):
     """The table columns of a kind, and the functions that compute their cells.
 
     ``cells`` takes an object in its storage version and the current Unix time, and returns one cell per
-    column. ``conditions`` returns the row's conditions (a finished pod is Completed). ``order`` is an
-    optional sort key for lists. ``of_list`` optionally builds a printer from all objects of a list, for rows
-    that depend on each other.
+    column. ``conditions`` returns the conditions of the table row, such as Completed. ``order`` is an
+    optional sort key. If rows depend on each other, ``of_list`` builds a printer from the whole list.
     """
 
     columns: tuple[TableColumnDefinition, ...]

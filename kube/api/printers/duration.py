@@ -1,7 +1,7 @@
 """Durations in a short form: ``5m30s``, ``3d4h``, ``2y``.
 
-The format follows ``HumanDuration`` in k8s.io/apimachinery/pkg/util/duration, which adds a smaller unit only
-if the number of the larger unit is low.
+The format follows ``HumanDuration`` in k8s.io/apimachinery/pkg/util/duration: short durations such as
+``3d4h`` get a second unit, and longer ones such as ``20d`` don't.
 """
 
 from typing import Final
@@ -21,14 +21,14 @@ _SCALE: Final = (
     (2 * YEAR, DAY, "d", 0, ""),
     (8 * YEAR, YEAR, "y", DAY, "d"),
 )
-"""Each entry has an upper bound in seconds, the main unit and its suffix, and an optional smaller unit and
-its suffix.
+"""Each entry is (upper bound in seconds, main unit, main suffix, smaller unit, smaller suffix). A smaller
+unit of 0 means that only the main unit is shown.
 """
 
 
 def human_duration(seconds: float) -> str:
-    """Formats a duration with at most two units. Negative values above -2 seconds count as zero, to allow for
-    clock skew.
+    """Formats a duration with at most two units. A negative duration of under 2 seconds is shown as zero, to
+    allow for clock skew.
     """
     whole = int(seconds)
     if whole < 0:

@@ -66,7 +66,9 @@ def _format_endpoint_port(port: EndpointPort) -> str:
 
 
 def _format_hosts(obj: networking_v1.Ingress, limit: int = 3) -> str:
-    """Formats the hosts of an Ingress. As upstream, the "more" count includes rules without a host."""
+    """Formats the hosts of an Ingress. As upstream, the N in "+ N more..." also counts rules without a
+    host.
+    """
     rules = obj.spec.rules
     hosts: list[str] = []
     more = False

@@ -93,7 +93,9 @@ _STORAGE_CLASS_COLUMNS: Final = (
 
 
 def _storage_class_list_printer(classes: Iterable[Any]) -> TablePrinter:
-    """Returns a printer that marks only the effective default StorageClass, even if several have the annotation."""
+    """Returns a printer that marks one StorageClass as the default, even if several have the default
+    annotation.
+    """
     default = find_default_class_name((each.metadata for each in classes), DEFAULT_STORAGE_CLASS)
 
     def format_name(obj: Any, _: float) -> str:

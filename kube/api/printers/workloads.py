@@ -81,8 +81,8 @@ _JOB_STATES: Final = (
     ("FailureTarget", "FailureTarget"),
     ("SuccessCriteriaMet", "SuccessCriteriaMet"),
 )
-"""The Job condition types in order of precedence, each with the text for the Status column. The empty type
-matches a Job that is being deleted.
+"""The Job condition types in order of precedence, each with its text for the Status column. The entry with an
+empty type is used for a Job that is being deleted.
 """
 
 
@@ -115,7 +115,7 @@ _METRIC_SOURCES: Final = {
     "Resource": ("resource", True, False),
     "ContainerResource": ("container_resource", True, False),
 }
-"""For each metric type: its attribute, whether it names a resource, and whether its target may be a total value."""
+"""Maps each metric type to (attribute name, is a resource metric, allows a target of type Value)."""
 
 
 def _format_quantity(value: Quantity | None) -> str:

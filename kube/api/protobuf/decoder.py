@@ -20,8 +20,8 @@ from kube.base.wire.protowire import Value, WireError, decode_varint, iter_field
 
 _MAX_DEPTH: Final = 100
 _MAX_HELD: Final = 32 << 20
-"""The maximum combined size in bytes of a nested message and its enclosing messages. The decoder holds a
-separate copy of each.
+"""The maximum number of bytes that the decoder holds at once. Each level of nesting holds its own copy of its
+message.
 """
 
 

@@ -34,7 +34,7 @@ def json_to_protobuf(data: bytes) -> bytes:
 
 
 def encode_list_item(raw: bytes) -> bytes:
-    """Wraps an encoded message as a list item. In every list type, items are field 2."""
+    """Encodes a message as an item of a list. All list types use field number 2 for their items."""
     return b"\x12%b%b" % (encode_varint(len(raw)), raw)
 
 

@@ -1,6 +1,6 @@
 r"""Generates the function that encodes one API type as a protobuf message.
 
-For a LocalObjectReference it is::
+For example, the function for a LocalObjectReference is::
 
     def encode(obj):
         out = ""
@@ -9,8 +9,8 @@ For a LocalObjectReference it is::
             out += f"\x0a{V[len(value)]}{value}"
         return out
 
-The generated functions build Latin-1 strings, in which each character is one byte. An f-string can then write
-a field in one operation, whereas concatenating bytes would take four.
+The generated functions represent bytes as Latin-1 strings. This is faster, because one f-string can encode a
+whole field, whereas bytes would need four operations.
 """
 
 from collections.abc import Callable, Iterator, Mapping
@@ -122,8 +122,8 @@ def _generate_repeated_code(target: str, number: int, kind: GoType) -> list[str]
 
 
 def _generate_wrapped_list_code(target: str, number: int, kind: GoType) -> list[str]:
-    """Returns the source lines that encode a list as a wrapper message with a repeated field 1. This applies
-    to named list types and lists inside maps.
+    """Returns the source lines that encode a list inside a wrapper message, as its field number 1. Protobuf
+    needs this wrapper for named list types and for lists that are map values.
     """
     return [
         'items = ""',
@@ -152,8 +152,8 @@ def _generate_length_prefixed_code(target: str, number: int, variable: str) -> s
 
 
 def _tag_literal(number: int, wire_type: int) -> str:
-    """Returns a field tag as f-string source. Brace bytes are doubled, because even a hex-escaped brace would
-    be interpreted.
+    """Returns a field tag as source text for an f-string. Bytes that equal ``{`` or ``}`` are written as
+    doubled braces.
     """
     return "".join(
         2 * chr(byte) if byte in b"{}" else f"\\x{byte:02x}" for byte in field_tag(number, wire_type)

@@ -1,7 +1,7 @@
 """Computes the ResourceQuota usage of ResourceClaims. Source of the semantics: pkg/quota/v1/evaluator/core.
 
-A pod can request devices through an extended resource instead of a ResourceClaim, so the quota for such a
-resource also counts the devices in ResourceClaims.
+Pods can request devices either through an extended resource or through a ResourceClaim. The quota for an
+extended resource counts both.
 """
 
 from collections.abc import Iterable, Mapping
@@ -53,7 +53,9 @@ def extended_resources_by_class(classes: Iterable["DeviceClass"]) -> dict[str, s
 
 
 def device_quota_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -> Amounts:
-    """Returns the maximum number of devices that the ResourceClaim can be allocated, by quota resource name."""
+    """Returns the maximum number of devices that could be allocated to the ResourceClaim, keyed by quota
+    resource name.
+    """
     used: Amounts = {}
     for request in claim.spec.devices.requests:
         wanted = request.first_available or ((request.exactly,) if request.exactly is not None else ())
@@ -81,8 +83,8 @@ def get_extended_claim_owner_pod_name(claim: "ResourceClaim") -> str:
 
 
 def is_extended_claim_for_pod(claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]) -> bool:
-    """Returns whether this is the pod's ResourceClaim for extended resources. The pod's status names that
-    ResourceClaim; until it does, the oldest candidate is chosen.
+    """Returns whether this is the pod's ResourceClaim for extended resources. If the pod's status does not
+    name that ResourceClaim yet, the oldest one that the pod owns is assumed.
     """
     if not is_controlled_by(claim, pod):
         return False

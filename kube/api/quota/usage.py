@@ -96,8 +96,8 @@ def quota_release_time(pod: v1.Pod) -> float | None:
 
 
 def declared_quantities(obj: Any) -> Mapping[str, Quantity]:
-    """Returns the quantities in an object's spec by quota resource name, so that usage can be printed with
-    the same kind of suffix.
+    """Returns the quantities in an object's spec, keyed by quota resource name. Quota usage is printed with
+    the same suffix style as these quantities.
     """
     if isinstance(obj, v1.Pod):
         containers = (*obj.spec.containers, *obj.spec.init_containers)
@@ -205,8 +205,8 @@ def matching_quota_names(
 
 
 def describe_missing_resources(pod: v1.Pod, restricted: Iterable[str]) -> str:
-    """Returns an error naming the containers that lack a request or limit required by the quota, or an empty
-    string. Pod-level resources satisfy the requirement.
+    """Returns an error naming the containers that lack a request or limit that the quota requires, or an
+    empty string. A pod-level request or limit also counts.
     """
     if is_pod_level_resources_set(pod.spec):
         return ""

@@ -1,9 +1,9 @@
 """Loads the table of releases and feature gates, and computes the features enabled on an API server.
 
-A row of ``releases.tsv`` is a feature gate, or a release with what it added. Its value in each version is ``on`` or ``off``
-(with ``!`` if it is locked), ``-`` before it exists, and ``gone`` after its removal. The last columns list the fields,
-resources and admission plugins that exist only while it is on. Source: pkg/features/kube_features.go and k8s.io/api of
-each release.
+Each row of ``releases.tsv`` describes a feature gate or a release. There is one column per Kubernetes
+version, which holds ``on``, ``off``, ``-`` (not added yet) or ``gone`` (removed). A ``!`` marks a locked
+gate. The last columns list the fields, resources and admission plugins that the row enables. Source:
+pkg/features/kube_features.go and k8s.io/api of each release.
 """
 
 from collections.abc import Iterator, Mapping
@@ -24,9 +24,12 @@ class FeatureSpec(Struct, frozen=True):
     name: str
     history: tuple[str, ...]
     effect: str
-    """How this server implements the entry. A release has the value ``release``. A feature gate has ``api``
-    if it works both on and off, ``none`` if API clients can't observe it, ``locked`` if it can't be changed,
-    or ``fixed`` if this server always uses its latest default.
+    """How this server supports the feature:
+    - ``release``: it is a release, not a feature gate.
+    - ``api``: the gate works both on and off.
+    - ``none``: the gate has no effect that API clients can see.
+    - ``locked``: the gate can't be changed.
+    - ``fixed``: this server always uses the gate's latest default.
     """
     fields: tuple[str, ...] = ()
     """The API fields that depend on this feature, such as ``core/v1.PodSpec.hostnameOverride``."""
@@ -160,8 +163,8 @@ _CEL_FUNCTIONS: Final = {
     "1.34": ("isSemver", "semver"),
     "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
 }
-"""Maps each release to the CEL functions that it is the first to accept in new expressions. Upstream accepts
-a function one release after adding it.
+"""The CEL functions that become available to new expressions in each release. Upstream enables a function one
+release after adding it.
 """
 
 

@@ -20,7 +20,9 @@ _RECURSIVE: Final = "JSONSchemaProps"
 
 
 class _FieldNode(Struct, frozen=True):
-    """A node in a tree of field paths. A leaf is a field to look for; other nodes lead to leaves through ``inner``."""
+    """A node in a tree of field paths. Leaves are the fields to search for, and ``inner`` holds a node's
+    children.
+    """
 
     name: str
     attribute: str
@@ -75,7 +77,7 @@ def _iter_leaf_field_nodes(steps: tuple[_FieldNode, ...]) -> Iterator[_FieldNode
 
 
 def _find_set_fields(obj: Any, steps: tuple[_FieldNode, ...], path: str) -> Iterator[tuple[str, str]]:
-    """Yields the qualified name and the path of each leaf field that is set in ``obj``."""
+    """Yields the qualified name and path of each searched-for field that is set in ``obj``."""
     for step in steps:
         value, at = getattr(obj, step.attribute), f"{path}.{step.name.rpartition('.')[2]}"
         if value == step.default:
@@ -148,7 +150,7 @@ class FieldMatcher:
     def __init__(self, kind: type, wanted: Collection[str]) -> None:
         package = "/".join(kind.__module__.rpartition(".")[2].rsplit("_", 1))
         self._steps = _build_field_tree(package, kind.__name__, wanted, {})
-        # This check runs on every write and rarely matches, so it is compiled into a single function.
+        # This check runs on every write, so compile it into a single function for speed.
         scope: dict[str, Any] = {
             "defaults": {step.name: step.default for step in _iter_leaf_field_nodes(self._steps)}
         }
@@ -170,7 +172,7 @@ class FieldMatcher:
 @memoize(512)
 def disabled_field_matcher(kind: type, features: EnabledFeatureGates) -> FieldMatcher:
     names = {name for change in features.disabled_features() for name in change.fields}
-    # 1.33 rejects the field instead of dropping it.
+    # Drop the container's restartPolicy only from 1.34 on. Kubernetes 1.33 rejects it in validation instead.
     if "1.34" in features and "ContainerRestartRules" not in features:
         names.add(_RESTART_POLICY)
     return FieldMatcher(kind, names)

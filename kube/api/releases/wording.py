@@ -46,8 +46,8 @@ _ERRORS: Final = (
     ("1.34", r"must be equal to or after `startTime`", "completionTime cannot be set before startTime"),
     ("1.34", r"must be empty for finished job", "uncountedTerminatedPods needs to be empty for finished job"),
 )  # fmt: skip
-"""Each entry has the release or gate that changed a message, a pattern for ``field: message``, and the older
-wording. Newest first.
+"""Each entry is (the release or feature gate that changed a message, a pattern for the new message, the old
+wording). The newest changes come first.
 """
 _WARNINGS: Final = (
     ("1.37", "is excluded from admission webhooks; this rule will have no effect"),
@@ -59,7 +59,7 @@ _WARNINGS: Final = (
     ("1.34", "is ignored for headless services"),
     ("1.34", "unrecognized format "),
 )
-"""Each entry has the release that added a warning, and a fragment of that warning."""
+"""Each entry is (the release that added a warning, a substring of that warning)."""
 _REASONS: Final = {"Invalid value": "FieldValueInvalid", "Required value": "FieldValueRequired", "Forbidden": "FieldValueForbidden"}  # fmt: skip
 _ODD_ADDRESS: Final = re.compile(r'(non-standard (?:IP address|CIDR value) "[^"]*") is invalid')
 _VALUE: Final = re.compile(
@@ -105,7 +105,8 @@ def _join_causes(causes: tuple[StatusCause, ...]) -> str:
 def _reword_cause(cause: StatusCause, features: EnabledFeatureGates, *, is_custom: bool) -> StatusCause:
     text = given = f"{cause.field}: {cause.message}"
     for release, pattern, before in _ERRORS:
-        # Reword only the metadata errors of a custom resource, because its other messages come from its CRD.
+        # For a custom resource, reword only the errors in metadata. Its other errors come from the CRD's
+        # schema.
         if release not in features and (not is_custom or cause.field.startswith("metadata")):
             text = re.sub(pattern, before, text, count=1)
     if text != given:
@@ -120,7 +121,7 @@ def _reword_cause(cause: StatusCause, features: EnabledFeatureGates, *, is_custo
         try:
             value, end = json.JSONDecoder().raw_decode(cause.message, label.end())
             shown = _format_go_value(value, is_untyped=is_custom and not cause.field.startswith("metadata"))
-        except (ValueError, RecursionError):  # a struct or a truncated value
+        except (ValueError, RecursionError):  # the value is a struct or was truncated, so keep the message
             return cause
         return replace(cause, message=f"{label[0]}{shown}{cause.message[end:]}")
     return cause

@@ -27,8 +27,8 @@ RESOURCE_LIST: Final = _DiscoveryListPseudoResource(
     storage_prefix="",
     type_reference="kube.apimachinery.meta.v1:APIResourceList",
 )
-"""A pseudo-resource for fetching a group version's discovery document. The namespace is the group, and the
-name is the version.
+"""A pseudo-resource for fetching a group version's discovery document. Pass the API group as the namespace,
+and the version as the object name.
 """
 
 POD_METRICS: Final = Resource(
@@ -78,7 +78,7 @@ class MetricValues(Resource, frozen=True, kw_only=True):
 
     place: str = ""
 
-    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # `place` selects the object
+    def path(self, namespace: str = "", name: str = "", subresource: str = "") -> str:  # noqa: ARG002  # the URL uses `place` instead of a name
         return f"/apis/{self.group}/{self.version}/namespaces/{namespace}/{self.place}"
 
 

@@ -98,7 +98,7 @@ class ObjectHandler:
         """Decodes an object from JSON, and reports unknown and duplicate fields unless ``mode`` is Ignore.
         Raises DecodeError.
 
-        ``encoded`` and ``converts`` are for data that this process encoded; see `serializer.decode_strict`.
+        ``encoded`` and ``converts`` are passed to `serializer.decode_strict`.
         """
         try:
             decoded = decode_strict(self.type, data, mode, encoded=encoded, converts=converts)
@@ -183,8 +183,7 @@ def _with_go_type_names(error: DecodeError) -> DecodeError:
 def _with_sorted_maps(obj: Any) -> Any:
     """Returns the object with the keys of its large maps sorted.
 
-    Map keys are sorted every time the object is encoded, which takes three times as long if they are not
-    already in order.
+    The encoder sorts map keys on every call, and is three times faster if they are already sorted.
     """
     maps = {
         name: {key: value[key] for key in sort_in_chunks(tuple(value))}

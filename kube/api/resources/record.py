@@ -25,9 +25,9 @@ def hash_storage_version(group: str, version: str, kind: str) -> str:
 class Subresource(Struct, frozen=True, kw_only=True):
     """A subresource, such as ``pods/exec``.
 
-    ``group``, ``version`` and ``kind`` identify the type of the request and response bodies. For a connection
-    (exec, attach, portforward, proxy), they identify the type of the query parameters instead. For logs,
-    ``options`` names the type of the query parameters.
+    ``group``, ``version`` and ``kind`` identify the type of the request and response bodies. For exec,
+    attach, portforward and proxy, they identify the options type, such as PodExecOptions. For logs, the
+    options type is in ``options``.
     """
 
     name: str

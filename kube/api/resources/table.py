@@ -57,9 +57,9 @@ class ResourceTable:
         return made
 
     def hide(self, is_served: Callable[[str], bool]) -> None:
-        """Removes from routing and discovery the built-in resources and subresources that ``is_served``
-        rejects. ``is_served`` receives a path such as ``apps/v1/deployments/scale``. The kinds of hidden
-        resources stay registered, because in-process components still watch them.
+        """Removes built-in resources and subresources from routing and discovery unless ``is_served`` returns
+        True for their path, such as ``apps/v1/deployments/scale``. Their kinds stay registered, because
+        in-process components still watch them.
         """
         for row in self:
             path = f"{row.group or 'api'}/{row.version}/{row.plural}"

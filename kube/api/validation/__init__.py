@@ -43,8 +43,8 @@ def validate(obj: Any) -> list[FieldError]:
 def validate_update(new: Any, old: Any, subresource: str = "") -> list[FieldError]:
     """Validates an update from ``old`` to ``new``, optionally through a subresource, and returns the errors.
 
-    The subresources ``status``, ``ephemeralcontainers``, ``resize`` and ``finalize`` are validated for the
-    kinds for which upstream validates them. Other subresources are not validated.
+    Only the subresources ``status``, ``ephemeralcontainers``, ``resize`` and ``finalize`` are validated, and
+    only for the same kinds as upstream.
     """
     cls: type = type(new)
     found = get_validators_for_type(cls)

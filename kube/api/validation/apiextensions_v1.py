@@ -129,7 +129,7 @@ def _validate_spec(
     field: Field,
     known: Sequence[apiextensions_v1.CustomResourceDefinitionVersion] = (),
 ) -> None:
-    """Validates a CRD's spec. ``known`` holds the old versions during an update."""
+    """Validates a CRD's spec. On an update, ``known`` is the old CRD's ``spec.versions``."""
     at = field.child("group")
     if not spec.group:
         at.required()

@@ -90,8 +90,8 @@ def _validate_range(
 
 
 def _validate_amounts(amounts: Mapping[str, Quantity], complaint: Callable[[int], str], field: Field) -> bool:
-    """Checks each amount with ``complaint``, a function that returns an error message. Returns whether all
-    amounts are valid.
+    """Validates each amount, and returns whether all are valid. ``complaint`` returns the error message for
+    an invalid amount.
     """
     found = {name: text for name, amount in amounts.items() if (text := complaint(parse_quantity(amount)))}
     for name, text in found.items():

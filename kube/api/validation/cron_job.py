@@ -53,8 +53,8 @@ def _validate_spec(spec: CronJobSpec, old: CronJobSpec | None, field: Field) -> 
 
 
 def _validate_schedule(spec: CronJobSpec, zone_allowed: bool, field: Field) -> None:
-    """Validates the schedule. It may only contain a time zone if it was stored before the field ``timeZone``
-    existed.
+    """Validates the schedule. A ``TZ`` or ``CRON_TZ`` prefix is rejected unless ``zone_allowed`` is true,
+    which is the case for old CronJobs that already have one.
     """
     try:
         cron.parse_cron_schedule(spec.schedule)

@@ -229,8 +229,8 @@ def _validate_limit_response(response: flowcontrol_v1.LimitResponse, field: Fiel
 
 
 def _validate_queuing(queuing: flowcontrol_v1.QueuingConfiguration, field: Field) -> None:
-    """Validates a queuing configuration. ``queues`` and ``handSize`` are limited because shuffle sharding has
-    only 60 bits of a hash from which to pick a flow's queues.
+    """Validates a queuing configuration. ``queues`` and ``handSize`` must be small enough for shuffle
+    sharding to choose the queues from a 60-bit hash.
     """
     queues, hand = queuing.queues, queuing.hand_size
     if queuing.queue_length_limit <= 0:

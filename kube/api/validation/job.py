@@ -25,7 +25,9 @@ from kube.apimachinery import names
 MAX_PARALLELISM: Final = 100_000
 MAX_FAILED_INDEXES: Final = 100_000
 COMPLETIONS_SOFT_LIMIT: Final = 100_000
-"""Above this many completions, a Job with backoffLimitPerIndex has stricter limits on other fields."""
+"""A Job with backoffLimitPerIndex and more completions than this must meet stricter limits on its other
+fields.
+"""
 _MANY_COMPLETIONS_LIMIT: Final = 10_000
 _MANAGED_BY_MAX: Final = 63
 _MODES: Final = ("NonIndexed", job_policies.INDEXED)
@@ -197,7 +199,7 @@ def _validate_completions(new: JobSpec, old: JobSpec, field: Field) -> None:
 def _apply_suspended_job_changes(
     new: PodTemplateSpec, old: Job, features: EnabledFeatureGates
 ) -> PodTemplateSpec:
-    """Returns the old template with the new values of the fields that may change while the Job is suspended."""
+    """Returns the old pod template, updated with the changes that are allowed while the Job is suspended."""
     is_stopped = not old.status.active and (
         old.status.start_time is None or is_condition_true(old.status, "Suspended")
     )

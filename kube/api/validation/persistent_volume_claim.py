@@ -132,8 +132,9 @@ def _hide_allowed_storage_class_change(
     changed: v1.PersistentVolumeClaimSpec,
     field: Field,
 ) -> v1.PersistentVolumeClaimSpec:
-    """Returns the spec with allowed storage class changes hidden from the immutability check. The class may
-    be set for the first time, or moved from the beta annotation to the field.
+    """Returns the spec with any allowed storage class change undone, so that the immutability check passes.
+    Allowed changes are setting the class for the first time, and moving it from the beta annotation to the
+    field.
     """
     given, was = (
         new.metadata.annotations.get(STORAGE_CLASS),

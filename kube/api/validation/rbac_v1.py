@@ -93,7 +93,8 @@ def _validate_role_ref(ref: rbac_v1.RoleRef, kinds: tuple[str, ...], field: Fiel
 def _validate_subjects(
     subjects: Sequence[rbac_v1.Subject], namespaced: bool, field: Field, stored: int
 ) -> None:
-    if len(subjects) > max(MAX_SUBJECTS, stored):  # Stored bindings may predate the limit.
+    # A binding that was stored before MAX_SUBJECTS existed may keep its size.
+    if len(subjects) > max(MAX_SUBJECTS, stored):
         field.add_too_many_error(len(subjects), MAX_SUBJECTS)
         return
     for at, subject in field.iter_items(subjects):

@@ -71,7 +71,8 @@ def _validate_status(quota: v1.ResourceQuota, field: Field) -> None:
 
 def _validate_spec(spec: v1.ResourceQuotaSpec, field: Field, stored: int = 0) -> None:
     """``stored`` is the number of hard limits in the stored quota."""
-    if len(spec.hard) > max(MAX_LIMITS, stored):  # Stored quotas may predate the limit.
+    # A quota that was stored before MAX_LIMITS existed may keep its size.
+    if len(spec.hard) > max(MAX_LIMITS, stored):
         field.child("hard").add_too_many_error(len(spec.hard), MAX_LIMITS)
         return
     _validate_quantities(spec.hard, field.child("hard"))

@@ -203,7 +203,9 @@ def _validate_map(
 
 
 def _validate_counters(set_name: str, counters: Mapping[str, v1.Counter], field: Field, name: str) -> None:
-    """Validates a counter set or a counter consumption. ``name`` is the field that holds the set's name."""
+    """Validates a named set of counters that a ResourceSlice defines or a device consumes. ``name`` is the
+    JSON field that contains ``set_name``.
+    """
     field.child(name).check_required(set_name, names.check_dns1123_label)
     at = field.child("counters")
     if not counters:

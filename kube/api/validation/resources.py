@@ -165,7 +165,9 @@ def _validate_claims(claims: Sequence[ResourceClaim], claim_names: Collection[st
 
 
 def _validate_claim(claim: ResourceClaim, seen: set[str], field: Field) -> None:
-    """A container may reference a ResourceClaim once as a whole, or once per request."""
+    """Validates a container's reference to a ResourceClaim. The container may name either the whole claim or
+    individual requests, each only once.
+    """
     if claim.name in seen:
         field.duplicate(claim.name)
         return
@@ -209,7 +211,9 @@ def validate_pod_level_resources(spec: PodSpec, claim_names: Collection[str], fi
 
 
 def _validate_container_totals(spec: PodSpec, what: str, amounts: Mapping[str, int], field: Field) -> None:
-    """``amounts`` are the sums of the containers' ``requests`` or ``limits``."""
+    """Checks that the pod-level values cover ``amounts``, the totals of the containers. ``what`` is
+    "requests" or "limits".
+    """
     stated: Mapping[str, Quantity] = getattr(spec.resources, what)
     containers = (*spec.containers, *spec.init_containers)
     for name, amount in amounts.items():

@@ -73,8 +73,8 @@ def _validate_label_keys(
 ) -> None:
     """Validates ``matchLabelKeys`` and ``mismatchLabelKeys`` against the label selector.
 
-    A new pod's ``matchLabelKeys`` are merged into the selector before validation, so each key may appear once
-    in the selector.
+    A key in ``matchLabelKeys`` may appear once in the selector, because these keys are merged into a new
+    pod's selector before validation.
     """
     if not match and not mismatch:
         return

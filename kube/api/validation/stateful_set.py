@@ -1,7 +1,7 @@
 """Validates StatefulSets and ControllerRevisions.
 
-Each entry of ``volumeClaimTemplates`` counts as a volume of the pod template, and replaces a volume of the
-same name. The service name and the PVC templates are immutable, so updates do not validate them again.
+Each entry of ``volumeClaimTemplates`` is validated as a volume of the pod template, replacing any volume of
+the same name. Updates skip the service name and the PVC templates, because those are immutable.
 
 Source of the semantics: pkg/apis/apps/validation, pkg/registry/apps/statefulset/strategy.go, KEP-961,
 KEP-1847, KEP-3335.

@@ -60,7 +60,7 @@ def _validate_source(source: storage_v1.VolumeAttachmentSource, field: Field) ->
 
 
 def _validate_inline_volume(spec: PersistentVolumeSpec, field: Field) -> None:
-    """An inline volume must be a CSI volume, and may not set the fields used for binding to a PVC."""
+    """Validates an inline volume spec, which must be a CSI volume and must not set any PVC binding fields."""
     for name, given in (("claimRef", spec.claim_ref is not None), ("capacity", bool(spec.capacity))):
         if given:
             field.child(name).forbidden(_NOT_INLINE)

@@ -28,7 +28,7 @@ def validate_workload_selector(selector: LabelSelector | None, field: Field, emp
 
 
 def validate_template_labels(template: PodTemplateSpec, selector: labels.Selector, field: Field) -> None:
-    """The selector must match the labels of the template, or be empty."""
+    """Reports an error if a non-empty selector does not match the template's labels."""
     if not selector.empty and not selector.matches(template.metadata.labels):
         field.child("metadata", "labels").report_invalid(template.metadata.labels, MISMATCH)
 

@@ -3,9 +3,8 @@
 Every validator has the signature ``validate_x(value, field)`` and reports errors to ``field``, using
 upstream's messages. ``str(field)`` is the path that each message starts with. Warnings work the same way.
 
-Nearly all objects are valid, and paths are only needed for messages. So ``collect_errors`` first runs the
-validator with a field that tracks no path and stops at the first error. The validator is run again with paths
-only if there was an error.
+Nearly all objects are valid, so ``collect_errors`` first runs the validator in a fast mode that tracks no
+paths and stops at the first error. Only if there is an error does it run the validator again with paths.
 """
 
 from __future__ import annotations
@@ -44,8 +43,8 @@ class Field(Path, frozen=True, gc=False):
     errors: list[FieldError] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
     features: EnabledFeatureGates = LATEST
-    """The server's feature gates. A cached check that depends on feature gates must take them as an argument,
-    so that they are part of the cache key.
+    """The server's feature gates. Pass them as an argument to any cached validator that needs them, so that
+    they become part of its cache key.
     """
 
     def child(self, name: str, *more: str) -> Field:
@@ -119,8 +118,8 @@ class Field(Path, frozen=True, gc=False):
         self._abort_on_first_error(field.internal_error, error)
 
     def check(self, value: T, complaints: Callable[[T], Iterable[str]]) -> None:
-        """Records each error that ``complaints``, a function such as ``names.check_label_key``, returns for
-        the value.
+        """Calls the validator ``complaints``, such as ``names.check_label_key``, on the value and records
+        each error that it returns.
         """
         if found := complaints(value):
             self.report_invalid(value, *found)
@@ -142,7 +141,9 @@ class Field(Path, frozen=True, gc=False):
             validate(value, at)
 
     def check_required(self, value: T, complaints: Callable[[T], Iterable[str]], detail: str = "") -> None:
-        """Reports an error if the value is unset, or if ``complaints`` returns errors for it."""
+        """Reports an error if the value is unset. Otherwise reports the errors that the validator function
+        ``complaints`` returns.
+        """
         if value:
             self.check(value, complaints)
         else:
@@ -234,9 +235,7 @@ class _FailFastField(Field, frozen=True, gc=False):
     """
 
     work: EventLoopWorkBudget = msgspec.field(default_factory=current_budget)
-    """The current work budget. It is stored here because that is faster than calling the global ``spend``
-    function, which looks it up each time.
-    """
+    """The event loop's current work budget, kept here to avoid looking it up for every item."""
 
     def child(self, *_: str) -> Field:
         return self
@@ -251,7 +250,7 @@ class _FailFastField(Field, frozen=True, gc=False):
 
     def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         if not values:
-            return ()  # Callers may test the result for emptiness, and a zip object is always truthy.
+            return ()  # an empty zip would be truthy, which callers don't expect
         if values.__class__ in _SIZED or isinstance(values, Sized):  # isinstance() on an ABC is slow
             self.work.spend(COST_PER_ITEM * len(values))
         return zip(repeat(self), values)

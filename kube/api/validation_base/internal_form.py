@@ -1,9 +1,8 @@
 """Converts API values to the form in which upstream prints them in error messages.
 
-Upstream validates the internal version of an object and prints its values as JSON. In that version, fields
-have their Go names, unset fields are null, and some fields are nested differently.
-``kube/api/types/internal.tsv`` lists the fields of a type if their names or order can't be derived from the
-served version.
+Upstream validates its internal types, and prints their values as JSON in error messages. These types differ
+from the served ones: fields have Go names, unset fields are null, and nesting may differ.
+``kube/api/types/internal.tsv`` lists the internal fields that cannot be derived from the served types.
 """
 
 from collections.abc import Mapping
@@ -63,7 +62,9 @@ def _convert_struct(value: ApiStruct, package: str) -> dict[str, Any]:
 
 
 _UNION_FIELDS: Final = ("Items", "AdditionalProperties", "AdditionalItems")
-"""Fields that hold either a schema or another type. Upstream represents each as a struct with two members."""
+"""The JSONSchemaProps fields that hold a union of a schema and another type. Upstream represents each as a
+struct with two members.
+"""
 
 
 def _schema_union_to_internal_form(name: str, value: Any) -> dict[str, Any] | None:

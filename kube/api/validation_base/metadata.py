@@ -248,8 +248,8 @@ def _validate_no_new_finalizers(new: Sequence[str], old: Sequence[str], field: F
 
 
 def validate_template_metadata(meta: ObjectMeta, field: Field, uid: str = "uID") -> None:
-    """Allows only labels and annotations in the metadata of a PVC or ResourceClaim template. ``uid`` is the
-    name that upstream's errors use for the UID field.
+    """Rejects all metadata except labels and annotations in a PVC or ResourceClaim template. ``uid`` is how
+    upstream spells the UID field in these errors.
     """
     validate_annotations(meta.annotations, field.child("annotations"))
     validate_labels(meta.labels, field.child("labels"))

@@ -3,5 +3,5 @@
 Each module has a ``WARNINGS`` table that maps types to ``Warnings``, and ``kinds`` maps each kind to its
 module. A check has the same signature as a validator, calls ``field.warn``, and expects a valid object.
 
-Checks run on every write, and most objects get no warning, so that case must be fast.
+The checks run on every write, so they must be fast for objects that need no warning.
 """

@@ -30,7 +30,7 @@ def _warn_about_node(obj: v1.Node, field: Field) -> None:
 
 
 def _warn_about_quota(obj: v1.ResourceQuota, field: Field) -> None:
-    """Warns if a ResourceQuota's limit for a resource is below its request."""
+    """Warns if a ResourceQuota sets ``limits.X`` lower than ``requests.X``."""
     hard = obj.spec.hard
     for name in ("cpu", "memory", "storage", "ephemeral-storage"):
         request, limit = f"requests.{name}", f"limits.{name}"

@@ -37,7 +37,9 @@ def warn_about_deprecated_label(expression: Any, field: Field) -> None:
 
 
 def warn_about_node_selector_term(term: NodeSelectorTerm, field: Field, *, preferred: bool = False) -> None:
-    """Warns about deprecated labels, and about invalid label values in preferred terms, which validation accepts."""
+    """Warns about deprecated labels in a node selector term. For a preferred term, also warns about invalid
+    label values, because validation does not reject them there.
+    """
     for at, expression in field.child("matchExpressions").iter_items(term.match_expressions):
         warn_about_deprecated_label(expression, at)
         for value_field, value in at.child("values").iter_items(expression.values if preferred else ()):

@@ -81,7 +81,7 @@ def _projected_warnings(volume: v1.ProjectedVolumeSource) -> Sequence[str]:
     """
     try:
         return _known_projected_warnings(volume)
-    except TypeError:  # A trust bundle's label selector is not hashable.
+    except TypeError:  # the volume has a label selector, which is unhashable and so can't be cached
         return _find_projected_warnings(volume)
 
 
@@ -137,7 +137,9 @@ def _list_projected_source_files(source: v1.VolumeProjection) -> list[File]:
 
 
 def _find_overlapping_paths(files: Iterable[File]) -> Iterator[str]:
-    """Yields a message for each pair of files where one path equals the other or is a parent directory of it."""
+    """Yields a message for each pair of overlapping paths: equal paths, or a path and one of its parent
+    directories.
+    """
     seen: list[File] = []
     root = _PathNode([], {})
     for name, source in files:

@@ -18,7 +18,7 @@ _NO_METADATA: Final = ObjectMeta()
 
 
 def _warn_about_new_pod(pod: Pod, field: Field) -> None:
-    name = pod.metadata.name  # already validated as a DNS subdomain
+    name = pod.metadata.name
     if ("." in name or len(name) > names.DNS1123_LABEL_MAX) and (
         complaints := names.check_dns1123_label(name)
     ):
@@ -37,7 +37,9 @@ def _warn_about_new_pod(pod: Pod, field: Field) -> None:
 
 @memoize_recent_calls
 def _spec_has_no_warnings(spec: PodSpec) -> bool:
-    """Returns whether the spec, without the metadata, causes no warnings."""
+    """Returns whether the pod spec causes no warnings. Warnings that depend on metadata are not
+    considered.
+    """
     return passes_validation(warn_about_pod, spec, _NO_METADATA)
 
 
@@ -55,4 +57,4 @@ def _warn_about_pod_status(new: Pod, _: Pod, field: Field) -> None:
 WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
     Pod: build_warning_checks(_warn_about_new_pod, status=_warn_about_pod_status)
 }
-"""Pod updates get no warnings, as upstream, because they are frequent and rarely made by people."""
+"""As upstream, pod updates get no warnings, because they are frequent and mostly come from controllers."""

@@ -1,11 +1,10 @@
 """Limits on the content of a request body, checked on the raw JSON before it is decoded.
 
-The decoder holds the GIL for the whole document, so it blocks the event loop even from a thread. Kubernetes
-itself only limits the size of the body.
+Kubernetes limits only the size of the body. More limits are needed here because decoding holds the GIL, so a
+complex document would block the event loop even from a thread.
 
-The limits apply separately to an object's managed fields, its other metadata, and the rest of the object. So
-a new label, or the managed fields that the server adds, cannot push the rest of an accepted object over a
-limit.
+Managed fields, other metadata and the rest of the object are counted separately. Adding a label or a
+managedFields entry therefore cannot make a large spec exceed a limit.
 """
 
 import re
@@ -23,39 +22,42 @@ MAX_BYTES: Final = 3 * 1024 * 1024
 """The maximum body size, as in Kubernetes."""
 
 MAX_VALUES: Final = 110_000
-"""The maximum number of fields and list items. The largest published objects, the Argo Workflows CRDs, have 35,000."""
+"""The maximum number of fields and list items. The largest known manifests, the Argo Workflows CRDs, have
+35,000.
+"""
 
 MAX_OBJECTS: Final = 39_000
 """The maximum number of JSON objects, which take more memory than other values. The Argo Workflows CRDs have 13,000."""
 
 MAX_OBJECTS_OF_PODS: Final = 15_000
-"""The maximum number of JSON objects in a pod or pod template. This limit is lower than ``MAX_OBJECTS``,
-because a pod's lists are merged by key, so each list item gets its own managed fields. Published pods have up
-to 1,000 objects.
+"""The maximum number of JSON objects in a pod or pod template. It is lower than ``MAX_OBJECTS`` because each
+item of a pod's lists also adds managed fields. Real pods have up to 1,000 JSON objects.
 """
 
 MAX_NAMES: Final = 20_000
-"""The maximum number of distinct field names and map keys. Published objects have up to 600."""
+"""The maximum number of distinct field names and map keys. Real manifests have up to 600."""
 
 MAX_DEPTH: Final = 400
-"""The maximum nesting depth. Published objects reach 40. Kubernetes allows 10,000, which would overflow
-Python's stack.
+"""The maximum nesting depth. Real manifests have up to 40 levels. Kubernetes allows 10,000, which would
+overflow Python's stack.
 """
 
 COUNT_THRESHOLD_BYTES: Final = 200_000
-"""The body size up to which only the nesting depth is checked. A body this small can't exceed the other limits."""
+"""Bodies up to this size are only checked for nesting depth, because they are too small to exceed the other
+limits.
+"""
 
 _STORABLE_NAMES: Final = 200_000
 """An upper bound on the distinct field names of any object that fits in the store."""
 
 _SPLIT_BATCH_SIZE: Final = 20_000
-"""The number of quote characters at which one call splits the body. Small batches limit how long the GIL is
-held. The number must be even.
+"""The maximum number of quote characters to split at in one call, which limits how long the GIL is held. It
+must be even, so that no batch ends inside a string.
 """
 
 _DEPTH_DELTAS: Final = bytes.maketrans(b"[{]}", bytes((2, 2, 0, 0)))
-"""Translates each bracket to its change in depth plus one: 2 for an opening bracket and 0 for a closing one.
-The offset is needed because a byte cannot be negative.
+"""Maps opening brackets to 2 and closing brackets to 0. This is the change in nesting depth plus one, because
+bytes cannot be negative.
 """
 _NON_BRACKET_BYTES: Final = bytes(set(range(256)) - set(b"[{]}"))
 
@@ -79,8 +81,8 @@ def enforce_body_limits(data: bytes, max_objects: int = MAX_OBJECTS, stored: byt
         data
     ) > _count_too_deep_brackets(stored):
         raise bad_request(MAX_DEPTH_EXCEEDED)
-    # Look for integers that overflow float64, because the decoder has no hook for integers. Such an integer
-    # has over 300 digits, so it appears as three consecutive digits in a sample of every hundredth byte.
+    # The decoder does not reject integers that overflow float64, so check for them here. Such an integer has
+    # over 300 digits, so sampling every hundredth byte finds three digits in a row.
     if _THREE_DIGITS.search(data[::100]):
         _reject_overflowing_integers(data, stored)
 
@@ -92,8 +94,8 @@ def enforce_limits_after_patch(new: bytes, old: bytes, max_objects: int = MAX_OB
 
 
 def max_value_count(stored: bytes) -> int:
-    """Returns the maximum number of values in a body that replaces ``stored``. Converting a body from another
-    format to JSON is aborted beyond that number.
+    """Returns the maximum number of values allowed in an update of the object ``stored``. Conversions to JSON
+    stop when they exceed this number.
     """
     return MAX_VALUES + _estimate_value_count(stored)
 
@@ -133,9 +135,7 @@ class _JsonElementCounts(NamedTuple):
 
     @property
     def distinct_field_name_count(self) -> int:
-        """The number of distinct field names. ``name`` and ``f:name`` count as one, because an embedded
-        object repeats its field names in its managed fields.
-        """
+        """The number of distinct field names. ``name`` and its managedFields form ``f:name`` count as one."""
         managed = sum(name.startswith(b"f:") for name in self.names)
         return max(managed, len(self.names) - managed)
 
@@ -150,8 +150,8 @@ def _enforce_count_limits(data: bytes, stored: bytes, max_objects: int) -> None:
         and _estimate_value_count(data) <= MAX_VALUES
     ):
         return
-    # Managed fields have higher limits, because they need a named JSON object per field and per merged list
-    # item.
+    # The third pair of limits is for managed fields. It is higher, because they have a JSON object for every
+    # field and list item.
     limits = ((max_objects, MAX_NAMES), (max_objects, MAX_NAMES), (MAX_VALUES, MAX_VALUES))
     for new, old, (objects, names) in zip(
         _count_content_per_section(data), _count_content_per_section(stored), limits, strict=True
@@ -203,8 +203,8 @@ def _estimate_value_count(text: bytes) -> int:
 
 
 def _count_too_deep_brackets(data: bytes) -> int:
-    """Counts the brackets that are nested more deeply than allowed. Managed fields are measured separately,
-    and may exceed ``MAX_DEPTH`` by 3 levels.
+    """Counts the brackets that are nested more deeply than ``MAX_DEPTH``. Managed fields may be nested 3
+    levels deeper.
     """
     _, managed = _extract_raw_metadata(data)
     others = _count_brackets_deeper_than(data, MAX_DEPTH) - _count_brackets_deeper_than(

@@ -1,7 +1,7 @@
 """Decodes request bodies that msgspec rejects, with the behavior of Go's decoder.
 
-It accepts null and zero times where Go does, reports unknown and duplicate fields, and uses Go's error
-messages. Few bodies need it, so speed is not a concern.
+Like Go's decoder, this decoder accepts nulls and zero times, and reports unknown and duplicate fields. It
+uses Go's error messages. It is slow, but few request bodies need it.
 """
 
 from __future__ import annotations
@@ -29,8 +29,8 @@ def find_duplicate_fields(data: bytes) -> tuple[str, ...]:
 
 
 def _report_duplicate_keys(value: Any, walk: DecodeContext) -> None:
-    """Reports the duplicate keys in a value, recursively. Each nesting level uses only one stack frame, so
-    that the deepest allowed body does not overflow the stack.
+    """Reports the duplicate keys in a value, recursively. It uses only one stack frame per level, so that
+    deeply nested bodies don't overflow the stack.
     """
     is_object = isinstance(value, JsonObjectPairs)
     members: Iterable[tuple[Any, Any]] = value if is_object else enumerate(value)

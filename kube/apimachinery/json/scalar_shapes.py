@@ -19,7 +19,7 @@ from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import is_zero_time
 
 KEPT_ZERO: Final = ""
-"""A placeholder in normalized trees for a zero time that must be preserved."""
+"""Stands for an explicit zero time during decoding, so that it is not confused with an absent time."""
 
 
 class AnyShape(GoDecodeShape):
@@ -73,7 +73,9 @@ class IntShape(GoDecodeShape):
         raise walk.type_mismatch_error(value, self.go, literal=True)
 
     def _wrap_overflow(self, whole: int) -> int:
-        """Truncates to the low bits, as Go does. On amd64, an out-of-range float64 converts to the minimum int64."""
+        """Converts an integer to this field's width as Go does on amd64. Values outside int64 become the
+        minimum int64, and then only the low bits are kept.
+        """
         bits = whole if is_int64(whole) else 1 << 63
         return (bits + self._limit) % (2 * self._limit) - self._limit
 

@@ -27,7 +27,8 @@ from kube.apimachinery.time import Duration, MicroTime, Time
 class UnionShape(GoDecodeShape):
     """The shape of a union. The value's JSON type selects the member.
 
-    In Go such types have custom decoders, which do not report unknown or duplicate fields.
+    Unknown and duplicate fields inside a union are not reported, because Go decodes unions with custom code
+    that ignores them.
     """
 
     def __init__(self, members: tuple[GoDecodeShape, ...]) -> None:
@@ -174,8 +175,8 @@ def _shape_of_field(struct: type[msgspec.Struct], field: msgspec.structs.FieldIn
 
 
 _TIMES_BY_IDENTITY: Final = ("Event", "EventSeries")
-"""The types in which an explicit zero time must be preserved. Upstream compares their times with `==`, which
-distinguishes a zero time from an absent time.
+"""The types in which an explicit zero time must be preserved, because upstream treats it differently from an
+absent time.
 """
 
 

@@ -29,7 +29,7 @@ class JsonObjectPairs(list[tuple[str, Any]]):
 
 
 Number = msgspec.Raw
-"""The raw bytes of a number from the exact parser, used for anything but a plain integer."""
+"""A JSON number kept as its original text. The exact parser uses it for all numbers except plain integers."""
 
 
 def is_int64(number: int) -> bool:
@@ -68,10 +68,9 @@ MAX_DEPTH_EXCEEDED: Final = "exceeded max depth"
 def parse_json(data: bytes, *, verbatim: bool = False, in_range: bool = False) -> JsonTree:
     """Parses JSON into a tree. If a key is duplicated, the last value wins. Raises JsonSyntaxError.
 
-    With ``verbatim``, numbers with a fraction or an exponent become ``Number`` and keep their spelling. With
-    ``in_range``, numbers that overflow float64 are rejected. Without ``in_range``, such numbers become
-    ``Number``: objects stored by earlier releases may contain them, and as floats they would be encoded as
-    null.
+    If ``verbatim`` is true, non-integers become ``Number`` and keep their spelling. Numbers that overflow
+    float64 are rejected if ``in_range`` is true. Otherwise they become ``Number``, because objects stored by
+    earlier releases may contain them.
     """
     try:
         return (_VERBATIM if verbatim else _TREE).decode(data)
@@ -85,7 +84,9 @@ def parse_json(data: bytes, *, verbatim: bool = False, in_range: bool = False) -
 
 
 def to_single_line(data: bytes) -> bytes:
-    """Removes newlines, which free-form values may contain, because clients read a watch line by line."""
+    """Removes newlines from JSON, because clients read a watch as one event per line. Raw JSON values may
+    contain newlines.
+    """
     return msgspec.json.format(data, indent=-1) if b"\n" in data else data
 
 
@@ -94,7 +95,7 @@ def parse_exact(data: bytes) -> JsonTree:
     text = data.decode("utf-8", "replace")
     try:
         tree = _EXACT.decode(text)
-        _ENCODE(tree)  # raises on lone surrogates, which Go replaces
+        _ENCODE(tree)  # detects lone surrogates, which are replaced below as in Go
         return tree
     except json.JSONDecodeError as error:
         raise JsonSyntaxError(_to_go_error_message(_reparse_with_raw_bytes(error, data))) from None
@@ -105,7 +106,9 @@ def parse_exact(data: bytes) -> JsonTree:
 
 
 def to_plain_tree(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
-    """Converts a tree from ``parse_exact`` to plain dicts and numbers. ``verbatim`` keeps ``Number`` values."""
+    """Converts a tree from ``parse_exact`` to plain dicts and numbers. If ``verbatim`` is true, ``Number``
+    values are not converted.
+    """
     if isinstance(tree, JsonObjectPairs):
         return {key: to_plain_tree(value, verbatim=verbatim) for key, value in tree}
     if isinstance(tree, list):
@@ -156,8 +159,8 @@ def may_have_duplicate_keys(data: bytes) -> bool:
     r"""Returns whether the JSON may contain duplicate keys. A result of False also guarantees that
     ``is_well_formed`` is true.
 
-    Decoding drops duplicate keys, so if there are any, the JSON has fewer colons after it is decoded and
-    encoded again. Escaped colons (`\u003a`) in the input are counted too, because encoding unescapes them.
+    The check compares the number of colons before and after a round trip through the decoder, which drops
+    duplicate keys. Escaped colons (`\u003a`) count as colons, because the round trip unescapes them.
     """
     colons = data.count(b":")
     if rb"\u003" in data:
@@ -180,8 +183,8 @@ def _parse_int(text: str) -> int | Number:
 
 
 def _object_pairs_hook(items: list[tuple[str, Any]]) -> JsonObjectPairs:
-    """Wraps ``JsonObjectPairs`` in a Python function. Running Python code lets other threads take the GIL
-    while a long document is parsed.
+    """Builds a ``JsonObjectPairs``. This is a Python function so that other threads get a chance to take the
+    GIL while a long document is parsed.
     """
     return JsonObjectPairs(items)
 
@@ -229,9 +232,7 @@ _SKIPPED: Final = {
     "Illegal trailing comma before end of object": 1,
     "Illegal trailing comma before end of array": 1,
 }
-"""For each of these Python error messages, the offset from the position that Python reports to the character
-that Go reports.
-"""
+"""Maps a Python error message to the offset that converts Python's error position to Go's."""
 
 _FRACTION: Final = re.compile(r"(?<=[0-9])(?:\.|[eE][+-]?)(?![0-9])")
 _FRACTIONS: Final = {
@@ -245,7 +246,9 @@ _STRING_OR_BRACKET: Final = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\]]', re.DOTALL)
 
 
 def _reparse_with_raw_bytes(error: json.JSONDecodeError, data: bytes) -> json.JSONDecodeError:
-    """Returns the error from parsing again with each invalid UTF-8 byte preserved, e.g. for UTF-16 input."""
+    """Parses the input again with its invalid UTF-8 bytes preserved, and returns the resulting error. This is
+    needed for input such as UTF-16.
+    """
     if "\ufffd" not in error.doc:
         return error
     try:

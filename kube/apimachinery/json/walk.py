@@ -28,7 +28,9 @@ class TypeMismatch(msgspec.Struct, frozen=True):
     held: str
     """The Go type of the value: ``string``, ``bool``, ``int64``, ``float64``, ``slice`` or ``map``."""
     shown: str
-    """The value's JSON type, followed by the number itself if it is out of range."""
+    """The value as the error message describes it: its JSON type, plus its digits if it is an out-of-range
+    number.
+    """
     wanted: str
     path: tuple[tuple[type[msgspec.Struct], str], ...]
     is_apart: bool = False
@@ -64,7 +66,9 @@ class GoDecodeShape(ABC):
         """Returns the value in a form that msgspec accepts. Raises BadValueError."""
 
     def accepts_json_type(self, kind: str) -> bool:
-        """Returns whether this shape, as a union member, accepts values of the JSON type ``kind``."""
+        """Returns whether this shape accepts values of the JSON type ``kind``. Used to choose a member of a
+        union.
+        """
         return kind == self.go
 
 
@@ -77,8 +81,8 @@ class DecodeContext:
         """If ``cuts_numbers`` is true, an IntOrString outside the int32 range is clamped instead of rejected,
         because earlier releases stored such values.
 
-        With ``converts``, numbers are converted to integers as upstream does for unstructured objects, whose
-        numbers are int64 or float64. Source: k8s.io/apimachinery/pkg/runtime/converter.go.
+        If ``converts`` is true, a whole float such as 1.0 is accepted for an integer field, as in upstream's
+        unstructured converter (k8s.io/apimachinery/pkg/runtime/converter.go).
         """
         self.cuts_numbers = cuts_numbers
         self.converts = converts

@@ -184,7 +184,9 @@ def _collect_applied_field_paths(node: SchemaNode, value: JsonTree, path: Path, 
 def _collect_applied_map_paths(
     kind: MapSchema, value: dict[str, JsonTree], path: Path, found: list[Path]
 ) -> None:
-    """Collects the owned paths of a map: every undeclared key, and every declared field that is a leaf."""
+    """Collects the paths that an applied map owns. A declared field with a nested value is not owned itself;
+    only its contents are.
+    """
     charge_loop_work_budget(COST_PER_ITEM * len(value))
     fields, other = kind.fields, kind.element or DEDUCED
     for key, below in value.items():

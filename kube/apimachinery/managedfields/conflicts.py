@@ -41,8 +41,8 @@ def _format_conflicts(conflicts: Sequence[Conflict]) -> str:
 
 
 def _manager_sort_key(manager: FieldManagerIdentity) -> tuple[str, str, str, bool, str]:
-    """Sorts managers as upstream does, by their JSON encoding. A manager of a subresource therefore comes
-    before a manager of the object itself.
+    """Returns a key that sorts managers in the order of their JSON encodings, as upstream does. Managers of a
+    subresource come before those of the main resource.
     """
     subresource = manager.subresource
     return manager.name, manager.operation, manager.api_version, not subresource, subresource

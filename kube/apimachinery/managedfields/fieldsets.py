@@ -1,8 +1,8 @@
 """Sets of fields, and their encoding as ``fieldsV1``.
 
-A field is identified by its path, a tuple of encoded elements such as ``f:spec``, ``k:{"name":"a"}`` (a list
-item by key), ``v:"a"`` (by value) and ``i:0`` (by index). Most objects from one client have the same set of
-fields, so encoding and decoding are memoized, and equal sets share their bytes.
+A field is identified by its path, a tuple of elements. An element is a field name (``f:spec``), or identifies
+a list item by key (``k:{"name":"a"}``), value (``v:"a"``) or index (``i:0``). Encoding and decoding are
+cached, because many objects have the same set of fields.
 """
 
 from __future__ import annotations
@@ -41,8 +41,8 @@ def path_element_for_set_value(value: Any) -> str:
 
 @memoize(_CACHE_SIZE)
 def _get_field_set_cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  # the cache key
-    """Returns the list that caches the decoded form of this ``fieldsV1``. The list is empty until the caller
-    appends the field set.
+    """Returns the cache slot for the decoded form of a ``fieldsV1``. The slot is a list, which is empty until
+    the caller appends the field set.
     """
     return []
 
@@ -81,14 +81,15 @@ _LEAF: Final[dict[str, Any]] = {}
 def _sort_fields_tree(tree: dict[str, Any]) -> dict[str, Any]:
     """Returns the tree with its keys sorted in upstream's order."""
     keys = sort_in_chunks(tuple(tree))
-    if keys and not keys[-1].startswith("f"):  # `f:` keys alone are already in order
+    # If all keys start with `f:`, alphabetical order is already correct.
+    if keys and not keys[-1].startswith("f"):
         keys = sort_in_chunks(keys, _element_sort_key)
     return {key: _sort_fields_tree(below) if (below := tree[key]) else _LEAF for key in keys}
 
 
 def _element_sort_key(element: str) -> tuple[Any, ...]:
-    """Returns the sort key of a path element. The key is a flat tuple, because garbage collecting many nested
-    tuples would pause all threads.
+    """Returns the sort key of a path element. The key is a flat tuple, because many nested tuples would cause
+    long garbage collection pauses.
     """
     if element == _SELF:
         return (-1,)

@@ -1,7 +1,7 @@
 """Supports the upgrade from client-side apply, which stores the last applied configuration in an annotation.
 
-``kubectl apply --server-side`` may change the fields that ``kubectl apply`` has set, and keeps the annotation up to
-date.
+``kubectl apply --server-side`` can take over fields from client-side ``kubectl apply`` without a conflict. It
+also keeps the last-applied annotation up to date.
 """
 
 from __future__ import annotations

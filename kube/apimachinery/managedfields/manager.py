@@ -43,9 +43,9 @@ _END: Final = b'\\"}"'
 Entries = tuple[ManagedFieldsEntry, ...]
 
 RESET: Final[Entries] = (ManagedFieldsEntry(),)
-"""An update that sets managedFields to this single empty entry clears the managed fields. An empty list means
-the same, but after decoding it looks like an absent list. Request decoding therefore replaces an empty list
-with this value.
+"""The managedFields value that clears an object's managed fields in an update. Clients may also send an empty
+list. Request decoding replaces an empty list with this value, because it would otherwise look like an absent
+list.
 """
 
 _UNOWNED: Final[FieldSet] = frozenset(
@@ -156,8 +156,8 @@ class FieldManager:
         self._subresource = subresource
 
     def try_fast_update(self, entries: Entries, changed: FieldSet, manager: str, now: Time) -> Entries | None:
-        """Returns the entries with the manager's timestamp updated, if that manager is the only owner of all
-        changed fields. Otherwise returns None.
+        """If the manager is the only owner of all changed fields, returns the entries with its timestamp
+        updated. Otherwise returns None.
 
         This is a fast path that gives the same result as ``update``.
         """
@@ -210,8 +210,8 @@ class FieldManager:
         now: Time,
         force: bool,
     ) -> tuple[JsonTree, ManagedFieldsState]:
-        """Returns the merged object and the new ownership state. The object is ``live`` itself if nothing
-        changes.
+        """Returns the merged object and its new managed fields. If nothing changes, the returned object is
+        ``live`` itself.
 
         ``zero`` is the object with nothing set. Raises ApiError (409).
         """
@@ -259,11 +259,10 @@ class FieldManager:
 
 
 def _decode_fields_without_owner_uid(text: bytes) -> FieldSet | None:
-    """Decodes a ``fieldsV1`` with the owner reference's UID removed. Returns None if it is malformed.
+    """Decodes a ``fieldsV1``, ignoring the UID in its owner reference. Returns None if it is malformed.
 
-    Objects that differ only in their owner's UID, such as the Leases of thousands of nodes, then share one
-    cached field set. An update that changes an owner reference never matches this set, so that update takes
-    the slow path.
+    Ignoring the UID lets similar objects, such as the Leases of thousands of nodes, share one cached field
+    set. Updates that change an owner reference don't match the cached set, and take the slow path.
     """
     try:
         return decode_fields_v1(_strip_owner_uid(text))

@@ -1,7 +1,7 @@
 """Merges an applied configuration into the live object, and removes fields from an object.
 
-The arguments are never mutated. A merge result shares unchanged parts with the live object, and is that
-object if nothing changes.
+The arguments are never mutated. The result shares its unchanged parts with the live object. If nothing
+changes, the live object itself is returned.
 """
 
 from __future__ import annotations
@@ -68,7 +68,9 @@ def _merge_list(kind: ListSchema, live: list[JsonTree], applied: list[JsonTree])
     held = {element: item for element, item in zip(left, live, strict=True) if counts[element] == 1}
 
     def merge_item(element: str) -> JsonTree:
-        """Returns the merged item. Duplicates in the live list are replaced by the applied item."""
+        """Merges the applied item into the live item with the same key. If several live items have that key,
+        the applied item replaces them.
+        """
         value = wanted[element]
         return merge_applied_into_live(kind.element, held[element], value) if element in held else value
 
@@ -82,9 +84,11 @@ def _merge_list(kind: ListSchema, live: list[JsonTree], applied: list[JsonTree])
 def _merged_list_order(
     left: list[str], right: list[str], counts: dict[str, int]
 ) -> Iterator[tuple[str, int | None]]:
-    """Yields the path elements of the merged list, each with its live index, or None if the item is applied.
+    """Yields (path element, index) for each item of the merged list. The index refers to the live list, and
+    is None for an applied item.
 
-    An item that is only in the live list keeps its position relative to the items in both lists.
+    Items that exist only in the live list keep their position relative to the items that the live and applied
+    lists share.
     """
     in_right, done = set(right), set[str]()
     shared = iter([element for element in right if element in counts])

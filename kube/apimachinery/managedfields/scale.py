@@ -34,7 +34,7 @@ def to_parent_entries(entries: Entries, scale: Entries, api_version: str, paths:
     """Returns the object's managedFields after its Scale was written in ``api_version``. Raises
     ManagedFieldsError.
 
-    A manager that lost ownership of replicas in the Scale also loses it in the object.
+    A field manager that no longer owns the Scale's replicas also stops owning the object's replicas.
     """
     state, scaled, found = ManagedFieldsState(entries), ManagedFieldsState(scale).owners, ManagedFieldsState()
     for manager, owned in state.owners.items():

@@ -29,7 +29,9 @@ class SchemaNode:
 
     @property
     def is_atomic(self) -> bool:
-        """Whether the value is owned as a whole. If both are allowed, the map schema takes precedence over the list."""
+        """Whether the value is owned as a whole. If the schema allows both a map and a list, the map
+        decides.
+        """
         if self.map is not None:
             return self.map.atomic
         return not self.scalar and self.list is not None and self.list.relation == "atomic"

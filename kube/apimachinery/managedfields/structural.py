@@ -24,7 +24,9 @@ from kube.apimachinery.managedfields.schema import (
 _SCALARS: Final[Mapping[str, SchemaNode]] = {"integer": NUMERIC, "number": NUMERIC, "boolean": BOOLEAN}
 _EMBEDDED: Final = "x-kubernetes-embedded-resource"
 _PLAIN_STRINGS: Final = ("", "byte")
-"""The string formats that only accept strings. Other formats also accept numbers."""
+"""The OpenAPI formats of ``type: string`` that accept only strings. Other formats, such as int-or-string,
+also accept numbers.
+"""
 
 
 def build_merge_schema(

@@ -1,9 +1,9 @@
-"""Caches the effect of updates on managed fields, because objects from one template all go through the same
-changes.
+"""Caches how an update changes an object's managed fields. The cache is effective because objects created
+from the same template receive the same updates.
 
-The updates of these objects differ only in per-object strings: IP addresses, timestamps, container IDs and
-token volume names. The cache key replaces each such string with a number. A cached result is reused for
-another object by filling in that object's strings.
+Similar objects receive updates that differ only in values such as IP addresses, timestamps, container IDs and
+token volume names. The cache stores these values as numbered placeholders, and fills in each object's own
+values on a cache hit.
 """
 
 from __future__ import annotations
@@ -24,16 +24,16 @@ _VARYING_STRING: Final = (
     rb"([0-9](?:[0-9]{3}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z|[0-9]*\.[0-9]+\.[0-9]+\.[0-9]+)"
     rb'|kube-api-access-[a-z0-9]{5}|[a-z-]++://[^"\\]+)'
 )
-"""Matches a per-object string: a timestamp, an IP address, a token volume name or a container ID."""
+"""Matches a value that differs between similar objects: a timestamp, an IP address, a token volume name or a
+container ID.
+"""
 
 _VARYING_VALUE: Final = re.compile(b':"' + _VARYING_STRING)
-"""Matches a per-object string, such as an IP address, where it is the value of a JSON field. Strings that are
-list items are not matched.
-"""
+"""Matches a ``_VARYING_STRING`` that is the value of a JSON field, but not one that is a list item."""
 
 _KEY_VALUE: Final = b'\\":\\"'
 _VARYING_KEY: Final = re.compile(re.escape(_KEY_VALUE) + _VARYING_STRING)
-"""Matches a per-object string in the key of a list item, as encoded in ``fieldsV1``."""
+"""Matches a ``_VARYING_STRING`` in the key of a list item, as encoded in ``fieldsV1``."""
 
 _TIME_PLACEHOLDER: Final = time_from_unix_seconds(253_402_300_799)
 """A placeholder for the time of the change."""
@@ -50,13 +50,13 @@ class _EntryTemplate(NamedTuple):
     """A cached template from which one managedFields entry is built after an update."""
 
     same_as: int
-    """The index of the old entry if this entry is unchanged, otherwise -1."""
+    """If the update leaves this entry unchanged, its index among the old entries. Otherwise -1."""
     time_of: int
-    """The index of the old entry whose timestamp is kept, or -1 to use the time of the change."""
+    """The index of the old entry to take the timestamp from, or -1 to use the time of the update."""
     entry: ManagedFieldsEntry
     fields: tuple[bytes | int, ...]
-    """The ``fieldsV1`` in pieces. An int is a placeholder for the per-object string (such as an IP address)
-    with that index. The tuple is empty if there are no placeholders.
+    """The encoded ``fieldsV1``, split around values that differ between objects, such as IP addresses. Each
+    int is the index of the value to insert there. Empty if there are no such values.
     """
 
 
@@ -69,8 +69,8 @@ class ManagedFieldsUpdateCache:
     def get_or_compute(
         self, held: Entries, change: bytes, manager: str, now: Time, find: Callable[[Time], Entries]
     ) -> Entries:
-        """Returns the managedFields entries after an update. On a cache miss, ``find(time)`` computes them,
-        and its result must depend only on this method's arguments.
+        """Returns the managedFields entries after an update. On a cache miss, they are computed by
+        ``find(time)``, which must depend only on this method's arguments.
 
         ``change`` is the cache key for the update, so equal updates must have equal bytes.
         """
@@ -79,9 +79,9 @@ class ManagedFieldsUpdateCache:
         )
         if len(change) + len(identities) > _MAX_BYTES or len(held) >= MAX_UPDATERS:
             return find(now)
-        if _KEY_VALUE in change:  # JSON inside a name could be mistaken for the key of a list item
+        if _KEY_VALUE in change:  # embedded JSON would be mistaken for a list item's key, so skip the cache
             return find(now)
-        # The pieces at odd indexes are the per-object strings.
+        # After the split, the odd indexes hold the values that differ between objects, such as IP addresses.
         pieces: list[Any] = [*_VARYING_VALUE.split(change), b"", *_VARYING_KEY.split(identities)]
         texts = sorted(set(pieces[1::2]))
         if len(texts) > _MAX_STRINGS:

@@ -19,7 +19,9 @@ Filter = Callable[[FieldSet], FieldSet]
 
 
 class FieldManagerIdentity(NamedTuple):
-    """Identifies an owner. ``api_version`` is empty for an applier, which has one entry for all versions."""
+    """Identifies a field manager. ``api_version`` is empty for Apply operations, which share one entry across
+    all API versions.
+    """
 
     name: str
     operation: str
@@ -45,8 +47,8 @@ class MissingVersionError(Exception):
 class RemovedVersionError(Exception):
     """Raised if a manager's entry refers to a version that has been removed from the CRD.
 
-    As in Kubernetes, an apply then fails, and an update clears the managed fields. The behavior is reproduced
-    because operators test that their CRD migrations avoid this failure.
+    As in Kubernetes, this error makes an apply fail, and makes an update clear the managed fields. It is
+    reproduced so that operators can test their CRD migrations against it.
     """
 
 
@@ -78,7 +80,8 @@ class ConflictsError(Exception):
 
 
 Trees = Callable[[str], tuple[JsonTree, JsonTree]]
-"""Returns the old and new object of a write in the given API version. Unchanged parts may be omitted.
+"""A function that returns a write's old and new object in the given API version. It may omit the unchanged
+parts.
 
 Raises MissingVersionError.
 """
@@ -90,8 +93,8 @@ class ManagedFieldsUpdater:
     def __init__(
         self, versions: VersionConverter, api_version: str, keep: Filter, keep_elsewhere: Filter
     ) -> None:
-        """``keep`` drops the fields that writes in ``api_version`` cannot change. ``keep_elsewhere`` does the
-        same for all other API versions.
+        """``keep`` filters a field set down to the fields that a write in ``api_version`` can change.
+        ``keep_elsewhere`` is the filter for other API versions.
         """
         self._versions = versions
         self._version = api_version
@@ -181,8 +184,8 @@ class ManagedFieldsUpdater:
     def _add_back_owned_fields(
         self, merged: JsonTree, pruned: JsonTree, owners: Owners, first: str
     ) -> JsonTree:
-        """Restores to ``pruned`` the fields that still have an owner, one API version at a time, starting
-        with ``first``.
+        """Restores to ``pruned`` the fields that still have an owner. The API versions are processed one at a
+        time, beginning with the version ``first``.
         """
         owned: dict[str, FieldSet] = {first: EMPTY}
         for each in owners.values():
@@ -254,7 +257,9 @@ def _includes_previously_applied_fields(new: OwnedFields, last: OwnedFields) -> 
 
 
 def add_parent_fields(node: SchemaNode, fields: FieldSet) -> FieldSet:
-    """Returns the set plus every declared field that is an ancestor of one of its members."""
+    """Returns ``fields`` together with their ancestors. Only ancestors that are declared struct fields are
+    added.
+    """
     found = set(fields)
     for path in fields:
         at: SchemaNode | None = node

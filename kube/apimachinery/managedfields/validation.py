@@ -82,7 +82,7 @@ def _add_error(found: list[str], path: Path, why: str) -> None:
 
 
 def _format_go_value(value: Any) -> str:
-    """Formats a value the way Go prints upstream's value wrapper: ``&{...}``."""
+    """Formats a value as ``&{...}``, to match upstream's error messages."""
     return f"&{{{format_value(value)}}}"
 
 

@@ -38,8 +38,8 @@ class ApiObject(HasMetadata, Protocol):
 def with_field(struct: S, field: str, value: Any) -> S:
     """Returns a copy of a struct with one field changed. This is twice as fast as ``replace``.
 
-    ``__post_init__`` is not called on the copy, so to set a map to empty, pass ``EMPTY_MAP`` instead of
-    ``{}``.
+    This skips ``__post_init__``, which normally converts ``{}`` to ``EMPTY_MAP``. To clear a map, pass
+    ``EMPTY_MAP``.
     """
     copy: S = struct.__copy__()  # type: ignore[attr-defined]  # msgspec's stubs lack it
     force_setattr(copy, field, value)
@@ -112,8 +112,8 @@ def has_condition(conditions: Iterable[ConditionLike], type_: str) -> bool:
 def set_condition(conditions: tuple[C, ...], condition: C, now: Time) -> tuple[C, ...]:
     """Adds the condition or replaces the one of the same type. Returns the same tuple if nothing changes.
 
-    If the status is unchanged, so is the transition time. Otherwise it comes from the new condition, or is
-    `now`.
+    The old lastTransitionTime is kept if the status is unchanged. Otherwise the new condition's time is used,
+    or `now` if it has none.
     """
     old = find_condition(conditions, condition.type)
     if old is not None and old.status == condition.status:

@@ -1,7 +1,7 @@
 """Errors that suggest the correct usage when code treats an API type like a dict or another client's model.
 
-Each commonly mistaken attribute name gets its own descriptor, because a ``__getattr__`` would slow down all
-attribute access.
+The hints are descriptors, one for each commonly misused attribute name. A ``__getattr__`` method would be
+simpler, but would slow down every attribute access.
 """
 
 import builtins
@@ -47,8 +47,8 @@ def install_attribute_hints(values: Iterable[Any]) -> None:
             hints = dict(_OBJECT_HINTS) if "metadata" in fields else {}
             hints.update(zip(cls.__struct_encode_fields__, [f".{each}" for each in fields], strict=True))
             for name, right in hints.items():
-                # Skip the names of builtins. Type annotations are resolved in the class first, so a hint
-                # attribute named ``int`` would hide the type ``int``.
+                # Skip the names of builtins. A class attribute named ``int`` would shadow the type ``int``
+                # when the class's annotations are resolved.
                 if (
                     name not in fields
                     and name.isidentifier()

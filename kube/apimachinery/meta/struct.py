@@ -1,7 +1,7 @@
 """The base class of all generated API types, and the defaults that control whether a zero value is encoded.
 
-In Go, a field's declaration decides whether a zero value is omitted. Here the kind of default does: msgspec
-omits a field whose value *is* its default, and never omits one whose default comes from a factory.
+In Go, a field's declaration decides whether its zero value is encoded. Here, the field's default decides.
+msgspec omits a field that holds its plain default, but always encodes a field that has a default factory.
 
 =================  ==========================================  =======================
 Go declaration     attribute                                   encoded when zero
@@ -37,7 +37,9 @@ NULL_RAW = msgspec.Raw(b"null")
 
 
 class _AbsentListSentinel(tuple[Any, ...]):
-    """An empty tuple that differs from ``()``."""
+    """The type of ``NOT_GIVEN``: an empty tuple that is not equal to ``()``, so that an absent list can be
+    told from an empty one.
+    """
 
     __slots__ = ()
     __hash__ = tuple.__hash__
@@ -89,8 +91,8 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         return f"{type(self).__name__}({', '.join(fields)})"
 
     def __reduce__(self) -> tuple[Any, ...]:
-        """Pickles only the fields that are set. The encoder recognizes an absent field by the identity of its
-        default value, which pickling would lose.
+        """Pickles only the fields that are set. Unset fields must remain the very same default objects, or
+        the encoder would no longer omit them.
         """
         names, defaults = self.__struct_fields__, self.__struct_defaults__
         absent = dict(zip(reversed(names), reversed(defaults), strict=False))
@@ -98,7 +100,7 @@ class ApiStruct(msgspec.Struct, frozen=True, omit_defaults=True, gc=False, forbi
         given = {name: value for name, value in values if value is not absent.get(name, msgspec.NODEFAULT)}
         return _unpickle_struct, (type(self), given)
 
-    if not TYPE_CHECKING:  # so that type checkers still report these mistakes
+    if not TYPE_CHECKING:  # hidden, so that type checkers still reject indexing and iteration
         __iter__ = None
 
         def __getitem__(self, key: Any) -> NoReturn:
@@ -128,7 +130,9 @@ def non_default_fields(struct: Any) -> Iterator[tuple[str, Any]]:
 
 
 def always(value: Any) -> Any:
-    """Returns a field default that is encoded even when the field equals it."""
+    """Returns a field default that makes msgspec always encode the field, even if it holds the default
+    value.
+    """
     return msgspec.field(default_factory=repeat(value).__next__)  # faster than a Python function
 
 

@@ -1,5 +1,5 @@
 """The patch formats: JSON patch, JSON merge patch and strategic merge patch.
 
-They work on decoded JSON trees and never change their inputs. The cost of applying a patch is limited here,
-and callers limit the size of the result.
+The patch functions work on decoded JSON and never modify their inputs. They limit the work that a patch can
+cause, but the caller must limit the size of the result.
 """

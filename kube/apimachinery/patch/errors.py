@@ -11,7 +11,9 @@ from kube.apimachinery.gofmt import quote
 
 
 class PatchError(ValueError):
-    """A patch that cannot be applied for a reason that upstream does not classify. The response is 500."""
+    """The base class of errors in applying a patch. Unless a subclass says otherwise, the response is 500, as
+    upstream.
+    """
 
     def to_api_error(self) -> ApiError:
         return ApiError(500, "", str(self))

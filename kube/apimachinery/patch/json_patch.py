@@ -1,9 +1,11 @@
 """JSON patch (RFC 6902) over JSON pointers (RFC 6901).
 
-Error messages and deviations from the RFC follow evanphx/json-patch, which upstream uses: negative indices
-count from the end, ``replace`` sets an absent member, ``copy`` treats an absent member as null, only
-``replace`` and ``test`` can target the whole document, and anything before a pointer's first slash is
-ignored.
+Error messages and deviations from the RFC follow evanphx/json-patch, which upstream uses:
+- Negative indices count from the end.
+- ``replace`` sets an absent member.
+- ``copy`` treats an absent member as null.
+- Only ``replace`` and ``test`` can target the whole document.
+- Anything before a pointer's first slash is ignored.
 """
 
 from __future__ import annotations
@@ -96,7 +98,7 @@ def json_values_equal(left: JsonTree, right: JsonTree) -> bool:
         return (
             isinstance(right, list) and len(left) == len(right) and all(map(json_values_equal, left, right))
         )
-    if isinstance(right, Number):  # upstream compares numbers as written
+    if isinstance(right, Number):  # upstream compares the text of numbers, not their values
         return msgspec.json.encode(left) == bytes(right)
     return isinstance(left, bool) is isinstance(right, bool) and bool(left == right)
 
@@ -120,7 +122,9 @@ def _parse_index(token: str, length: int) -> int:
 
 
 class _PatchApplier:
-    """Applies one JSON patch with copy-on-write: only containers that it has copied are changed in place."""
+    """Applies one JSON patch. Each list or dict is copied before its first change, so the input is not
+    modified.
+    """
 
     def __init__(self, document: JsonTree) -> None:
         self.document = document
@@ -145,8 +149,8 @@ class _PatchApplier:
     # Pointer resolution
 
     def _find_parent(self, tokens: list[str] | None, *, change: bool) -> Any:
-        """Returns the parent container of the pointer's target, or None. `change` first copies the path to
-        make it writable.
+        """Returns the list or dict that contains the pointer's target, or None. If `change` is true, the
+        containers along the path are copied first, so that the result can be modified.
         """
         if not tokens:
             return None

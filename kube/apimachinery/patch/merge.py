@@ -1,7 +1,7 @@
 """JSON merge patch (RFC 7386).
 
-As in evanphx/json-patch, which upstream uses, null members are also removed from objects inside the patch's
-lists.
+Nulls are also removed from objects nested in the patch's lists. This matches evanphx/json-patch, which
+upstream uses.
 """
 
 from __future__ import annotations

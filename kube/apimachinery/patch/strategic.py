@@ -32,7 +32,7 @@ class PatchSchema(Protocol):
         """Returns the schema of a field, or of its items if it is a list. Raises patch.errors.UnknownFieldError."""
 
     def patch_strategies(self, json_name: str) -> tuple[str, ...]:
-        """Returns the field's patchStrategy values: `apply_strategic_merge_patch`, `replace` or `retainKeys`."""
+        """Returns the field's patchStrategy values: `merge`, `replace` or `retainKeys`."""
 
     def merge_key(self, json_name: str) -> str:
         """Returns the field's patchMergeKey, or an empty string."""
@@ -281,7 +281,7 @@ def _merge_list_by_merge_key(held: list[Any], patch: list[Any], key: str, schema
         if found < len(merged):
             merged[found] = _merge_object(merged[found], item, schema)
         else:
-            merged.append(item)  # unchanged, since upstream ignores directives in new items
+            merged.append(item)  # append as is, because upstream ignores directives in new items
     return merged
 
 
@@ -325,8 +325,8 @@ def _check_patch_follows_order(patch: list[Any], order: list[Any], key: str) -> 
 
 
 def _apply_element_order(merged: list[Any], order: list[Any], live_order: list[Any], key: str) -> list[Any]:
-    """Sorts the items by ``order``. An item that ``order`` does not list is placed before the items that
-    follow it in the live list.
+    """Sorts the items by ``order``. Items that are not in ``order`` keep their relative position from the
+    live list.
     """
     wanted, live = _index_by_key(order, key), _index_by_key(live_order, key)
     keyed = [(_item_merge_key(item, key), item) for item in merged]

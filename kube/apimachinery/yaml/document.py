@@ -1,8 +1,8 @@
 """Converts one YAML document to JSON, for `kube.apimachinery.yaml`.
 
-The rules are those of YAML 1.1 as go-yaml v2 reads it: `yes` and `on` are booleans, `010` is eight, and dates
-and `12:30` stay strings. The document is built from the parser's events with a stack, because PyYAML's
-composer recurses in C without a limit. The use of anchors is limited.
+The parsing rules follow go-yaml v2 (YAML 1.1): `yes` and `on` are booleans, `010` is octal, and dates and
+`12:30` are strings. The document is built without recursion, because deep nesting could crash PyYAML's
+composer. The expansion of aliases is limited.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ MAX_ALIASED_NODES: Final = 10_000
 """The maximum number of nodes that aliases may add. The bytes they add are limited to the request body size."""
 
 _MAX_EVENTS_PER_VALUE: Final = 3
-"""The maximum number of parser events per value: its key, and the start and end of a collection."""
+"""A YAML value produces at most three parser events: its key, a collection start and a collection end."""
 
 _LOADER: Final[Any] = getattr(yaml, "CSafeLoader", yaml.SafeLoader)
 
@@ -55,8 +55,8 @@ def convert_yaml_to_json(data: bytes, repeated: list[str] | None, max_values: in
 
 
 def _go_error_line(error: yaml.MarkedYAMLError) -> int | str:
-    """Returns the line number that go-yaml reports, or "". It is zero-based except for scanner errors, and 0
-    is omitted.
+    """Returns the line number that go-yaml would report, or "" if it reports none. go-yaml counts from 1 for
+    scanner errors and from 0 for other errors, and never reports line 0.
     """
     at, around = (mark.line if mark else 0 for mark in (error.problem_mark, error.context_mark))
     return (at + isinstance(error, yaml.scanner.ScannerError) if at else around) or ""
@@ -260,7 +260,9 @@ _DATE_OR_TIME: Final = re.compile(
 
 
 def is_safe_as_unquoted_string(text: str) -> bool:
-    """Returns whether all YAML parsers read this unquoted scalar as a string. If not, go-yaml quotes it on output."""
+    """Returns whether every YAML parser would read this text as a string without quotes. Otherwise go-yaml
+    quotes it.
+    """
     if text in _WORDS:
         return text == "<<"
     return text[0] not in _FIRST or (

@@ -17,7 +17,9 @@ _WIDTH: Final = 2**31 - 1
 
 
 class _GoCompatibleYamlDumper(_BASE):  # type: ignore[misc]  # the C library's class has no types
-    """PyYAML alone would write the strings ``y`` and ``1e3`` without quotes, which Go reads as other values."""
+    """A YAML dumper that also quotes strings such as ``y`` and ``1e3``, which Go would read as a boolean and
+    a number.
+    """
 
 
 def _represent_string(dumper: Any, text: str) -> yaml.ScalarNode:
@@ -40,4 +42,5 @@ def write(tree: Any) -> str:
     text: str = yaml.dump(
         tree, Dumper=_GoCompatibleYamlDumper, default_flow_style=False, allow_unicode=True, width=_WIDTH
     )
-    return text.removesuffix("...\n")  # libyaml adds this after a string that ends in blank lines
+    # Remove the document end marker that libyaml adds after trailing blank lines.
+    return text.removesuffix("...\n")

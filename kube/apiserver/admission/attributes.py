@@ -63,8 +63,8 @@ def request_gvk(resource: Resource, subresource: str) -> GVK:
 def build_admission_request(
     ctx: AdmissionContext, attributes: AdmissionAttributes, row: Resource
 ) -> AdmissionRequest:
-    """Builds the AdmissionRequest for webhooks and CEL, without its objects. `row` is the resource version
-    that the rules matched.
+    """Builds the AdmissionRequest for webhooks and CEL, without `object` and `oldObject`. `row` is the
+    resource, in the API version that matched the admission rules.
     """
     return AdmissionRequest(
         kind=_to_meta_gvk(request_gvk(row, attributes.subresource)),

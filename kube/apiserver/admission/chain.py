@@ -16,7 +16,9 @@ from kube.apiserver.storage.interface import ResourceEmptinessTracker
 from kube.base.metrics import Metrics
 
 _MAX_PLANS: Final = 1024
-"""The plan cache is cleared when it reaches this size, because the plans for deleted CRDs are not removed otherwise."""
+"""The size at which the cache of plugin call plans is cleared. Without a limit, entries for deleted CRDs
+would accumulate.
+"""
 
 _Key = tuple[str, str, str, str]
 """Operation, group, plural and subresource."""
@@ -46,8 +48,8 @@ class AdmissionChain:
         self.validators = tuple(validators)
         self._plans: dict[Step, dict[_Key, _AdmissionCallPlan]] = {"admit": {}, "validate": {}}
         self._times = cache(partial(AdmissionLatencyRecorder, metrics or Metrics()))
-        """Plans with the same plugins share one latency recorder, so that the number of recorders does not
-        grow with the number of resources.
+        """Returns a latency recorder. It is cached, so that resources with the same plugins share one
+        recorder.
         """
         self._stopwatch = stopwatch
         for plugin in {*self.mutators, *self.validators}:
@@ -70,8 +72,8 @@ class AdmissionChain:
         return self._run_admission_step("validate", ctx, None)
 
     async def _run_admission_step(self, step: Step, ctx: AdmissionContext, result: Any) -> Any:
-        """Runs the plugins of one admission step. ``result`` is the value that a plugin returns if it changes
-        nothing.
+        """Runs the mutating or the validating plugins. ``result`` starts as the request's object for
+        mutation, and is None for validation.
         """
         resource = ctx.resource
         key = ctx.operation, resource.group, resource.plural, ctx.subresource
@@ -98,9 +100,8 @@ class AdmissionChain:
         return result
 
     def _build_plugin_call_plan(self, step: Step, key: _Key) -> _AdmissionCallPlan:
-        """Builds and caches the list of plugin calls for an operation on a resource. A plugin that is
-        configured by API objects is left out while there are none. The plan is rebuilt when the first such
-        object is created.
+        """Builds and caches the list of plugin calls for an operation on a resource. Webhook and policy
+        plugins are left out until their first configuration object is created.
         """
         operation, group, plural, subresource = key
         calls = []

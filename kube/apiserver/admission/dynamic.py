@@ -1,6 +1,6 @@
 """The admission plugins that are configured by API objects: webhooks and admission policies.
 
-They cost nothing until the first such object exists, because their code is imported lazily.
+Their code is imported only when the first webhook configuration or policy exists.
 """
 
 from collections.abc import Callable
@@ -37,8 +37,8 @@ class AdmissionDependencies(Struct, frozen=True, kw_only=True):
 
 
 class _DynamicPlugin:
-    """A plugin that lazily imports the Dispatcher class of `module`, and passes it the objects of the
-    resource `plural`.
+    """A plugin that imports its implementation, the Dispatcher class in `module`, on first use. `plural`
+    names the resource that configures the plugin.
     """
 
     operations = EVERY_OPERATION

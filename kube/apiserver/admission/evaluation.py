@@ -36,9 +36,9 @@ class CostBudgetExceededError(Exception):
 
 
 def choose_expression_runner(*, asks: bool) -> Runner:
-    """Returns the function that evaluates a request's CEL expressions. Slow expressions normally run in a
-    thread. If ``asks`` is true, the expressions call the authorizer, so they must stay on the event loop,
-    where its state is safe to read.
+    """Returns the function that runs a request's CEL expressions. Normally it moves slow expressions to a
+    thread. Set ``asks`` if the expressions call the authorizer; they then stay on the event loop, because the
+    authorizer is not thread-safe.
     """
     return retry_after_authz_webhooks if asks else run_in_thread_if_slow
 
@@ -112,10 +112,11 @@ class _LazyPolicyVariables(Mapping[str, Any]):
 def meets_conditions(
     conditions: "Sequence[CompiledExpression]", activation: Activation, *, ignore: bool
 ) -> bool:
-    """Returns whether a request meets all match conditions. A false condition takes precedence over errors.
+    """Returns whether a request meets all match conditions. If any condition is false, errors in the others
+    are ignored.
 
-    Otherwise a failing condition raises ExpressionError, or counts as false with `ignore` (failurePolicy
-    Ignore).
+    If no condition is false, an evaluation error raises ExpressionError. With `ignore` (failurePolicy
+    Ignore), the function returns False instead.
     """
     faults = []
     for condition in conditions:

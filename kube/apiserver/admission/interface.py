@@ -10,10 +10,10 @@ class Plugin(Protocol):
     """An admission plugin, called for ``operations`` on ``resources`` (group and plural pairs, or None for
     all).
 
-    An optional ``subresources`` attribute lists the subresources to handle, with "" for the main resource. A
-    plugin that depends on configuration objects may set ``configured_by`` to the ``ResourceEmptinessTracker``
-    of their resource, and is then skipped while none exist. Plugins return synchronously if they can, and
-    return a coroutine only if they have to wait.
+    A plugin can set two optional attributes. ``subresources`` lists the subresources that it handles, with ""
+    for the main resource. ``configured_by`` is a ``ResourceEmptinessTracker`` for its configuration objects;
+    the plugin is skipped while there are none. A plugin's methods return a coroutine only if they have to
+    wait.
     """
 
     name: str

@@ -42,8 +42,8 @@ class MatchCriteria(Struct, frozen=True):
     excluded: Sequence[Rule] = ()
     """Requests that match any of these rules are excluded."""
     error: str = ""
-    """The error message if a selector is malformed. A request fails with this error only if it matches all
-    other criteria.
+    """The error message if a selector is malformed. It is raised only for requests that match the other
+    criteria.
     """
 
 
@@ -76,7 +76,9 @@ def find_matching_resource(
     attributes: AdmissionAttributes,
     equivalents: Callable[[Resource], Sequence[Resource]],
 ) -> Resource | None:
-    """Returns the resource in the version that the rules match, preferring the requested version, or None."""
+    """Returns the version of the requested resource that the rules match, or None. The requested version is
+    tried first.
+    """
 
     def find_match(rules: Sequence[Rule]) -> Resource | None:
         requested = attributes.resource
@@ -91,7 +93,7 @@ def find_matching_resource(
 
 
 def rule_matches_request(rule: Rule, attributes: AdmissionAttributes, resource: Resource) -> bool:
-    """Returns whether the rule would match the request if it were made for ``resource``."""
+    """Returns whether the rule matches the request, with ``resource`` in place of the requested resource."""
     return (
         _contains_or_wildcard(rule.operations, attributes.operation)
         and _contains_or_wildcard(rule.api_groups, resource.group)
@@ -131,9 +133,10 @@ class AdmissionRequestMatcher:
     async def match_resource(
         self, criteria: MatchCriteria, ctx: AdmissionContext, attributes: AdmissionAttributes
     ) -> Resource | None:
-        """Returns the version in which the webhook or policy gets the request, or None if it does not match.
+        """Returns the version of the resource to send to the webhook or policy, or None if the request does
+        not match.
 
-        Raises ApiError (404) if the namespace does not exist, and (500) for a malformed selector.
+        Raises ApiError: 404 if the namespace does not exist, or 500 if a selector is malformed.
         """
         row = find_matching_resource(criteria, attributes, self._versions.equivalent_resources)
         if row is None or not matches_object_selector(criteria.object_selector, ctx.object, ctx.old_object):
@@ -151,8 +154,8 @@ class AdmissionRequestMatcher:
     async def _matches_namespace(
         self, selector: Selector, ctx: AdmissionContext, attributes: AdmissionAttributes
     ) -> bool:
-        """Returns whether the request's namespace matches the selector. Cluster-scoped objects always match,
-        except for a Namespace, which is matched by its own labels.
+        """Returns whether the request's namespace matches the selector. A Namespace object is matched by its
+        own labels. Other cluster-scoped objects always match.
         """
         if selector.empty or not attributes.namespace:
             return True

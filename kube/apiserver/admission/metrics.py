@@ -12,10 +12,11 @@ _SECONDS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 
 
 class AdmissionLatencyRecorder:
-    """Records the latency of an admission step and of each plugin in ``called``. Plugins in ``idle`` are
-    recorded as taking no time.
+    """Records the latency of an admission step and of its plugins. ``called`` names the plugins that run.
+    ``idle`` names the skipped plugins, which are recorded with zero latency.
 
-    A run is reported as readings of a stopwatch: one before the first plugin, and one after each plugin.
+    For each request, the caller passes a list of stopwatch readings: one before the first plugin, and one
+    after each plugin.
     """
 
     def __init__(
@@ -39,12 +40,15 @@ class AdmissionLatencyRecorder:
         self._idle = idle
         self._width = len(called) + 1
         self._recent: list[float] = []
-        """The concatenated stopwatch readings of runs that have not been added to the histograms yet."""
+        """The stopwatch readings of recent requests, concatenated. They have not been added to the histograms
+        yet.
+        """
         metrics.collect(f"admission {step} {operation} {called} {idle}", self._flush_to_histograms)
 
     def record_admitted_request(self, readings: list[float]) -> None:
-        """Records a run in which no plugin rejected the request."""
-        if len(readings) != self._width:  # the plugins were reinvoked
+        """Records the latencies of a request that no plugin rejected."""
+        # Extra readings mean that the plugins ran twice, which the buffer can't hold.
+        if len(readings) != self._width:
             self._observe_plugin_latencies(readings, "false")
             return
         self._recent += readings
@@ -52,7 +56,9 @@ class AdmissionLatencyRecorder:
             self._flush_to_histograms()
 
     def record_rejected_admission(self, readings: list[float]) -> None:
-        """Records a run whose last plugin rejected the request."""
+        """Records the latencies of a rejected request. The last plugin that ran is the one that rejected
+        it.
+        """
         self._observe_plugin_latencies(readings, "true")
 
     def _observe_plugin_latencies(self, readings: list[float], rejected: str) -> None:
@@ -66,7 +72,7 @@ class AdmissionLatencyRecorder:
             self._plugins.get_or_create_series(name, *self._labels, "false").observe(0.0)
 
     def _flush_to_histograms(self) -> None:
-        """Adds the buffered runs to the histograms, one plugin at a time."""
+        """Moves the buffered latencies into the histograms."""
         recent, self._recent = self._recent, []
         if not recent:
             return

@@ -19,20 +19,22 @@ class PluginReinvocationState(Struct):
     last: Any = None
     """The object as it was after this plugin's first admission pass."""
     seen_by: set[str] = field(default_factory=set)
-    """The webhooks or policies with reinvocationPolicy IfNeeded that have seen the latest change."""
+    """The webhooks or policies that have seen the object since its last change. Only those with
+    reinvocationPolicy IfNeeded are tracked.
+    """
     due: set[str] = field(default_factory=set)
     """The webhooks or policies that must be reinvoked."""
 
     def begin_admission_pass(self, obj: Any) -> None:
-        """Starts an admission pass. In the second pass (reinvocation), webhooks and policies are also called
-        again if a built-in plugin has changed the object.
+        """Starts an admission pass. If a built-in plugin has changed the object since the first pass, marks
+        the webhooks or policies for reinvocation.
         """
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
             self.require_reinvocation()
 
     def should_call_plugin(self, name: str) -> bool:
-        """Returns whether to call this webhook or policy. During reinvocation, only those called in the first
-        admission pass can be called again.
+        """Returns whether to call this webhook or policy. It is reinvoked only if it was called in the first
+        admission pass.
         """
         return not self.reinvocation.is_second or name in self.due
 

@@ -54,7 +54,9 @@ class VersionConverter:
     async def convert_request(
         self, ctx: AdmissionContext, attributes: AdmissionAttributes, row: Resource
     ) -> "VersionedAdmissionRequest":
-        """Converts the request to the version of `row`. Raises ApiError if a conversion webhook fails."""
+        """Converts the request to the API version of the resource `row`. Raises ApiError if a conversion
+        webhook fails.
+        """
         new, old = ctx.object, ctx.old_object
         if request_body_resource(row, attributes.subresource) is row:
             new, old = (

@@ -44,7 +44,9 @@ _BACKOFF: Final = Backoff(initial=0.05, cap=2.0)
 
 
 class Aggregator:
-    """The API aggregator. `services` stores APIServices, and `definitions` stores CRDs, which add and remove groups."""
+    """The API aggregator. `services` is the storage for APIServices, and `definitions` is the storage for
+    CRDs.
+    """
 
     def __init__(
         self,
@@ -61,8 +63,8 @@ class Aggregator:
         substitutes: Iterable[ResourceHandlers] = (),
     ) -> None:
         """`add` stores a valid APIService, and `lookups` finds Services and EndpointSlices. `outgoing`
-        returns the HTTP client and `identity` the current client certificate; both are only called once an
-        extension server exists. `substitutes` are served unless an extension server provides their group.
+        returns the HTTP client, and `identity` returns its certificate. `substitutes` are built-in APIs that
+        are served until an extension server provides their group.
         """
         self._services = services
         self._unwatched = [services, definitions]
@@ -126,7 +128,7 @@ class Aggregator:
                 self._changed.set()
 
     async def _sync_api_services(self, *, is_start: bool = False) -> None:
-        """Reconciles the stored APIServices. APIServices for built-in groups are only created at startup.
+        """Reconciles the stored APIServices. Those for built-in groups are created only at startup.
 
         Raises ApiError.
         """
@@ -139,7 +141,8 @@ class Aggregator:
             if service.spec.service is not None
         }
         self._sync_extension_servers(remote)
-        # Substitutes get no APIService, because it would conflict with installing the real extension server.
+        # Don't create an APIService for a built-in substitute API. Installing the real extension server would
+        # then fail with a conflict.
         others = remote.keys() | self._substitutes.keys()
         wanted = {service.metadata.name: service for service in local_api_services(self._table, others)}
         new = (
@@ -203,9 +206,9 @@ class Aggregator:
                     self._table.add(each.resource, group_priority=SUBSTITUTE_PRIORITY)
 
     def _stop_builtin_substitute_apis(self, remote_groups: Collection[str]) -> None:
-        """Stops serving the built-in substitutes of API groups that now have an extension server. All
-        versions of such a group are removed, because clients could otherwise prefer a substitute's newer
-        version.
+        """Stops serving the built-in substitute for an API group once a real extension server is registered
+        for it. All of the substitute's versions are removed, so that clients don't prefer one of them to the
+        real server.
         """
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] in remote_groups and group_version in self._substituted:

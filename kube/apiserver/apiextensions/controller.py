@@ -39,7 +39,7 @@ _CLEANUP_SECONDS: Final = 60.0
 
 class CrdController:
     """Serves CRDs and updates their status. ``storage`` holds the CRDs, and ``client`` is the loopback
-    client. ``serving`` is not called until the first CRD appears.
+    client. ``serving`` returns the CrdInstaller, and is called only once a CRD exists.
     """
 
     def __init__(
@@ -154,7 +154,7 @@ class CrdController:
                 attempt = 0
             except ApiError as error:
                 if is_conflict(error) or is_not_found(error):
-                    continue  # the watch delivers the change
+                    continue  # the CRD changed or was deleted, and the watch will report that
                 self._log.warning("failed to update CRD status", definition=name, error=error.message)
                 self._due[name] = None
                 await self._clock.sleep(_BACKOFF.delay(attempt))

@@ -1,7 +1,7 @@
 """Serves custom resources in each of their versions.
 
-Each version has its own storage wrapper, which converts objects to and from the shared underlying storage. As
-upstream, admission, validation and defaulting therefore operate on the version that the client requested.
+Each version has a storage wrapper that converts objects to and from the storage version. Admission,
+validation and defaulting thus see the version that the client requested, as upstream.
 """
 
 import asyncio
@@ -57,8 +57,8 @@ async def convert_without_webhook(
 class VersionStorage:
     """Implements ``storage.interface.Storage`` for one CRD version. ``stored`` describes the storage version.
 
-    Selectors are applied before conversion unless a webhook is used, because only a webhook can move fields
-    between versions.
+    Without a conversion webhook, all versions have the same field paths, so selectors are applied before
+    conversion. With a webhook, they are applied afterwards.
     """
 
     def __init__(
@@ -90,7 +90,9 @@ class VersionStorage:
         return self._inner.is_cache_populated
 
     def get_cached_entry(self, key: bytes) -> StoredObjectVersion | None:
-        """Returns the entry in the storage version, because conversion may need to wait for a webhook."""
+        """Returns the cached entry without converting it from the storage version. Conversion may call a
+        webhook, which this synchronous method cannot await.
+        """
         return self._inner.get_cached_entry(key)
 
     def peek_all(self, namespace: str = "") -> Sequence[StoredObjectVersion]:
@@ -122,10 +124,11 @@ class VersionStorage:
         return (await self._convert_entries((entry,)))[0]
 
     async def _to_storage_version(self, obj: Any) -> Any:
-        """Returns the object as it would be read back from the store, which is what the watch cache needs.
+        """Converts the object to the storage version. The watch cache keeps the result, so it must equal what
+        a read from the store would return.
 
-        The storage version's defaults are applied again, as a read would do. Fields may have been cleared
-        since the request was defaulted, such as a new object's status.
+        Defaults are therefore applied again, because fields such as a new object's status may have been
+        cleared since the request was defaulted.
         """
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]
@@ -280,7 +283,7 @@ class _ConvertingSink:
         waiting = len(self._waiting)
         self._waiting += events
         self._ensure_worker()
-        if self.watch is None:  # the queue limit does not apply to the initial events
+        if self.watch is None:  # the watch is still sending its initial events, which have no queue limit
             return True
         return len(self._waiting) <= MAX_WAITING and not self._limit.add_and_check_exceeded(waiting, events)
 

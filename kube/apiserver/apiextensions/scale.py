@@ -18,7 +18,9 @@ from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.subresources import ScaleRest, build_scale_metadata
 
 _UNSET: Final = -(2**31)
-"""The replica count that patches and admission see if the object has no replicas field, as upstream."""
+"""The replica count that patches and admission see if the object has no replicas field. Upstream uses the
+same value.
+"""
 
 
 def _get_scale_paths(ctx: Context) -> CustomResourceSubresourceScale:

@@ -31,8 +31,8 @@ async def list_with_filter(
         at = [index for index, entry in enumerate(result.entries) if matches(entry.object)]
         missing = limit - len(found)
         if limit and len(at) > missing:
-            # Only the storage layer can create continue tokens. To get one, repeat the read with a limit that
-            # stops at the last object of this page.
+            # The result has more matches than fit on this page. Read it again with a smaller limit, so that
+            # the storage layer returns a continue token for the end of the page.
             if not options.continue_:
                 options = replace(options, resource_version=result.resource_version, match="Exact")
             result = await read(replace(options, limit=at[missing - 1] + 1))

@@ -168,7 +168,7 @@ class CustomResourceStrategy(Strategy):
             return [_UNCHECKED]
         field = Field(features=ctx.features)
         self.rule_validator.validate(new, old, field)
-        ctx.warn(*field.warnings)  # ratcheted errors in unchanged fields
+        ctx.warn(*field.warnings)  # violations in unchanged fields are only warnings
         return field.errors
 
     def warnings_on_create(self, ctx: Context, obj: Any) -> Sequence[str]:

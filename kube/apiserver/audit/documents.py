@@ -27,11 +27,12 @@ def patch_as_json(data: bytes, *, may_be_yaml: bool) -> bytes:
 
 
 def strip_managed_fields(document: bytes) -> bytes:
-    """Strips managedFields from an object, a list or a table. Items are decoded one at a time, so that this
-    function does not hold the GIL for long when it runs in a thread.
+    """Strips managedFields from an object, a list or a table. Items are decoded one at a time, to avoid
+    holding the GIL for long.
     """
     charge_loop_work_budget(len(document))
-    if "name" in decode_metadata(document):  # a single object, even if it has an `items` field
+    # This is a single object, not a list, even if it has an `items` field.
+    if "name" in decode_metadata(document):
         return strip_object_managed_fields(document)
     members = _MEMBERS.decode(document)
     for key in ("items", "rows"):

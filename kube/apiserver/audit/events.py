@@ -208,7 +208,7 @@ class Auditor:
         if annotations := self._collect_annotations(record):
             record.event["annotations"] = annotations
         record.event.setdefault("responseStatus", {"metadata": {}})["code"] = status
-        with suppress(UnicodeEncodeError):  # an in-process caller sent surrogates, which were rejected
+        with suppress(UnicodeEncodeError):  # omit a body with lone surrogates, which can't be encoded
             _add_response_body(record, document)
             _add_request_body(record)
         if _is_long_running(record.attributes):

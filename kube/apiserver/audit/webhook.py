@@ -21,7 +21,9 @@ MAX_WAITING_BYTES: Final = 64 << 20
 """The maximum total size of queued events, which can contain whole objects."""
 MAX_BATCH: Final = 400
 _FLUSH_BYTES: Final = 4 << 20
-"""A partial batch is sent once it reaches this size, because a full batch might not fit in the queue."""
+"""A batch is sent early once it has this many bytes, because a full batch of large events could exceed the
+queue's size limit.
+"""
 _SECONDS: Final = 30.0
 _ATTEMPTS: Final = 5
 _BACKOFF: Final = Backoff(initial=10.0, cap=60.0, factor=1.5)

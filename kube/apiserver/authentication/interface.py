@@ -82,8 +82,8 @@ class Authenticator(Protocol):
 class TokenAuthenticationResult(Struct, frozen=True):
     """The user that a token identifies.
 
-    ``audiences`` are the requested audiences for which the token is valid. It is None if the token names no
-    audience; such a token is valid for the API server.
+    ``audiences`` lists which of the requested audiences the token is valid for. None means that the token has
+    no audience, and so is valid for the API server.
     """
 
     user: UserInfo

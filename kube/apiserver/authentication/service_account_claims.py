@@ -14,8 +14,8 @@ from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
 """The default issuer that kubeadm configures."""
 POD_TOKEN_SECONDS: Final = 3607
-"""The lifetime of the projected tokens that admission mounts into pods. A token request with exactly this
-lifetime is recognized as being for such a token.
+"""The token lifetime that admission sets in a pod's projected service account volume. The unusual value
+identifies requests for these tokens.
 """
 
 
@@ -52,9 +52,8 @@ class Claims(Struct, frozen=True, kw_only=True):
 
 
 class TokenIssuer:
-    """Signs service account tokens. ``audiences`` is the default for token requests that specify no audience.
-    ``other_keys`` are also accepted for verification. ``max_seconds`` is the maximum token lifetime, or 0 for
-    no limit.
+    """Signs service account tokens. ``audiences`` are the default audiences. ``other_keys`` are additional
+    keys for verifying tokens. ``max_seconds`` is the maximum token lifetime, or 0 for no limit.
     """
 
     def __init__(

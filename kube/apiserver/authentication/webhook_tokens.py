@@ -29,8 +29,7 @@ class WebhookTokenAuthenticator:
         self._reviewer = reviewer
         self._seconds = seconds
         self._clock = clock
-        # Cache keys are hashes, because anyone can send very long tokens, and valid tokens should not stay in
-        # memory.
+        # Keyed by the token's hash, which bounds the key size and keeps valid tokens out of memory.
         self._known: LruCache[bytes, tuple[float, TokenAuthenticationResult | None]] = LruCache(_CACHE_SIZE)
 
     async def authenticate_token(

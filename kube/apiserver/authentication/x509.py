@@ -1,7 +1,7 @@
 """Authenticates client certificates: the common name is the username, and the organizations are the groups.
 
-The TLS layer has already verified the chain and the client key usage. The validity period is checked here on
-every request, because a connection can outlive it and the API server's handshake ignores it.
+The TLS layer has already verified the certificate chain and key usage, but not the validity period. That
+period is checked here on every request, because a certificate can expire while a connection is open.
 """
 
 from hashlib import sha256

@@ -34,8 +34,8 @@ CLUSTER_BINDINGS: Final[Mapping[str, tuple[tuple[str, str], ...]]] = MappingProx
         "system:cluster-trust-bundle-discovery": ((_GROUP_KIND, identities.ALL_SERVICE_ACCOUNTS),),
     }
 )
-"""Maps each ClusterRoleBinding, named after its role, to its subjects: (User or Group, name) or (namespace,
-service account).
+"""Maps the name of each ClusterRoleBinding to its subjects. A binding has the same name as its role. A
+subject is ("User", name), ("Group", name) or (namespace, service account name).
 
 `system:node` has no subjects, because kubelets are authorized by the Node authorizer.
 """

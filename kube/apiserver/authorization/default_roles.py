@@ -44,9 +44,8 @@ def default_rbac_objects(
 ) -> tuple[AnyRole | AnyBinding, ...]:
     """Returns all default roles and bindings in upstream's order: ClusterRoles first, RoleBindings last.
 
-    ``has_gangs`` says whether PodGroups are served. With ``aggregated``, the admin, edit and view roles
-    already contain their aggregated rules. Otherwise they are empty, as on a kube-apiserver without
-    controllers.
+    ``has_gangs`` says whether PodGroups are served. If ``aggregated`` is true, the admin, edit and view roles
+    are returned with their aggregated rules. Otherwise these roles have no rules.
     """
     objects = _build_default_rbac_objects(has_gangs)
     if aggregated:
@@ -127,7 +126,8 @@ def _build_cluster_roles(rules: _Rules, controllers: _Rules) -> tuple[ClusterRol
     roles = [_build_cluster_role(name, given) for name, given in rules.items()]
     roles += [_build_cluster_role(CONTROLLER_PREFIX + name, given) for name, given in controllers.items()]
     for name in reversed(policy.AGGREGATED):
-        # Build `view`, then `edit`, then `admin`, because each role aggregates the rules of the previous one.
+        # Build `view`, then `edit`, then `admin`, because `edit` includes the rules of `view`, and `admin`
+        # includes those of `edit`.
         selector = LabelSelector(match_labels={policy.AGGREGATE_LABEL + name: "true"})
         role = replace(
             _build_cluster_role(name, ()),
@@ -177,7 +177,7 @@ def _build_metadata(name: str, namespace: str = "") -> ObjectMeta:
 
 
 def _build_subject(kind: str, name: str) -> Subject:
-    """`kind` is User, Group, or the namespace of the service account `name`."""
+    """`kind` is "User" or "Group". Any other value is the namespace of a service account called `name`."""
     if kind in ("User", "Group"):
         return Subject(api_group=GROUP, kind=kind, name=name)
     return Subject(kind="ServiceAccount", name=name, namespace=kind)

@@ -22,8 +22,8 @@ T = TypeVar("T")
 class Attributes(Struct, frozen=True, kw_only=True):
     """The request to authorize (k8s.io/apiserver/pkg/authorization/authorizer).
 
-    For a resource request, ``verb`` is the API verb. For a non-resource request it is the lowercase HTTP
-    method, and only ``user`` and ``path`` are also set. The selectors come from the request's query.
+    For a resource request, ``verb`` is the API verb, and the selectors come from the query. A non-resource
+    request sets only ``user``, ``path`` and ``verb``, which is then the lowercase HTTP method.
     """
 
     user: UserInfo
@@ -79,8 +79,8 @@ class Authorizer(Protocol):
 
 
 async def retry_after_authz_webhooks(decide: Callable[[], T]) -> T:
-    """Calls ``decide`` and returns its result, awaiting the webhook and retrying whenever ``decide`` raises
-    AuthorizationPendingError.
+    """Returns the result of ``decide``. If ``decide`` raises AuthorizationPendingError, waits for the
+    webhook's response and calls ``decide`` again.
     """
     while True:
         try:
@@ -184,9 +184,7 @@ class AuthorizationDeniedError(ForbiddenError):
 
 
 class AuthorizationTimer:
-    """Tracks how long one request has spent in authorization. It also holds the metric label of the latest
-    decision, which is "" before the first decision.
-    """
+    """Records the time that one request has spent in authorization, and the latest decision, for metrics."""
 
     __slots__ = ("_began", "_stopwatch", "result", "seconds")
 

@@ -1,8 +1,8 @@
 """The Node authorizer: a kubelet may read only the objects that pods on its node need.
 
-Upstream maintains a graph of these relationships. Here they are looked up in the watch cache, which indexes
-pods by node, so they cost nothing until a kubelet makes a request. Source of the semantics:
-plugin/pkg/auth/authorizer/node; the page "Using Node Authorization".
+Upstream keeps a graph of which objects each node's pods use. Here the relationships are looked up on demand
+in the watch cache, which indexes pods by node. Source of the semantics: plugin/pkg/auth/authorizer/node; the
+page "Using Node Authorization".
 """
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
@@ -202,7 +202,8 @@ class NodeAuthorizer:
         if resource == "persistentvolumes":
             volume = self._get_cached_object(group, resource, name)
             return volume is not None and self._node_uses_volume(node, volume)
-        if resource not in _POD_REFERENCE_GETTERS:  # these resources have a spec.nodeName field
+        # Not referenced by pods, so check the object's own spec.nodeName.
+        if resource not in _POD_REFERENCE_GETTERS:
             found = self._get_cached_object(group, resource, f"{namespace}/{name}" if namespace else name)
             return found is not None and found.spec.node_name == node
         names = _POD_REFERENCE_GETTERS[resource]

@@ -61,8 +61,8 @@ def _path_matches(url: str, path: str) -> bool:
 
 
 class ResourceRules(Struct, frozen=True):
-    """The rules for a user in a namespace: `(verbs, apiGroups, resources, resourceNames)` and `(verbs,
-    paths)`.
+    """The rules that apply to a user in a namespace. Each item of `resources` is `(verbs, apiGroups,
+    resources, resourceNames)`, and each item of `paths` is `(verbs, nonResourceURLs)`.
 
     `error` explains why the list may be incomplete.
     """

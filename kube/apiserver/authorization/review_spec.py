@@ -18,7 +18,7 @@ _OPERATORS: Final = {
     labels.DOES_NOT_EXIST: "DoesNotExist",
 }
 """Maps label selector operators to their SubjectAccessReview names. Requirements with other operators are
-dropped, which is safe because the webhook is then asked about more objects, not fewer.
+dropped. This is safe, because it only broadens the access that the webhook must allow.
 """
 
 
@@ -57,7 +57,9 @@ def build_webhook_spec(attributes: Attributes) -> dict[str, Any]:
 
 
 def _selector_attributes(attributes: Attributes) -> dict[str, Any]:
-    """Returns the request's selectors. An unparsable selector is omitted, and the request fails later."""
+    """Returns the request's selectors. An invalid selector is omitted here, and rejected after
+    authorization.
+    """
     found = {
         "fieldSelector": _field_requirements(attributes.field_selector),
         "labelSelector": _label_requirements(attributes.label_selector),

@@ -30,8 +30,8 @@ if TYPE_CHECKING:
 
 _CACHE_SIZE: Final = 8192
 _MIN_CACHE_SECONDS: Final = 1.0
-"""The minimum time in seconds that a webhook response is cached. The request that triggered the call reads
-the response from the cache when it retries authorization.
+"""The minimum time in seconds that a webhook response is cached. It cannot be zero, because even the request
+that called the webhook reads the response from the cache.
 """
 
 

@@ -40,8 +40,8 @@ def convert_apply_body_to_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
     """Converts an apply body to JSON and returns it with any duplicate key errors. Raises YamlError or
     ApiError (413).
 
-    JSON that may contain duplicate keys is parsed as YAML, because the error must include the key's line
-    number.
+    JSON with possible duplicate keys goes through the YAML parser, because only that parser reports their
+    line numbers.
     """
     if data.lstrip()[:1] == b"{":
         enforce_body_limits(data)

@@ -1,7 +1,7 @@
 """Webhook conversions for managedFields, where each manager's fields are recorded in the API version it used.
 
-The field manager is synchronous and cannot await a webhook. If it needs a conversion, an exception aborts the
-field manager, the webhook is called, and the field manager runs again with the result.
+The field manager is synchronous, so it cannot await a conversion webhook. When it needs a conversion, it is
+aborted with an exception. The webhook is then called, and the field manager is run again.
 """
 
 from collections.abc import Callable
@@ -36,8 +36,9 @@ class WebhookConversions:
         self._known: dict[Key, JsonTree] = {}
 
     def convert(self, tree: JsonTree, api_version: str) -> JsonTree:
-        """Returns a conversion result, or aborts the caller so that `run_with_conversions` can fetch it. Only
-        valid inside `run_with_conversions`.
+        """Returns the converted object if the webhook has already been called for it. Otherwise raises an
+        exception that makes `run_with_conversions` call the webhook and retry. Must be called within
+        `run_with_conversions`.
         """
         key = (api_version, tree["apiVersion"], encode(tree))
         found = self._known.get(key)

@@ -37,6 +37,6 @@ def _pick_json_fields(document: bytes, names: tuple[str, ...]) -> dict[str, msgs
 
 
 def merge_patched_excerpt(part: Any, old: Any, patch: JsonTree, objects: ObjectHandler) -> Any:
-    """Returns the patched excerpt combined with all other fields of ``old``."""
+    """Returns ``old`` with the fields named in the patch replaced by their patched values from ``part``."""
     metadata = copy_fields_from(old.metadata, part.metadata, patch.get("metadata", ()))
     return msgspec.structs.replace(objects.copy_fields_from(old, part, patch), metadata=metadata)

@@ -46,9 +46,8 @@ from kube.base.on_demand import cached_property
 class _KindVersionConverter:
     """Implements ``updater.VersionConverter`` for the API versions of one kind.
 
-    Upstream cannot compare fields across API groups. If an Event is written through ``events.k8s.io/v1`` and
-    then through ``v1``, the managedFields entries from the first write are therefore lost. The same holds in
-    the other direction.
+    As upstream, fields are not compared across API groups. So writing an Event through core ``v1`` drops the
+    managedFields entries from ``events.k8s.io/v1``, and vice versa.
     """
 
     def __init__(
@@ -112,9 +111,10 @@ class ManagedFieldsTracker:
         self._manager = FieldManager(updater, self._version, subresource)
         has_status = "status" in self._objects.zero.__struct_fields__
         self._resets_status = has_status and not keep(frozenset((("f:status",),)))
-        # The percentages below are the share of a benchmark's CPU time that each cache saves.
         self._transitions = ManagedFieldsUpdateCache()
-        """Caches the results of pod status updates. Saves 12 % in the cluster/rollout benchmark."""
+        """Caches the managedFields changes of pod status updates. This makes the cluster/rollout benchmark
+        12% faster.
+        """
         self._cached_entries_for_content = memoize(256)(self._managed_fields_for_new_object)
         """Caches the managedFields entries of new objects with identical content, such as the pods of one
         template. This saves 0.13 ms per pod, or over 10 % in the apiserver/create benchmark.
@@ -127,8 +127,8 @@ class ManagedFieldsTracker:
             if given:
                 return self.record_update(old, new, manager, now, given)
         elif new.__class__ is Pod and new.status.resource_claim_statuses is EXPLICIT_EMPTY:
-            # An explicitly empty resourceClaimStatuses list gets no owner, so hide it while managed fields
-            # are computed. Restore it afterwards, because it tells the pod strategy to clear the field.
+            # An explicitly empty resourceClaimStatuses list must not get a field manager, so compute managed
+            # fields without it. Then put it back, because the pod strategy needs it to clear the field.
             cleared = replace(new, status=replace(new.status, resource_claim_statuses=()))
             return replace(self.record_write(old, cleared, manager, now), status=new.status)
         return (
@@ -150,11 +150,10 @@ class ManagedFieldsTracker:
 
     def _entries_for_new_object(self, new: Any) -> Entries:
         """Returns the managedFields entry for a new object, without manager name and time."""
-        if self._resets_status:  # skip the status, which is large for a new Node
+        if self._resets_status:  # this write cannot own status fields, so don't process them
             new = replace(new, status=self._objects.zero.status)
-        # Label and annotation values often contain the object's name and do not affect ownership. Blanking
-        # them lets more objects share a cache entry, which speeds up creates by 10 % in the apiserver/custom
-        # benchmark.
+        # Blank out label and annotation values, which don't affect ownership. More objects then share a cache
+        # entry, which makes creates 10% faster in the apiserver/custom benchmark.
         bare = _without_system_fields(new)
         for name in ("labels", "annotations"):
             if texts := getattr(bare.metadata, name):
@@ -169,14 +168,13 @@ class ManagedFieldsTracker:
             return self._manager.update(
                 ManagedFieldsState(), lambda _: trees, "", time_from_unix_seconds(0)
             ).to_entries()
-        except (ElementError, RecursionError):  # validation later rejects the bad list or deep nesting
+        except (ElementError, RecursionError):  # leave the malformed object for validation to reject
             return ()
 
     def record_update(
         self, old: Any, new: Any, manager: str, now: float, given: Sequence[ListPath] = ()
     ) -> Any:
-        """Returns ``new`` with its managed fields. This handles every write, whereas ``record_create`` is a
-        fast path for new objects that have no managed fields yet.
+        """Returns ``new`` with updated managed fields. Unlike ``record_create``, it works for any write.
 
         ``given`` holds the paths of lists that the client explicitly sent as empty.
         """
@@ -199,8 +197,8 @@ class ManagedFieldsTracker:
     def _update_managed_fields_cached(
         self, held: Entries, left: Any, right: Any, manager: str, time: Time
     ) -> Entries:
-        """Returns the managedFields entries after the object ``left`` is replaced by ``right``, from a cache
-        if possible. Use this only for requests that do not set managedFields themselves.
+        """Returns the managedFields entries after an update from ``left`` to ``right``, using a cache. Only
+        valid for requests that don't set managedFields themselves.
         """
         changed = self._objects.replaced_fields_finder(left, right)
         entries = None if changed is None else self._manager.try_fast_update(held, changed, manager, time)
@@ -241,7 +239,7 @@ class ManagedFieldsTracker:
             return self._manager.update(state, trees_in_version, manager, time).to_entries()
         except RemovedVersionError:
             return ()
-        except (ElementError, RecursionError):  # validation later rejects the bad list or deep nesting
+        except (ElementError, RecursionError):  # leave the malformed object for validation to reject
             return ()
 
     def _initial_managed_fields_state(self, held: Entries, given: Entries) -> ManagedFieldsState:
@@ -352,8 +350,8 @@ def _without_system_fields(obj: Any) -> Any:
 
 
 def _set_empty_list_to_null(tree: JsonTree, path: ListPath) -> None:
-    """Replaces an empty list with null, which is how upstream distinguishes an unset list from an explicitly
-    empty list.
+    """Replaces the list at ``path`` with null if it is empty. As upstream, null then marks the list as
+    unset.
     """
     *parents, name = path
     for parent in parents:
@@ -362,7 +360,9 @@ def _set_empty_list_to_null(tree: JsonTree, path: ListPath) -> None:
 
 
 def revert_invalid_managed_fields(admitted: Any, before: Any, ctx: Context) -> Any:
-    """Returns the admitted object, restoring the managedFields of ``before`` if a mutating webhook corrupted them."""
+    """Returns the object after admission. If a mutating webhook corrupted its managedFields, they are
+    restored from ``before``.
+    """
     entries, held = admitted.metadata.managed_fields, before.metadata.managed_fields
     if entries is held or entries == held:
         return admitted

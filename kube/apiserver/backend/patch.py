@@ -61,7 +61,8 @@ class Patcher:
     ) -> None:
         """``objects`` describes the kind being patched. Raises ApiError (400, 415).
 
-        Custom resources do not support strategic merge patch, even on their Scale, which is a built-in kind.
+        If ``is_custom`` is true, strategic merge patches are rejected. This also applies to the scale
+        subresource of a custom resource.
         """
         accepted = (
             _UNTYPED if is_custom or objects.patch_schema is None else (*_UNTYPED, STRATEGIC_MERGE_PATCH)
@@ -94,7 +95,8 @@ class Patcher:
             and len(document) + self._size <= COUNT_THRESHOLD_BYTES
             and changes_only_named_fields(patch)
         ):
-            with suppress(errors.ApiError):  # raised again below, with the whole object in the message
+            # On an error, patch the whole object below to get the full error message.
+            with suppress(errors.ApiError):
                 part = self._apply_and_decode(extract_fields_named_in_patch(document, patch), ctx)
                 return merge_patched_excerpt(part, current.object, patch, self._objects)
         return self._apply_and_decode(document, ctx)
@@ -127,8 +129,8 @@ class Patcher:
     def _restore_type_meta(self, obj: Any, data: bytes) -> Any:
         """Returns the patched object with its original kind and apiVersion.
 
-        A strategic merge patch's changes to these fields are ignored. Other patch types fail if they change
-        them.
+        If the patch changed kind or apiVersion, a strategic merge patch ignores the change, and other patch
+        types raise an error.
         """
         own = self._objects.zero
         if obj.kind == own.kind and obj.api_version == own.api_version:
@@ -163,9 +165,7 @@ class Patcher:
 
 
 def _sort_changed_keys(patched: JsonTree, before: JsonTree) -> JsonTree:
-    """Orders keys as in upstream's error messages: objects changed by the patch are sorted, and the rest keep
-    their order.
-    """
+    """Sorts the keys of every JSON object that the patch changed, so that error messages match upstream's."""
     if patched is before:
         return patched
     if isinstance(patched, dict):
@@ -207,7 +207,8 @@ def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
     try:
         decoded = serializer.decode_json_tree(patch.data, mode, verbatim=patch.type in _UNTYPED)
     except serializer.DecodeError as error:
-        # Oversized numbers and excessive nesting fail to decode even though the JSON is valid.
+        # Huge numbers and excessive nesting are valid JSON, so report their errors instead of "invalid JSON
+        # patch".
         is_json = str(error).startswith("json: cannot unmarshal") or "exceeded max depth" in str(error)
         raise errors.bad_request(f"{prefix}{error}" if is_json else "invalid JSON patch") from None
     tree = decoded.object

@@ -13,8 +13,8 @@ def store_error_to_api_error(error: Exception, request: Request) -> ApiError:
     """Converts a store failure to an ApiError. It includes a retry delay if the request certainly had no
     effect.
 
-    ``error`` is one of ``STORE_FAILURES``. It reports a corrupt object if the request read that object
-    indirectly, as an eviction reads PodDisruptionBudgets and a Service write reads IP allocations.
+    ``error`` is one of ``STORE_FAILURES``. A corrupt object error here concerns an object that the request
+    read indirectly, such as a PodDisruptionBudget during an eviction.
     """
     if isinstance(error, CorruptObjectError | CorruptListError):
         return internal_error(error)

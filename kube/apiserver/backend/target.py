@@ -133,7 +133,7 @@ class ServedResourceContext:
     ) -> Any:
         if self.objects.has_defaults:
             given, new = new, self.objects.default(new)
-            # Remove the defaults that were just set for fields whose feature gate is disabled.
+            # Defaulting may have set fields whose feature gate is disabled. Remove them.
             if ctx.features is not LATEST and not self.resource.is_custom:
                 new = gated_fields.disabled_field_matcher(new.__class__, ctx.features).drop_from(new, given)
         return fields.record_write(old, new, ctx.field_manager, ctx.now)
@@ -147,8 +147,8 @@ class ServedResourceContext:
                     ctx, partial(fields.record_write, old, new, ctx.field_manager, ctx.now)
                 )
             except ApiError:
-                # The conversion webhook failed, but only managedFields needed it. As upstream does, store the
-                # object without managedFields.
+                # The conversion webhook was needed only to compute managedFields. Since it failed, store the
+                # object without them, as upstream does.
                 return with_managed_fields(new, ())
         convert = self.objects.convert_to_own_version
         before, after = None if old is None else convert(old), convert(new)
@@ -172,7 +172,7 @@ class ServedResourceContext:
             if self.objects.is_converted_by_webhook
             else run_in_thread_if_slow(apply)
         )
-        if not has_managers:  # retrying because the object was too large to store
+        if not has_managers:  # the first attempt was too large to store, so keep only the Apply entries
             ctx.warn(_TOO_LARGE)
             new = with_managed_fields(
                 new, tuple(each for each in new.metadata.managed_fields if each.operation == "Apply")

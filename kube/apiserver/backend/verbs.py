@@ -199,8 +199,8 @@ class VerbDispatcher:
         key = (resource.group, resource.version, resource.plural, subresource)
         target = self._targets.get(key)
         if target is None:
-            # Look up the current definition of the resource, because an in-process client may pass one from
-            # before its CRD changed.
+            # Look up the resource again, because an in-process client's copy may be outdated after a CRD
+            # change.
             row = self._registry.table.get(*resource.gvr) or resource
             target = self._targets[key] = ServedResourceContext(self._registry, row, subresource)
         return target

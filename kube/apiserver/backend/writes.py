@@ -32,7 +32,7 @@ from kube.base.offload import run_in_thread_if_slow
 from kube.store.errors import RequestTooLargeError
 
 MAX_NAME_ATTEMPTS: Final = 8
-"""The number of generated names to try for one metadata.generateName."""
+"""The maximum number of names to try if the names generated from metadata.generateName are already taken."""
 
 
 class WriteHandler:
@@ -65,7 +65,7 @@ class WriteHandler:
                     raise
                 new = with_managed_fields(new, ())  # as upstream, retry without managed fields
             finally:
-                while undo:  # roll back; the store clears this list after a successful write
+                while undo:  # Roll back a failed write. After a successful write, ``undo`` is empty.
                     await undo.pop()()
 
     async def update(
@@ -104,7 +104,7 @@ class WriteHandler:
         new = await change.compute_new_object(stored, ctx)
         new = await self._run_mutating_admission(ctx, new, old)
         await store.strategy.check_permissions(ctx, new, old)
-        if old is None:  # the update creates the object, so the user needs that permission too
+        if old is None:  # create-on-update, which also requires the create permission
             new = await _prepare_for_create(store, ctx, new, undo)
             await authorize(self._authorizer, ctx, "create")
         else:

@@ -19,8 +19,8 @@ PREFIX: Final = b"/registry/masterleases/"
 
 
 class MasterLeases:
-    """The API servers' lease keys. ``own`` is this server's address, or None if it is not listening. All
-    methods may raise StoreError.
+    """Manages the lease keys of the API servers. ``own`` is this server's address, or None if it is not
+    listening. All methods may raise StoreError.
     """
 
     def __init__(self, store: Store, session: KeepAliveLeaseSession, own: ApiServerAddress | None) -> None:

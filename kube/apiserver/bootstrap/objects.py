@@ -200,8 +200,8 @@ class DefaultObjectBootstrapper:
         )
 
     async def _ensure_objects(self, wanted: Sequence[Any], merge: Merge) -> None:
-        """Creates or updates the wanted objects. A task is started only for an object that needs a write,
-        because this method runs on every namespace change and usually has nothing to do.
+        """Creates or updates the wanted objects. This runs on every namespace change, so it starts tasks only
+        for the objects that need a write.
         """
         found = [(obj, await self._get_existing_object(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]
@@ -235,8 +235,8 @@ class DefaultObjectBootstrapper:
             except ApiError as error:
                 refused, before = error, existing
                 existing = await self._get_existing_object(wanted)
-                # If another API server has just created the Service, the error is "IP already allocated"
-                # rather than a conflict.
+                # Also retry if the object was created concurrently. For a Service, that race gives "IP
+                # already allocated" instead of a conflict.
                 is_new = before is None and existing is not None
                 if not (is_new or is_conflict(error) or is_already_exists(error) or is_not_found(error)):
                     raise

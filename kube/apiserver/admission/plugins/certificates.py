@@ -83,8 +83,8 @@ class ClusterTrustBundleAttest(_SignerPermissionPlugin):
     resources = _BUNDLES
 
     async def validate(self, ctx: AdmissionContext) -> None:
-        """An update that leaves the spec unchanged needs no permission, so that storage migration can rewrite
-        bundles.
+        """Allows any update that leaves the spec unchanged, so that storage migration can rewrite
+        ClusterTrustBundles.
         """
         new: ClusterTrustBundle = ctx.object
         old: ClusterTrustBundle | None = ctx.old_object

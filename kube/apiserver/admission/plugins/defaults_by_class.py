@@ -20,8 +20,9 @@ from kube.apiserver.admission.plugins.lookup import CREATE, CachedObjectReader, 
 
 
 class _DefaultClassPlugin:
-    """Sets the spec field ``attribute`` to the default class, unless that field or the legacy ``annotation``
-    is set. ``marks`` are the annotations that mark a class as the default.
+    """Sets the default StorageClass or IngressClass on an object that names no class. An object names its
+    class in the spec field ``attribute`` or in the legacy ``annotation``. ``marks`` are the annotations that
+    identify the default class.
     """
 
     operations = CREATE

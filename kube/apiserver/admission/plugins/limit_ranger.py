@@ -146,8 +146,9 @@ def _limit_violations(item: LimitRangeItem, requests: Quantities, limits: Quanti
 def _iter_min_max_violations(
     extreme: str, kind: str, name: str, bound: Quantity, **given: Quantities
 ) -> Iterator[str]:
-    """Yields at most one error for a LimitRange minimum or maximum. ``given`` holds the requests and limits,
-    in the order to check them. The first of them is required to specify the resource.
+    """Yields at most one error for a LimitRange minimum or maximum. ``given`` holds the requests and the
+    limits, which are checked in argument order. Omitting the resource from the first argument is also an
+    error.
     """
     what, sign = f"{extreme} {name} usage per {kind} is {bound}", 1 if extreme == "maximum" else -1
     for position, (word, values) in enumerate(given.items()):

@@ -36,8 +36,8 @@ class CachedObjectReader:
         self._resource = store.resource.group_resource
 
     def get_if_cached(self, namespace: str, name: str) -> Any:
-        """Returns the object if it is in the watch cache, or None. On a miss, use ``get`` or
-        ``get_or_raise_not_found``.
+        """Returns the object if it is in the watch cache. Otherwise returns None, and the caller should call
+        ``get`` or ``get_or_raise_not_found``.
         """
         found = self._memo.get((namespace, name))
         if found is None and self._storage.is_cache_populated:
@@ -47,7 +47,9 @@ class CachedObjectReader:
         return found
 
     def get_memoized_list(self) -> list[Any] | None:
-        """Returns the memoized list of objects in all namespaces, or None. On a miss, use ``list``."""
+        """Returns the objects in all namespaces if that list is already memoized. Otherwise returns None, and
+        the caller should call ``list``.
+        """
         return self._memo.get("")
 
     async def get(self, namespace: str, name: str) -> Any:

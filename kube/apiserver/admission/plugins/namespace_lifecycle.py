@@ -14,7 +14,7 @@ from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Name, St
 
 IMMORTAL: Final = frozenset(("default", "kube-system", "kube-public"))
 _REVIEW: Final = ("authorization.k8s.io", "localsubjectaccessreviews")
-"""An access review may refer to a namespace that does not exist."""
+"""This resource is allowed even in a namespace that does not exist."""
 
 
 class NamespaceLifecycle:

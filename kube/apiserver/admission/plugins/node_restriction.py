@@ -1,8 +1,8 @@
 """NodeRestriction: limits a kubelet to modifying its own Node, the pods bound to it, and objects named after
 it.
 
-The Node authorizer decides by the request alone; this plugin sees the objects. Source of the semantics:
-plugin/pkg/admission/noderestriction.
+The Node authorizer sees only a request's attributes, whereas this plugin also checks the objects' content.
+Source of the semantics: plugin/pkg/admission/noderestriction.
 """
 
 from collections.abc import Callable, Coroutine, Mapping
@@ -269,7 +269,9 @@ def _check_node_write(ctx: AdmissionContext, node: str) -> None:
 
 
 def _forbidden_labels(new: Mapping[str, str], old: Mapping[str, str]) -> list[str]:
-    """Returns the changed labels that a kubelet may not set, because they could attract other pods to its node."""
+    """Returns the changed labels that a kubelet may not set. With such labels, a compromised node could
+    attract other pods.
+    """
     if new == old:
         return []
     changed = {key for key, _ in new.items() ^ old.items()}

@@ -25,9 +25,8 @@ NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule"
 
 
 class TaintNodesByCondition:
-    """Taints new nodes until the node lifecycle controller sees that they are ready. In-process nodes that
-    register as ready are not tainted, because removing the taints from thousands of nodes would take half of
-    the startup time.
+    """Adds the not-ready taint to new nodes. The node lifecycle controller removes it later. This process's
+    own nodes are exempt if they are already Ready, which halves the startup time with thousands of nodes.
     """
 
     name = "TaintNodesByCondition"
@@ -45,8 +44,8 @@ class TaintNodesByCondition:
 
 
 class PodTopologyLabels:
-    """Adds the node's topology labels to Bindings, which pass them on to the pod, and to pods created with a
-    nodeName.
+    """Copies the node's topology labels to a pod. They are added to the pod's Binding, or to the pod itself
+    if it is created with a nodeName.
     """
 
     name = "PodTopologyLabels"

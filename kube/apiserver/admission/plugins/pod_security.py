@@ -156,7 +156,9 @@ def _existing_pod_warnings(
 
 
 def _sort_one_per_controller_first(pods: Iterable[Pod]) -> list[Pod]:
-    """Reorders the pods so that one pod of each controller comes first."""
+    """Reorders the pods so that the list begins with one pod from each controller, followed by the remaining
+    replicas.
+    """
     first: list[Pod] = []
     rest: list[Pod] = []
     controllers: set[str] = set()
@@ -185,8 +187,8 @@ def _enforced_standard_from_labels(labels: Mapping[str, str]) -> PodSecurityLeve
 
 
 def _warn_standard_from_labels(labels: Mapping[str, str]) -> PodSecurityLevelVersion:
-    """Returns the standard to warn about. It defaults to the enforced one, so that violating pod templates
-    get warnings.
+    """Returns the standard for the warn mode. It defaults to the enforced standard, so that users get a
+    warning for pod templates whose pods would be rejected.
     """
     if WARN in labels:
         level = labels[WARN]

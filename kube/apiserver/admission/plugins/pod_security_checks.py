@@ -135,7 +135,9 @@ def _choose_use_or_uses(names: Collection[str]) -> str:
 
 
 def _find_forbidden_profiles(judged: PodUnderCheck, field: str) -> tuple[str, list[str]]:
-    """Returns a description of where forbidden AppArmor or seccomp profiles are set, and their types."""
+    """Finds forbidden AppArmor or seccomp profiles. Returns a text that says where they are set, and a list
+    of their types.
+    """
     types: set[str] = set()
 
     def is_forbidden_profile(profile: Any) -> bool:

@@ -29,7 +29,7 @@ class PodSecurityMetrics:
     def record_evaluation(
         self, ctx: AdmissionContext, mode: Mode, standard: PodSecurityLevelVersion, *, allowed: bool
     ) -> None:
-        """Counts one evaluation. As upstream, callers report only violations in the audit and warn modes."""
+        """Counts one evaluation. As upstream, the audit and warn modes call this only for violations."""
         self._evaluations.get_or_create_series(
             "allow" if allowed else "deny",
             standard.level,

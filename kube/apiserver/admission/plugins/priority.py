@@ -134,8 +134,8 @@ def _check_priority_matches(ctx: AdmissionContext, spec: PodSpec, found: Priorit
 
 
 def _preserve_old_priority(pod: Pod, old: Pod) -> Pod:
-    """Keeps the old priority and preemption policy if an update omits them, as clients that don't know these
-    fields do.
+    """Keeps the old priority and preemption policy if an update omits them. Old clients omit them because
+    they don't know these fields.
     """
     changes: dict[str, Any] = {}
     if pod.spec.priority is None and old.spec.priority is not None:

@@ -85,8 +85,8 @@ class ResourceQuotaAdmission:
                 ctx.undo.append(partial(self._refund_quota_usage, ctx, quota, delta, restricted))
 
     async def _get_extended_resources(self, ctx: AdmissionContext) -> ExtendedResourceInfo:
-        """Returns the DeviceClasses' extended resources and, if the ResourceClaim was created for a pod, that
-        pod's usage.
+        """Returns the extended resource name of each DeviceClass. If the ResourceClaim was created for a
+        pod's extended resources, the result also has that pod's quota usage.
         """
         claim, resources = ctx.object, extended_resources_by_class(await self._classes.list())
         if resources and (name := get_extended_claim_owner_pod_name(claim)):
@@ -168,7 +168,8 @@ def _add_usage_to_quota(
     add_amounts(after, asked)
     exceeded = [name for name in asked if asked[name] > 0 and after[name] > hard[name]]
     more = amounts_to_quantities(asked, declared_quantities(ctx.object))
-    if exceeded and ctx.subresource != "status":  # a status update only reports existing usage
+    # Status updates are never rejected, because they only report existing usage.
+    if exceeded and ctx.subresource != "status":
         why = (
             f"exceeded quota: {quota.metadata.name}, requested: {_format_quantities(more, exceeded)}, "
             f"used: {_format_quantities(quota.status.used, exceeded)}, limited: {_format_quantities(quota.status.hard, exceeded)}"

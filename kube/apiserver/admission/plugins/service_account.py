@@ -29,7 +29,9 @@ MOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 VOLUME_PREFIX: Final = "kube-api-access-"
 
 _DEFAULT_ATTEMPTS: Final = 10
-"""How often to look for a namespace's default ServiceAccount, which its controller may not have created yet."""
+"""The number of attempts to find a namespace's default ServiceAccount, which may not have been created
+yet.
+"""
 _ATTEMPT_SECONDS: Final = (0.1, 0.2)
 
 _TOKEN: Final = v1.ProjectedVolumeSource(
@@ -70,8 +72,8 @@ class ServiceAccountAdmission:
         self._clock = clock
         self._chance = chance
         self._completed = memoize_recent_calls(self._apply_service_account)
-        """Memoized so that pods from the same template share one spec object. They therefore also share the
-        random name of the token volume.
+        """A memoized ``_apply_service_account``, so that pods from the same template share one spec object.
+        As a side effect, their token volumes have the same random name.
         """
 
     async def admit(self, ctx: AdmissionContext) -> v1.Pod:

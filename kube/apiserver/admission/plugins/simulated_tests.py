@@ -17,7 +17,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, CachedObjectReader, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
-"""A function that returns those images of a pod for which a simulated node has no script or program to run."""
+"""A function that returns the images of a pod that have no simulation script or host program."""
 
 _TEST_HOOKS: Final = frozenset(("test", "test-success"))
 

@@ -20,7 +20,9 @@ _EVERYTHING: Final = (
 
 
 def build_match_criteria(match: admission.MatchResources | None) -> MatchCriteria:
-    """Returns the match criteria of a policy or binding. If it has no rules, they match all requests."""
+    """Returns the match criteria of a policy or binding. An empty list of resource rules matches every
+    resource.
+    """
     match = match or admission.MatchResources()
     return match_criteria_from_rules(
         match.resource_rules or _EVERYTHING,

@@ -96,7 +96,9 @@ class Dispatcher:
     def _record_metrics(
         self, invocation: PolicyInvocation, outcome: PolicyValidationOutcome, seconds: float
     ) -> None:
-        """As upstream, only failed checks are counted, once for each validation action of the binding."""
+        """Records metrics for failed checks only, as upstream does. Each failure is counted once per
+        validation action of the binding.
+        """
         names = (invocation.hook.policy.metadata.name, invocation.binding.metadata.name)
         for denial in outcome.denials:
             for action in invocation.binding.spec.validation_actions:

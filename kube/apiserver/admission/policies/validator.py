@@ -93,7 +93,9 @@ class CompiledValidatingPolicy(CompiledPolicy):
 def _failure_message(
     validation: Validation, expression: CompiledExpression | None, activation: Activation
 ) -> str:
-    """Returns the failure message: messageExpression if usable, else message, else the failed expression."""
+    """Returns the failure message. In order of preference, it comes from messageExpression, message, or the
+    source of the failed expression.
+    """
     if expression is not None:
         try:
             text = activation.run(expression)

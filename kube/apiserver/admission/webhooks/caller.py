@@ -24,7 +24,7 @@ _JSON: Final = (("Content-Type", "application/json"), ("Accept", "application/js
 
 
 class WebhookCaller:
-    """Calls admission webhooks. `kind` is the value of the `type` metric label."""
+    """Calls admission webhooks. `kind` ("admit" or "validating") is used as a metric label."""
 
     def __init__(self, parts: AdmissionDependencies, kind: Literal["admit", "validating"]) -> None:
         self._client = parts.client()

@@ -74,7 +74,9 @@ def decode_review_response(data: bytes, *, version: str, uid: str, mutating: boo
 
 
 def _check_response_kind(meta: TypeMeta, version: str) -> str:
-    """Returns upstream's decoder error if the response has the wrong kind, or "". The kind may be omitted."""
+    """Returns upstream's error message if the response has the wrong kind, otherwise "". A missing kind is
+    accepted.
+    """
     api_version, kind = meta.api_version or "", meta.kind or ""
     if (api_version, kind) in (("", ""), (f"{GROUP}/{version}", "AdmissionReview")):
         return ""
