@@ -41,7 +41,7 @@ async def reload_on_change(
 ) -> None:
     """Polls a file and applies each new version. An invalid version is logged and ignored.
 
-    ``use`` raises ConfigurationError for settings that can only change on restart.
+    The ``use`` callback applies a new version. It raises ConfigurationError if the change requires a restart.
     """
     log, known, reloads = get_logger(__name__), "", ReloadMetrics(metrics, name, clock)
     while True:

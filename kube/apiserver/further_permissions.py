@@ -32,8 +32,8 @@ def extra_rbac_rules_for_write(obj: Any, subresource: str) -> Iterator[PolicyRul
         case "ClusterRole", _ if obj.aggregation_rule is not None:
             yield build_policy_rule("escalate", GROUP, "clusterroles")
         case "Role" | "ClusterRole", _:
-            # To write a role, a user must hold all the permissions that it grants. The alternative, the
-            # `escalate` verb, would allow far more.
+            # To write a role, a user must hold all the permissions that it grants. Request those rather than
+            # the much broader `escalate` verb.
             yield from obj.rules
         case "RoleBinding" | "ClusterRoleBinding", _:
             yield _build_rule_for_resource_name(

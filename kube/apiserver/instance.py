@@ -226,8 +226,8 @@ class ApiServerInstance:
             self.local = traces.TracedBackend(self.local, causes.tracer)
         client = TypedClient(self.transport(loopback_user()), resources=self.table)
         self.access.attach_stores(self.stores, client)
-        # ``add_default_object`` is faster but bypasses the audit log. If auditing is enabled, the server's
-        # default objects are therefore created like any other object.
+        # Create the default objects through the faster ``add_default_object`` only if auditing is off,
+        # because it bypasses the audit log.
         add: Add = client.create
         if self._auditor is None:
             add = partial(
@@ -423,7 +423,9 @@ class ApiServerInstance:
             self._tasks.start(objects.watch_api_servers(self._leases), name="other API servers")
 
     async def serve_on_network(self, entrance: NetworkListener) -> None:
-        """Also serves clients in another network, and advertises that address. Raises StoreError."""
+        """Starts serving on the sockets of ``entrance`` too, and points the `kubernetes` Service at its
+        address. Raises StoreError.
+        """
         self._serve_on_listening_sockets(entrance)
         if self._objects is not None:
             await self._objects.set_advertised_address(ApiServerAddress(port=entrance.port, ip=entrance.ip))
@@ -526,7 +528,8 @@ class ApiServerInstance:
         context = tls.create_server_context(
             pair, self._client_authorities + (proxies.client_ca if proxies else b"")
         )
-        # A user-supplied CA may have intermediate certificates, whose dates only the handshake checks.
+        # Keep the handshake's date check for user-supplied CAs, because nothing else checks the dates of
+        # their intermediate certificates.
         if not options.authentication.client_ca and not proxies:
             tls.skip_client_cert_date_check(context)
         if given is None:
@@ -564,8 +567,8 @@ class ApiServerInstance:
         await self.hooks.wait()
 
     async def _run_background_start_hooks(self) -> None:
-        # Until the default roles are stored, the policy uses their built-in definitions. After that it
-        # watches the store.
+        # RBAC uses the built-in role definitions until the default roles are stored. From then on it watches
+        # the stored roles.
         roles = partial(self._bootstrap.ensure_roles, aggregated=self.options.aggregates_roles)
         await self.hooks.run(PostStartHook.ROLES, roles, self._follower.start)
         if self.options.listen:

@@ -183,8 +183,8 @@ async def _abort_connection(connection: UpgradableConnection, *_: object) -> Non
 
 
 class InterceptedBackend:
-    """A Backend (or DirectBackend) wrapper that logs requests and injects faults. With ``is_outside``, a
-    request that has no ``observation`` argument is attributed to ``Cluster.client``.
+    """Wraps a Backend to log requests and inject faults. If ``is_outside`` is true, in-process requests are
+    logged as coming from ``Cluster.client``.
     """
 
     def __init__(self, backend: Any, interceptor: ApiRequestInterceptor, *, is_outside: bool = True) -> None:
@@ -199,8 +199,7 @@ class InterceptedBackend:
         if interceptor.faults is not None:
             send = partial(self._call_backend, call, request, user, warnings, manager, **more)
             return await self._run_with_faults(call, send, None)
-        # The rest of this method does what `_run_with_faults` does when no faults are active. It is inlined
-        # for speed, because almost every request takes this path.
+        # Fast path: the same steps as `_run_with_faults`, inlined for the usual case of no active faults.
         status = 0
         try:
             result: Result = await self._backend.call(request, user, warnings, manager, **more)

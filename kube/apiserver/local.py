@@ -1,8 +1,8 @@
 """The API transport for in-process callers. Objects are passed by reference; everything else behaves as over
 HTTP.
 
-This is safe because objects are immutable. Objects from an embedding program are copied first
-(``kube.client.isolation``).
+Passing by reference is safe because objects are immutable. Objects from an application that embeds the
+cluster are copied first (``kube.client.isolation``).
 """
 
 from collections.abc import Sequence
@@ -31,12 +31,12 @@ _PROGRAMS: Final = {
     PROXY: "kube-proxy",
     SCHEDULER: "kube-scheduler",
 }
-"""Maps each component's username to its upstream program name."""
+"""Maps each component's username to the name of its upstream binary."""
 
 
 def field_manager_for_user(user: UserInfo) -> str:
-    """Returns the field manager for a user's in-process writes. Over HTTP it would be the program name in the
-    User-Agent.
+    """Returns the field manager for a user's in-process writes, which have no User-Agent header to take it
+    from.
     """
     return "kubelet" if NODES in user.groups else _PROGRAMS.get(user.username, "kube-actors")
 
@@ -47,8 +47,8 @@ def _controller_user(name: str) -> UserInfo:
 
 
 class LocalTransport:
-    """Implements ``kube.client.interface.Transport`` for one user. ``manager`` is the field manager of its writes,
-    by default the program that runs as this user.
+    """Implements ``kube.client.interface.Transport`` for one user. ``manager`` is the field manager for its
+    writes, and defaults to a name derived from the user.
     """
 
     def __init__(self, backend: Backend, user: UserInfo, manager: str = "") -> None:

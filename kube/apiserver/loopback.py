@@ -61,7 +61,7 @@ class LoopbackBackend:
         self.instance: ApiServerInstance | None = None
         self.interceptor = ApiRequestInterceptor()
         self.port = 0
-        """The first instance's port, which is reused after restarts."""
+        """The port of the first API server instance. Restarted instances reuse it."""
         self.entrance: NetworkListener | None = None
 
     def attach_instance(self, instance: ApiServerInstance) -> None:

@@ -29,7 +29,7 @@ def is_store_outage(error: Exception) -> bool:
 class FailureTrackingBackend:
     """A Backend wrapper that remembers each request's latest failure until the request succeeds.
 
-    ``unanswered`` returns the API server's webhook calls whose response is overdue.
+    The ``unanswered`` callback lists the webhook calls that are overdue.
     """
 
     def __init__(self, backend: Backend, unanswered: Callable[[], Sequence[str]]) -> None:
@@ -63,8 +63,8 @@ class FailureTrackingBackend:
         return result
 
     def find_failed_requests(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
-        """Returns the failed or stuck requests for which `concerns` is true, as a map from the request's
-        description to the reason.
+        """Returns the failed or stuck requests that match the predicate `concerns`. The result maps each
+        request's description to the reason.
         """
         found = {}
         if webhooks := self._unanswered():

@@ -52,7 +52,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None
-    """If set, Helm tests that would only be simulated get a warning."""
+    """If set, the server warns about Helm test pods that will only be simulated."""
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""
     max_events: int = MAX_EXPIRING

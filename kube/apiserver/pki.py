@@ -1,8 +1,7 @@
 """The cluster's public-key infrastructure: the CA, and server and client certificates.
 
-Keys are ECDSA P-256, generated from the context's random source. Issuing all of a cluster's certificates
-takes a few milliseconds. Names follow kubeadm (see "PKI certificates and requirements"): a client's common
-name is its username, and its organizations are its groups.
+Keys are ECDSA P-256, generated from the context's random source. Names follow kubeadm (see "PKI certificates
+and requirements"): a client certificate's common name is the username, and its organizations are the groups.
 """
 
 from collections.abc import Callable, Iterable
@@ -62,8 +61,8 @@ _BACKDATE: Final = timedelta(days=1)
 """Certificates are backdated to tolerate clock skew on clients and on other control planes that share the CA."""
 _REQUEST_BACKDATE: Final = timedelta(minutes=5)
 _SHORT: Final = timedelta(hours=8)
-"""As upstream, a certificate for a CSR is backdated by ``_REQUEST_BACKDATE``. If its lifetime is at least
-``_SHORT``, its expiry is moved earlier by the same amount.
+"""The lifetime below which a certificate for a CSR counts as short-lived. As upstream, backdating moves only
+the start of a short-lived certificate, but both the start and the expiry of a longer one.
 """
 
 _FLAGS: Final = (
@@ -146,7 +145,7 @@ class CertificateAuthority:
         self.pair = pair
 
     @classmethod
-    def create(cls, now: float, chance: SeededRandom, common_name: str = CLUSTER) -> "CertificateAuthority":  # noqa: ARG003  # callers pass it
+    def create(cls, now: float, chance: SeededRandom, common_name: str = CLUSTER) -> "CertificateAuthority":  # noqa: ARG003  # `now` is unused, but existing callers pass it
         """Creates a new CA that never expires."""
         name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
         return cls(_create_self_signed(name, _generate_private_key(chance), chance), chance)
@@ -278,9 +277,9 @@ def _new_certificate_builder(
 def _sign_certificate(
     builder: x509.CertificateBuilder, begin: datetime, end: datetime, key: _PrivateKey
 ) -> x509.Certificate:
-    """Sets the certificate's validity period and signs it. `cryptography` accepts only the first ``datetime``
-    class that it has seen. If a test had frozen time at that point, that class is a subclass of ``datetime``,
-    so subclasses are tried too.
+    """Sets the certificate's validity period and signs it. `cryptography` caches the ``datetime`` class on
+    first use and rejects any other. If a test had frozen time, it cached a subclass, so each subclass is
+    tried too.
     """
     deterministic = True if IS_REPRODUCIBLE and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())
@@ -341,8 +340,8 @@ def _parse_ip(name: str) -> IPv4Address | IPv6Address | None:
 
 
 def _to_pem_key_pair(certificate: x509.Certificate, key: _PrivateKey) -> KeyPair:
-    # fabric8 assumes RSA unless the PEM label is EC PRIVATE KEY, which is also the label that client-go
-    # writes.
+    # Use the PEM label EC PRIVATE KEY for EC keys, as client-go does. With any other label, the fabric8
+    # client assumes RSA.
     is_ec = isinstance(key, ec.EllipticCurvePrivateKey)
     form = serialization.PrivateFormat.TraditionalOpenSSL if is_ec else serialization.PrivateFormat.PKCS8
     return KeyPair(

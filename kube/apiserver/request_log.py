@@ -14,8 +14,8 @@ IN_PROCESS: Final = "cluster.client"
 """The agent name recorded for requests from ``Cluster.client``."""
 _SEVERAL: Final = ""
 _STREAMS: Final = ("pods/exec", "pods/attach", "pods/portforward")
-"""Streaming subresources, which need both `get` and `create`: WebSocket uses GET, SPDY uses POST, and clients
-fall back between them. Since Kubernetes 1.35, WebSocket alone also needs both verbs.
+"""The streaming subresources. They need both `get` and `create` permissions, because clients may use either
+WebSocket (GET) or SPDY (POST). Since Kubernetes 1.35, WebSocket itself needs both.
 """
 
 
@@ -137,9 +137,9 @@ class RequestLog:
         return [each for each in self.select(user=user, agent=agent) if each.is_write]
 
     def role(self, name: str = "operator", *, user: str = "", agent: str = "") -> str:
-        """Returns YAML for the minimal roles that allow this user and agent's requests: a Role for
-        permissions used in only one namespace, and a ClusterRole for the rest. Requests dropped from the log
-        are included.
+        """Returns YAML for the minimal roles that allow the requests of this user and agent. Permissions used
+        in only one namespace go into a Role, and the rest into a ClusterRole. Requests that were already
+        dropped from the log count too.
 
         Requests from ``Cluster.client`` are only included if no other client matches. Raises ValueError if no
         request matches.

@@ -1,8 +1,7 @@
 """The API server's post-start hooks. As in upstream, each hook has a health check with the same name.
 
-A stored object, such as an admission policy, can block a hook, and that object can only be removed through a
-running server. A blocked hook is therefore retried in the background, and the server becomes ready without
-waiting for the hook.
+A stored object, such as an admission policy, can make a hook fail. Users need a running server to delete that
+object. The server therefore becomes ready anyway, and retries the hook in the background.
 """
 
 import asyncio
@@ -26,8 +25,8 @@ from kube.store.errors import StoreError
 
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)
 _STARTUP_ATTEMPTS: Final = 3
-"""The number of failed attempts after which startup stops waiting. The first attempt may conflict with
-another API server that starts at the same time.
+"""The number of failed attempts after which startup stops waiting for a hook. One is too few, because API
+servers that start together can conflict.
 """
 WEBHOOK_SECONDS: Final = 1.0
 """How often to check whether a running hook is blocked by an unresponsive webhook."""
@@ -59,7 +58,7 @@ _HTTP_ONLY_HOOKS: Final = frozenset(
         PostStartHook.LEGACY_TRACKING,
     }
 )
-"""The hooks whose objects matter only to HTTP clients."""
+"""The hooks that create objects which only HTTP clients need."""
 
 _HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
     PostStartHook.NAMESPACES: (
@@ -77,8 +76,8 @@ _HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
         "apiservice-openapi-controller",
     ),
 }
-"""Maps each hook to the other upstream hooks that it replaces. The replaced hooks also get health checks,
-because monitoring tools query them.
+"""Maps each hook to the names of other upstream hooks whose work it covers. Those names get health checks
+too, because monitoring tools query them.
 """
 
 
@@ -140,8 +139,8 @@ class StartHooks:
         await self._done.wait()
 
     async def _run_with_retries(self, name: PostStartHook, work: Work, refusals: float) -> bool:
-        """Retries ``work``. Returns True on success, or False after ``refusals`` failures. Store outages
-        don't count as failures.
+        """Retries ``work`` until it succeeds (returns True) or has failed ``refusals`` times (returns False).
+        Store outages don't count as failures.
         """
         attempt = 0
         while True:
@@ -159,8 +158,8 @@ class StartHooks:
 
     @asynccontextmanager
     async def _timeout_on_hung_webhook(self, name: PostStartHook) -> AsyncIterator[None]:
-        """Times out the ``with`` block only if a webhook is not responding. There is no fixed timeout,
-        because a hook may be slow just because the store is large.
+        """Interrupts the ``with`` block if a webhook stops responding. A fixed timeout would not work,
+        because a hook can take long on a large store.
         """
         later = asyncio.get_running_loop().call_later
         timer: asyncio.TimerHandle

@@ -61,7 +61,7 @@ class ClusterAutoscaler:
         options: AutoscalerOptions | None,
         **profiles: Any,
     ) -> None:
-        """``profiles`` are keyword arguments for ``Scheduler``."""
+        """``profiles`` holds keyword arguments for the simulated ``Scheduler``."""
         self._environment = environment
         self._provider = provider
         self._all_groups = groups

@@ -22,12 +22,14 @@ from kube.scheduler.cache.pod_facts import to_scheduler_units
 MAX_NODES_PER_SCALE_UP: Final = 1000
 _DELAY_ANNOTATION: Final = "cluster-autoscaler.kubernetes.io/pod-scale-up-delay"
 _BYTES_PER_MILLICORE: Final = 8_000_000
-"""The amount of memory that costs the same as one millicore in cluster-autoscaler's GCE prices."""
+"""The number of bytes of memory that cost as much as one millicore of CPU, according to cluster-autoscaler's
+GCE prices.
+"""
 
 
 class ScaleUpOption(Struct, frozen=True):
-    """A way to schedule ``pods``: add one node to ``group`` for each entry in ``zones``. ``requested`` and
-    ``capacity`` are the CPU and memory totals of the new nodes.
+    """A way to make room for ``pods`` by adding nodes to ``group``. ``zones`` has the zone of each new node.
+    ``requested`` and ``capacity`` are the CPU and memory totals of the new nodes.
     """
 
     group: NodeGroup

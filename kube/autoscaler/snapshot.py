@@ -34,7 +34,7 @@ def is_expendable_pod(pod: Pod) -> bool:
 
 class Snapshot:
     def __init__(self, lister: ListerOf, rest: Callable[[], Awaitable[None]], **profiles: Any) -> None:
-        """``rest`` yields to the event loop. ``profiles`` are keyword arguments for ``Scheduler``."""
+        """Awaiting ``rest()`` lets other tasks run. ``profiles`` are keyword arguments for ``Scheduler``."""
         self._lister = lister
         self._rest = rest
         self._copies: dict[type[Any], Indexer[Any]] = {Node: Indexer(), Pod: Indexer()}
@@ -63,7 +63,7 @@ class Snapshot:
                 await self._rest()
 
     def _update_pod(self, old: Pod | None, new: Pod | None) -> None:
-        """Updates a pod in the cache. A pod that is waiting for preemption is counted on its nominated node."""
+        """Updates a pod in the cache. A pod that has preempted others is counted on its nominated node."""
         node = "" if new is None else new.spec.node_name or new.status.nominated_node_name
         if new is not None and node and not is_pod_terminal(new) and not is_expendable_pod(new):
             self._cache.put_pod(_with_node_name(new, node))
@@ -103,7 +103,7 @@ class Snapshot:
         cycles = self._scheduler.cycles
         cycle = cycles.get(pod.spec.scheduler_name) or next(iter(cycles.values()))
         if cycle.framework.load_plugins_for_pod(pod):
-            self._cache.columns.structure += 1  # invalidate results cached without the new plugins
+            self._cache.columns.structure += 1  # new plugins were loaded, so invalidate cached results
         return cycle
 
     # Simulated changes

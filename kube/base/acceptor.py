@@ -1,7 +1,7 @@
 """Accepts connections, and guarantees that none are leaked on shutdown.
 
-When an asyncio server closes, it loses track of connections that were just accepted or are in their TLS
-handshake, so they stay open. Here, a task owns each connection until it is handed to its protocol.
+When an asyncio server closes, connections that are still in their TLS handshake or were just accepted stay
+open. This module avoids that leak by giving each such connection a task that closes it.
 """
 
 import asyncio
@@ -16,14 +16,13 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 
 ONE_ITERATION_SECONDS: Final = 1e-6
-"""A sleep of this many seconds resumes after the socket events of the same loop iteration. It is needed
-because asyncio reports an error if a connection arrives in the iteration in which ``sock_accept`` is
-cancelled.
+"""A minimal sleep, which ends only after the current loop iteration has handled its socket events. Without
+it, asyncio reports an error if a connection arrives just as ``sock_accept`` is cancelled.
 """
 
 PLAIN_CONNECT_ITERATIONS: Final = 4
-"""The number of loop iterations needed to attach a protocol to a non-TLS connection. If the attaching task is
-cancelled sooner, uvloop never notifies the protocol that the connection closed.
+"""The number of loop iterations needed to attach a protocol to a non-TLS connection. The attaching task must
+not be cancelled sooner, or uvloop never tells the protocol that the connection closed.
 """
 
 WARNING_INTERVAL_SECONDS: Final = 10.0
@@ -109,7 +108,7 @@ class ConnectionAcceptor:
                 if error.errno != errno.EADDRNOTAVAIL:
                     await self.aclose()
                     raise
-                missing = error  # localhost resolves to ::1 even if the host has no IPv6
+                missing = error  # skip this address: localhost can resolve to ::1 on a host without IPv6
         if missing is not None and not self._listeners:
             raise missing
 

@@ -97,7 +97,9 @@ class AliasFinder:
 
 
 def build_legacy_getattr(package: str) -> Callable[[str], Any]:
-    """Returns a ``__getattr__`` for a package that has the same name as an old module in ``MOVED``."""
+    """Returns a ``__getattr__`` for a package that took over the name of a moved module. It forwards
+    attribute lookups to that module's new location.
+    """
 
     def get_attribute(name: str) -> Any:
         if name.startswith("__") or PathFinder.find_spec(name, sys.modules[package].__path__) is not None:

@@ -8,14 +8,14 @@ T = TypeVar("T")
 
 MAX_BYTES: Final = 32 << 20
 UNMEASURED_QUEUE_LENGTH: Final = 16
-"""Items are not measured while the queue is at most this long. This avoids overhead for a reader that keeps
-up. It also exempts a watch's initial state, which is the first item and can be of any size.
+"""The byte limit applies only once the queue is longer than this. A reader that keeps up thus avoids the cost
+of measuring, and a watch's initial state can be of any size.
 """
 
 
 class QueueByteLimitTracker(Generic[T]):
-    """Tracks the sizes of the newest items in a FIFO queue. It infers from the queue's length which items
-    were consumed.
+    """Enforces a byte limit on a FIFO queue. Callers report only added items and the queue's length, from
+    which removals are inferred.
     """
 
     __slots__ = ("_bytes", "_size_of", "_sizes")

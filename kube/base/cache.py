@@ -27,8 +27,8 @@ _MEMOIZED: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResults"]] = 
 
 
 def _get_struct_encoded_field_names(part: object) -> object:
-    """Encodes a Struct class as its field names, so that ``estimate_size_bytes`` counts them. Users choose
-    these names for custom resources.
+    """Encodes a Struct class as its field names. ``estimate_size_bytes`` must count those, because a CRD can
+    make them arbitrarily long.
     """
     return getattr(part, "__struct_encode_fields__", None)
 
@@ -51,12 +51,12 @@ def _estimate_key_bytes(key: object, _: object) -> int:
 
 
 class LruCache(OrderedDict[K, V]):
-    """An LRU cache. Setting an entry or calling ``move_to_end`` marks it as recently used, but reading it
-    does not.
+    """An LRU cache. An entry counts as used when it is set or passed to ``move_to_end``, but not when it is
+    read.
 
-    It holds up to ``size`` entries with a total weight of ``max_bytes``, and always keeps the newest entry.
-    By default only the key is weighed, since a cached value is usually about as large as its input. ``weigh``
-    must return the same number for all values of one key. Remove entries only with ``del`` or ``clear``.
+    It holds at most ``size`` entries and ``max_bytes`` bytes, but always keeps the newest entry. ``weigh(key,
+    value)`` estimates an entry's bytes, by default from the key alone. Its result must not change when a
+    key's value is replaced. Remove entries only with ``del`` or ``clear``.
     """
 
     __slots__ = ("_bytes", "_max_bytes", "_size", "_weigh")
@@ -94,8 +94,8 @@ class LruCache(OrderedDict[K, V]):
 
 
 class _MemoCache(LruCache[Any, Any]):
-    """An LRU cache that computes missing values. Only cache misses take the lock, because a hit runs no
-    Python code and mutates nothing.
+    """An LRU cache that computes missing values. Only misses take the lock, because a hit is a plain dict
+    lookup.
     """
 
     __slots__ = ("_compute", "_lock")
@@ -169,8 +169,8 @@ class _RecentCallResults(list[tuple[Any, Any]]):
 def memoize_recent_calls(function: Callable[[*Values], V]) -> Callable[[*Values], V]:
     """Memoizes the last few calls of a pure function, comparing the arguments by equality.
 
-    Many objects are created from the same template, and comparing their specs is cheaper than processing them
-    again.
+    This suits functions of pod specs: many pods have equal specs, and comparing them is cheaper than
+    recomputing the result.
     """
     known = _RecentCallResults()
     _MEMOIZED[id(known)] = known

@@ -20,7 +20,7 @@ class Cause(Struct, frozen=True, gc=False):
     parent: "Cause | None" = None
     """The cause that triggered this one, or None at the start of a chain."""
     depth: int = 0
-    """The number of links before this one in the chain."""
+    """The number of ancestors."""
 
     def iter_self_and_ancestors(self) -> Iterator["Cause"]:
         """Yields the cause itself, then its parents up to the root."""
@@ -38,14 +38,15 @@ CURRENT: ContextVar[Cause | None] = ContextVar("kube_cause", default=None)
 
 
 MAX_DEPTH: Final = 16
-"""The maximum length of a causal chain. A longer chain is truncated to its root. Otherwise an endless loop,
-such as a status update that triggers a reconcile that updates the status, would keep its whole history in
-memory.
+"""The maximum length of a chain of causes. Beyond it, a new cause is attached directly to the root. This
+keeps an endless reconcile loop from holding its whole history in memory.
 """
 
 
 class because:  # noqa: N801  # reads as a statement: with because(cause)
-    """A context manager that sets the current cause, which is attached to the block's messages, tasks and log lines."""
+    """A context manager that sets the current ``Cause``, so that messages, tasks and log lines from the block
+    can be traced back to it.
+    """
 
     __slots__ = ("_cause", "_token")
 
@@ -122,5 +123,7 @@ class CauseFactory:
         return Cause(f"{self._prefix}{next(self._numbers)}", name, above, above.depth + 1)
 
     def new_root(self, name: str) -> Cause:
-        """Creates a cause without a parent, for an external request or a timer."""
+        """Starts a new trace chain: returns a ``Cause`` without a parent, for an external request or a
+        timer.
+        """
         return Cause(f"{self._prefix}{next(self._numbers)}", name)

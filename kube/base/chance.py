@@ -18,8 +18,8 @@ _UID_BITS = (0x4 << 76) | (0x2 << 62)
 class SeededRandom(random.Random):
     """A seeded random number generator. Each instance should have a single owner.
 
-    Use `token` for secrets. It is independent of the generator's sequence, because enough public names and
-    UIDs reveal the state of a Mersenne Twister.
+    Use `token` for secrets. The other methods use a Mersenne Twister, whose output can be predicted from
+    enough generated names and UIDs.
     """
 
     def __init__(self, seed: int, entropy: Callable[[int], bytes] | None = None) -> None:

@@ -18,10 +18,12 @@ from kube.base.cost import SLICE, items_per_time_slice
 T = TypeVar("T")
 
 Queue = Literal["requests", "informers", "controllers", "scheduler", "pods"]
-"""Each kind of work has its own queue, so that a list or an informer never waits behind thousands of pods."""
+"""The kinds of work. Each has its own queue, so that starting thousands of pods does not delay API requests
+or informers.
+"""
 
 STEP: Final = 32
-"""The default checkpoint cost in microseconds. It is the duration of the smallest unit of work that calls the API."""
+"""The default cost of a unit of work, in microseconds. It is about the time of the cheapest API call."""
 _FEW: Final = 8
 
 QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
@@ -32,9 +34,9 @@ async def yield_if_time_slice_spent(cost: int = STEP, queue: Queue | None = None
     """Waits until the next unit of work may start. Returns immediately while the queue's time slice has time
     left.
 
-    If ``queue`` is omitted, the task's previous queue is used. ``cost`` is a low estimate of the work in
-    microseconds. A slice ends when its time has elapsed or when the costs of its checkpoints add up to its
-    length. In virtual time only the costs count, because the clock does not advance during an iteration.
+    If ``queue`` is omitted, the task's previous queue is used. ``cost`` estimates the next unit of work, in
+    microseconds. A slice ends when either the elapsed time or the sum of these estimates reaches its length.
+    The estimates are needed because virtual time does not advance during an iteration.
     """
     if queue is None:
         queue = QUEUE.get()
@@ -70,11 +72,13 @@ class _EventLoopTimeSlice:
         self.end = 0.0
         self.waiting: dict[object, asyncio.Future[None]] = {}
         self.holder: asyncio.Task[object] | None = None
-        """The task that was woken last. If few other tasks are waiting, it may use the rest of the slice."""
+        """The most recently woken task. It may use the rest of the time slice, unless many tasks are
+        waiting.
+        """
 
     def renew(self) -> None:
-        """Starts a new time slice, and wakes more waiting tasks than ran in the previous slice. A woken task
-        that finds the slice used up keeps its queue position.
+        """Starts a new time slice, and wakes about twice as many tasks as ran in the previous one. Tasks that
+        get no time keep their place in the queue.
         """
         for woken in islice(self.waiting.values(), 2 * self.entered + _FEW):
             if not woken.done():
@@ -93,12 +97,12 @@ class CheckpointScheduler:
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
         self._slices: dict[Queue, _EventLoopTimeSlice] = {}
-        """The queues that are in use. While this is not empty, a call to ``_renew_time_slices`` is scheduled."""
+        """The time slices of the active queues. ``_renew_time_slices`` keeps running until there are none."""
         self._context = Context()
 
     def try_pass_checkpoint(self, cost: int, queue: Queue) -> bool:
-        """A non-blocking checkpoint. If it returns False, the caller must yield to the event loop before
-        trying again.
+        """Returns whether the caller may continue in the current time slice. If not, it must yield to the
+        event loop before trying again.
         """
         found = self._slices.get(queue)
         if found is None:
@@ -140,8 +144,8 @@ class CheckpointScheduler:
 
 
 _SCHEDULERS: Final[WeakValueDictionary[int, CheckpointScheduler]] = WeakValueDictionary()
-"""Maps each event loop's id to its scheduler. A scheduler is kept alive only by its scheduled callback, its
-waiting tasks and the actor systems that use it.
+"""Maps each event loop's id to its scheduler. The references are weak, so that an unused scheduler is
+freed.
 """
 
 

@@ -12,8 +12,8 @@ from typing import IO, Any, cast
 
 
 class _UvloopPipe:
-    """A pipe wrapper that avoids a double close. uvloop closes the descriptor itself and then calls
-    ``close``, by which time another thread may have reused the number.
+    """Wraps a pipe to avoid a double close. uvloop closes the descriptor and then also calls the pipe's
+    ``close``. That second close could hit a descriptor that another thread has just opened.
     """
 
     def __init__(self, pipe: IO[bytes]) -> None:
@@ -25,7 +25,9 @@ class _UvloopPipe:
         return self._number
 
     def close(self) -> None:
-        """Verifies that uvloop has closed the descriptor. An error goes to the loop's exception handler."""
+        """Called by uvloop, which should already have closed the descriptor. Raises RuntimeError if it has
+        not.
+        """
         with suppress(OSError):
             if os.path.samestat(os.fstat(self._number), self._status):
                 raise RuntimeError(
@@ -131,7 +133,7 @@ async def start_process(*command: str, **options: Any) -> Process:
         await process.wait()
         for pipe in (running.stdin, running.stdout, running.stderr):
             if pipe is not None:
-                pipe.close()  # the pipe may not have a stream yet that would close it
+                pipe.close()  # close it directly, since no stream may own it yet
         raise
     return process
 

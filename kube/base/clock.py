@@ -45,9 +45,8 @@ class TimerSource(Protocol):
 class SystemClock:
     """The host's time: the wall clock for `now`, the running loop's time for `monotonic` and `sleep`.
 
-    `now` reads the host's clock on every call. If it were derived from the loop's time, a clock that was
-    wrong at startup (a VM before its first NTP step) would stay wrong in certificates, tokens and timestamps.
-    Durations never use `now`, so wall-clock changes are harmless. Use `LoopClock` with a simulated loop.
+    `now` reads the host's clock on every call, so that a correction after startup (a VM's first NTP sync)
+    reaches certificates, tokens and timestamps. Use `LoopClock` with a simulated loop.
     """
 
     __slots__ = ()
@@ -66,7 +65,9 @@ class SystemClock:
 
 
 class _JumpingTimer:
-    """A timer of a `AdvanceableClock`. During a jump it is not scheduled on the loop, and has no `handle`."""
+    """A timer of an `AdvanceableClock`. While the clock is being advanced, the timer is not scheduled on the
+    loop and has no `handle`.
+    """
 
     __slots__ = ("callback", "deadline", "handle", "pending")
 
@@ -95,8 +96,8 @@ class _JumpingTimer:
 
 
 class AdvanceableClock:
-    """A clock that tests can advance: the host's time plus `ahead` seconds. The event loop's own time and
-    timers are not affected. This clock's timers run on the loop, except inside `suspend_timers`.
+    """A clock that tests can advance. It shows the host's time plus `ahead` seconds. Advancing it does not
+    affect the event loop's own time or timers.
     """
 
     __slots__ = ("_heap", "_lock", "_pending", "_sequence", "ahead", "host")
@@ -180,7 +181,7 @@ class LoopClock:
     """A wall clock that starts at `epoch` and advances only with the running loop, for loops with virtual
     time.
 
-    Create it inside the loop.
+    Create this clock while the event loop is running.
     """
 
     __slots__ = ("_anchor", "monotonic")
@@ -209,10 +210,8 @@ class StallTolerantClock:
     does not trigger elections, expire leases or evict pods. `now` remains the real wall-clock time, because
     it is written into objects.
 
-    Elapsed time alone cannot distinguish an idle loop from a blocked loop. A timer therefore fires every
-    `limit / 2` seconds, and it is late only if the loop was blocked. Only this timer advances the counted
-    time, so a stall is counted once even if the clock is read several times. `stop` cancels the timer and
-    freezes the clock. Virtual time can't stall, so a `LoopClock` needs no timer.
+    To detect stalls, a timer fires every `limit / 2` seconds. If it fires late, the loop was blocked. `stop`
+    cancels the timer and freezes the clock. A `LoopClock` needs no timer, because virtual time can't stall.
     """
 
     __slots__ = ("_anchor", "_clock", "_counted", "_counting", "_limit", "_lost", "_read", "_timer", "now")
@@ -235,8 +234,8 @@ class StallTolerantClock:
         if not self._counting:
             self._counting = True
             loop = asyncio.get_running_loop()
-            # Read the loop's time directly, because these clocks look up the loop on every read, which costs
-            # a system call. Clock jumps are added separately by `record_jump`.
+            # Read the loop's time directly, because calling these clocks costs a system call. `record_jump`
+            # accounts for clock jumps.
             if type(self._clock) in (SystemClock, AdvanceableClock):
                 self._read = loop.time
             self._anchor = self._read()
@@ -251,7 +250,9 @@ class StallTolerantClock:
             self._accumulate_elapsed()
 
     def record_jump(self, seconds: float) -> None:
-        """Adds a `AdvanceableClock` jump to the counted time, so that it is not treated as a stall."""
+        """Adds a jump of an `AdvanceableClock` to the counted time, so that the jump is not treated as a
+        stall.
+        """
         self._counted += seconds
 
     @property
@@ -304,12 +305,16 @@ def unwrap_stall_guard(clock: Clock) -> Clock:
 
 
 def get_non_jumping_clock(clock: Clock) -> Clock:
-    """Returns a clock that ignores jumps, for times that other programs check, such as certificate validity dates."""
+    """Returns a clock that is unaffected when tests advance time. Use it for times that external programs
+    check, such as certificate dates.
+    """
     source = unwrap_stall_guard(clock)
     return source.host if isinstance(source, AdvanceableClock) else clock
 
 
 def get_timer_scheduler(clock: Clock) -> TimerSource:
-    """Returns the source of callback timers for a clock: the running loop, unless the clock can jump."""
+    """Returns the object that schedules a clock's timers. That is the running loop, except for clocks that
+    can jump.
+    """
     source = unwrap_stall_guard(clock)
     return source if isinstance(source, AdvanceableClock) else asyncio.get_running_loop()

@@ -1,4 +1,4 @@
-"""Time-slice accounting (see `kube.base.checkpoints`) for synchronous code, which cannot await a checkpoint.
+"""Limits how long synchronous code may block the event loop. Async code uses `kube.base.checkpoints` instead.
 
 A computation reports its cost with `spend`. If it exceeds one time slice, it is rerun in a thread without a
 limit (see `offload`).
@@ -13,9 +13,9 @@ from typing import Any, Final, TypeVar
 T = TypeVar("T")
 
 SLICE: Final = 4_000
-"""The time in microseconds that each kind of work gets per event loop iteration."""
+"""The length of a time slice in microseconds. Each kind of work gets one slice per event loop iteration."""
 UNITS: Final = 10
-"""The number of `spend` units per microsecond."""
+"""The number of cost units per microsecond."""
 LOOP_BUDGET: Final = SLICE * UNITS
 """The maximum number of units that a computation may spend on the event loop."""
 UNLIMITED_BUDGET: Final = 2**62
@@ -45,8 +45,8 @@ ON_LOOP: Final[ContextVar[EventLoopWorkBudget | None]] = ContextVar("kube_cost",
 """The current task's work budget. It is None before the first `offload` call and in worker threads."""
 
 IS_LENGTHY: Final[ContextVar[bool]] = ContextVar("kube_is_lengthy", default=False)
-"""Whether a computation of the current request was too slow for the event loop. If so, later computations on
-the same objects go straight to a thread. Each request resets this to False.
+"""Whether the current request has already had a computation that was too slow for the event loop. If so, its
+later computations go straight to a thread.
 """
 
 
@@ -56,7 +56,7 @@ def items_per_time_slice(cost: float) -> int:
 
 
 def current_budget() -> EventLoopWorkBudget:
-    """Returns the current work budget, for code that charges it many times."""
+    """Returns the current work budget. Hot loops can keep it to avoid repeated lookups."""
     return ON_LOOP.get() or EventLoopWorkBudget(UNLIMITED_BUDGET)
 
 
@@ -74,8 +74,8 @@ def charge_loop_work_budget(units: int) -> None:
 
 
 def import_off_loop(module: str) -> None:
-    """Imports a large module. On the event loop, the first import raises TooSlowForLoopError to force a rerun
-    in a thread.
+    """Imports a large module. If it is not loaded yet and this runs on the event loop, raises
+    TooSlowForLoopError, so that ``offload`` reruns the computation in a thread.
     """
     if module not in _LOADED:
         charge_loop_work_budget(LOOP_BUDGET)

@@ -1,7 +1,7 @@
 """Manages the open file limit and reserves file descriptors for the process's own use.
 
-If clients took every file descriptor, a server could no longer write its log. etcd keeps the same reserve
-(``ReservedInternalFDNum``), and Go raises the soft limit as ``raise_open_file_limit`` does.
+Without a reserve, client connections could use up all descriptors, and a server could no longer write its
+log. etcd has the same reserve (``ReservedInternalFDNum``).
 """
 
 import os
@@ -9,7 +9,9 @@ import sys
 from typing import Final
 
 RESERVED: Final = 150
-"""The number of file descriptors that connections must leave free, but at most half of the limit."""
+"""The number of file descriptors that connections must leave free. It is capped at half of the open file
+limit.
+"""
 _WITHOUT_HARD_LIMIT: Final = 2**20
 
 if sys.platform == "win32":

@@ -24,8 +24,8 @@ _COMMON_TYPE_MODULES: Final = (
 def lazy_exports(package: str, origins: Mapping[str, str]) -> Callable[[str], Any]:
     """Return the ``__getattr__`` of a package.
 
-    ``origins`` maps each public name to ``module``, or to ``module:name`` if it is defined under another
-    name. A test checks it against the imports that type checkers see.
+    ``origins`` maps each public name to the module that defines it. Use ``module:name`` if it has a different
+    name there.
     """
 
     def get_attribute(name: str) -> Any:
@@ -41,8 +41,8 @@ class HintFinder:
     """A ``sys.meta_path`` finder that suggests the correct module for a wrong import such as ``from kube
     import Pod``.
 
-    A module's ``__getattr__`` cannot do this, because ``from ... import`` discards its AttributeError and
-    looks for a submodule.
+    A module-level ``__getattr__`` cannot give this hint, because ``from ... import`` replaces its
+    AttributeError with a generic ImportError.
     """
 
     @staticmethod

@@ -1,9 +1,8 @@
 """Structured logging on top of the standard library's `kube.*` loggers.
 
-This library does not configure the application's logging. The only handler on the `kube` logger is
-`_LastResortLogHandler`, and structlog's global configuration is neither read nor changed. Every line is an
-ordinary `logging.LogRecord` with a fully formatted message, and with its components in `record.event` and
-`record.fields`. `configure` is for programs that own their process.
+This library does not configure the application's logging or structlog. It only adds `_LastResortLogHandler`
+to the `kube` logger. Each line is an ordinary `logging.LogRecord`, which also has the attributes `event` and
+`fields`. Applications that own their process can call `configure`.
 """
 
 import json
@@ -109,7 +108,7 @@ def get_logger(name: str) -> Logger:
     """Returns the logger `kube.NAME`. `name` may be a module's `__name__`. Call this once and keep the
     result.
 
-    Every log line includes the current cause in its `cause` field.
+    Each line has a `cause` field, which names the request, timer or event that led to it.
     """
     full_name = name if f"{name}.".startswith(f"{ROOT}.") else f"{ROOT}.{name}"
     return Logger(logging.getLogger(full_name), {})
@@ -122,7 +121,7 @@ def configure(stream: IO[str] | None = None, level: int | str = logging.INFO) ->
     Only a program that owns the process (`kube up`) should call this, never an embedded cluster.
     `reset_logging_config` undoes it.
     """
-    _import_structlog()  # import now, because importing fails once file descriptors run out
+    _import_structlog()  # import now, because a lazy import would fail if file descriptors run out
     reset_logging_config()
     handler = _KubeStreamHandler(stream if stream is not None else sys.stderr)
     handler.setFormatter(logging.Formatter("%(asctime)s %(levelname).1s %(name)s: %(message)s"))
@@ -185,4 +184,4 @@ def _quote_log_value(value: object) -> str:
 _PROCESSORS: Final = (_add_cause, _to_stdlib_logger_arguments)
 
 _FRAMES: Final = 4
-"""The number of stack frames up to the caller, skipping structlog's proxy, ``_write`` and the logging method."""
+"""The number of stack frames between here and the code that logged the message."""

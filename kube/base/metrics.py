@@ -1,7 +1,7 @@
 """A cluster's metrics, stored as plain numbers and rendered in the Prometheus text format.
 
-Hot paths should keep a reference to a child (`family.child("pods", "create")`) and call `inc`, `set` or
-`observe` on it. These need no lock, because a cluster runs in one event loop.
+Hot paths should keep the result of `get_or_create_series` and call `inc`, `set` or `observe` on it. These
+need no lock, because a cluster runs in one event loop.
 """
 
 from bisect import bisect_left
@@ -78,8 +78,8 @@ class CallbackGauge(Gauge):
 class Histogram:
     """Counts observations in buckets by upper bound. The last bucket holds values above all bounds.
 
-    Code that observes several values per request can append them to ``recent``, which is five times faster.
-    It must then call ``Metrics.settle`` at least every ``MAX_BUFFERED_OBSERVATIONS`` requests.
+    Hot paths can append values to ``recent`` instead of calling ``observe``, which is five times slower. They
+    must then call ``Metrics.settle`` at least once per ``MAX_BUFFERED_OBSERVATIONS`` requests.
     """
 
     __slots__ = ("bounds", "counts", "recent", "total")
@@ -258,8 +258,8 @@ class Metrics:
             drop()
 
     def on_series_removed(self, name: str, drop: Callable[[], None]) -> None:
-        """Registers ``drop`` to be called by ``remove_series``, so that cached children can be discarded. It
-        replaces any callback of the same name.
+        """Registers a callback that runs whenever ``remove_series`` is called, so that its owner can forget
+        cached series. Replaces an earlier callback with the same name.
         """
         self._forgetters[name] = drop
 

@@ -26,20 +26,20 @@ T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE: Final = LOOP_BUDGET // 8
-"""A computation that costs less than this needs no checkpoint during a client request, because API Priority
-and Fairness already limits the requests per loop iteration. Ordinary objects stay below this cost.
+"""During a client request, a computation cheaper than this does not yield to the event loop afterwards. API
+Priority and Fairness already limits how many requests run per loop iteration.
 """
 _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
-"""One lock per event loop, so that only one offloaded computation runs at a time. More threads would compete
-with the loop for the GIL.
+"""One lock per event loop, so that only one computation at a time runs in a thread. More threads would
+compete with the loop for the GIL.
 """
 _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
 """The number of pending `run_in_thread` calls per loop."""
 
 
 async def run_in_thread_if_slow(check: Callable[[*Values], T], *values: *Values) -> T:
-    """Returns ``check(*values)``, which is run in a thread if it is slow. The cost is charged to the current
-    time slice, so the call may yield to the event loop.
+    """Returns ``check(*values)``. It is first tried on the event loop, and rerun in a thread if it is too
+    slow. Even a fast call may yield to other tasks.
     """
     if not IS_LENGTHY.get():
         work = ON_LOOP.get()
@@ -71,7 +71,7 @@ async def run_in_thread(work: Callable[[], T]) -> T:
     loop = asyncio.get_running_loop()
     try:
         result = loop.run_in_executor(None, work)
-    except NotImplementedError:  # a virtual-time loop
+    except NotImplementedError:  # a virtual-time loop has no thread pool
         result = None
     if result is None:
         return work()

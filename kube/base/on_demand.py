@@ -13,9 +13,8 @@ platform-specific, or is listed in this table. The figures show how much CPU tim
     the users' client, kubeconfig files, ``kube why``                                                      3 %
 
 The pytest plugin and the commands ``up``, ``simulate``, ``shake`` and ``envtest`` import the cluster's
-modules only when they start a cluster. That import takes 80 % as long as a cluster start, and it would
-otherwise slow down their help, the parent process of ``kube up --detach`` and every pytest run. ``kube
---help`` imports no command, and the resource table imports no API type.
+modules only when they start a cluster. This keeps ``--help``, ``kube up --detach`` and unrelated pytest runs
+fast. Likewise, ``kube --help`` imports no command, and the resource table imports no API type.
 """
 
 import sys
@@ -28,8 +27,8 @@ if TYPE_CHECKING or sys.version_info >= (3, 12):
 else:
 
     class cached_property:  # noqa: N801  # the standard library's name
-        """A lock-free ``cached_property``. Python 3.11's version shares one lock across instances, so a
-        thread compiling one CRD's pattern would block the event loop on any other pattern.
+        """A lock-free ``cached_property``. In Python 3.11, all instances share one lock, so a slow
+        computation in a thread could block the event loop.
         """
 
         def __init__(self, compute: Callable[[Any], Any]) -> None:

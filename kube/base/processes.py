@@ -23,7 +23,8 @@ def process_identity(pid: int | None = None) -> str:
         stat = (_PROC / str(pid or os.getpid()) / "stat").read_text()
     except OSError:
         return ""
-    # The program's name, in parentheses, may have spaces. After it comes field 3; the start time is field 22.
+    # Skip the executable's name, which is in parentheses and may contain spaces. The rest starts with field
+    # 3, and the start time is field 22.
     fields = stat.rpartition(")")[2].split()
     return "" if fields[0] == "Z" else f"{boot} {namespace} {pid or os.getpid()} {fields[19]}"
 

@@ -16,7 +16,7 @@ _LENIENT_STEPS: Final = 5
 
 
 class TaskOwner:
-    """Starts tasks on the running loop and is responsible for them.
+    """Starts tasks on the running loop, handles their exceptions, and cancels them when it is closed.
 
     A task's exception is passed to `on_error(task, exception)`. By default it is logged, and the first
     exception is stored in `failure`. Cancellation is not an error.
@@ -42,8 +42,8 @@ class TaskOwner:
     def start(self, coro: Coroutine[Any, Any, T], *, name: str) -> asyncio.Task[T]:
         """Runs `coro` as a task named `OWNER/name`, starting in the next loop iteration.
 
-        This bypasses any eager task factory, which would run the first step inside this call, possibly while
-        the caller's state is inconsistent.
+        The task never starts eagerly, even with an eager task factory, because the caller may be in the
+        middle of changing its state.
 
         If the owner is closed, closes the coroutine and raises RuntimeError.
         """
@@ -65,8 +65,8 @@ class TaskOwner:
     async def aclose(self) -> None:
         """Cancels all tasks, newest first, and waits for them to finish. No task can be started afterwards.
 
-        The wait may be cancelled if a task ignores its cancellation. A task that closes its own owner is not
-        cancelled. Exceptions of cancelled tasks go to `on_error` as usual.
+        If a task ignores its cancellation, this waits until it is cancelled itself. The calling task is never
+        cancelled. Exceptions from the tasks go to `on_error` as usual.
         """
         self.closed = True
         current = asyncio.current_task()
@@ -75,7 +75,7 @@ class TaskOwner:
                 task.cancel(f"{self.name} closes")
             for task in reversed(pending):
                 await wait_for_task(task)
-                self._on_task_done(task)  # the done callback may not run until the next loop iteration
+                self._on_task_done(task)  # call it now, because asyncio may only run the done callback later
 
     async def __aenter__(self) -> Self:
         return self

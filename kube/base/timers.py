@@ -31,7 +31,7 @@ class Timer:
         """Cancels the call, unless the timer has already fired."""
         if self.call is not None:
             self.call = None
-            self._timers._record_cancellation()  # noqa: SLF001  # Timer and Timers are tightly coupled
+            self._timers._record_cancellation()  # noqa: SLF001  # Timer and TimerScheduler are tightly coupled
 
     @property
     def active(self) -> bool:
@@ -42,9 +42,8 @@ class Timer:
 class TimerScheduler:
     """Schedules callbacks on a clock and runs them in deadline order.
 
-    Unlike `loop.call_later`, this works with any `Clock`, and each timer costs one heap entry instead of a
-    task. A callback runs in a copy of the context in which `call_later` was called, so it has the same cause.
-    If a callback raises, the TaskOwner gets the exception, and later timers still fire.
+    Unlike `loop.call_later`, this works with any `Clock`. Callbacks see the context variables of the code
+    that scheduled them. An exception in a callback goes to the TaskOwner and does not stop later timers.
     """
 
     def __init__(self, clock: Clock, owner: TaskOwner) -> None:
@@ -111,7 +110,9 @@ class TimerScheduler:
         self._sleeper = None
 
     def _fire_due_timers(self, now: float, fence: int) -> None:
-        """Runs the due callbacks whose sequence number is below `fence`."""
+        """Runs the callbacks that are due. Timers with a sequence number of `fence` or higher were added
+        during this run, and must wait.
+        """
         while self._heap and self._heap[0][0] <= now and self._heap[0][1] < fence:
             _, _, timer, context = heapq.heappop(self._heap)
             call, timer.call = timer.call, None
@@ -125,7 +126,7 @@ class TimerScheduler:
                 raise
 
     def _restart_task(self) -> None:
-        """Starts a new timer task, because a callback's exception is terminating the current one."""
+        """Starts a new timer task. Called when a callback has raised, which ends the current task."""
         self._sleeper = None
         self._sleeping_until = None
         if self._heap:

@@ -101,7 +101,7 @@ class Checker:
         elif target.kind is Kind.PARAMETER:
             self.is_assignable(DYN, target)
         elif target.name.startswith("kubernetes."):
-            # cel-go treats these types as undeclared object types.
+            # Match cel-go's error for selecting a field of a Kubernetes library type.
             found = self.report_error(node, f"unexpected failed resolution of '{target.name}'")
         elif target.kind not in (Kind.DYN, Kind.ERROR):
             self.report_error(node, f"type '{target}' does not support field selection")
@@ -144,8 +144,8 @@ class Checker:
             if overload.member != member:
                 continue
             if _are_obviously_incompatible(given, overload.arguments):
-                # Use up the type variable numbers that this overload would get, because error messages show
-                # the numbering.
+                # Advance the type variable counter even for a skipped overload, because these numbers appear
+                # in error messages.
                 self.fresh += len(overload.parameters)
                 continue
             wanted, returned = self.instantiate_signature(overload)
@@ -165,7 +165,7 @@ class Checker:
         return self.report_error(node, f"found no matching overload for '{name}' applied to '{signature}'")
 
     def instantiate_signature(self, overload: Overload) -> tuple[tuple[Type, ...], Type]:
-        """Returns the overload's signature with its type parameters replaced by fresh type variables."""
+        """Returns the overload's signature, with each type parameter replaced by a new type variable."""
         if not overload.parameters:
             return overload.arguments, overload.result
         fresh = {name: self.new_type_variable() for name in overload.parameters}
@@ -186,7 +186,7 @@ class Checker:
             return current
         if self.is_assignable(previous, current):
             return most_general_type(previous, current)
-        return DYN  # `validators` rejects mixed literals, except in the arguments of `format`.
+        return DYN  # Mixed element types are reported later, by the `validators` module.
 
     def check_element(self, node: syntax.Node, *, optional: bool) -> Type:
         """Checks an element of a literal and returns its type. For an optional (`?`) element, the type is unwrapped."""

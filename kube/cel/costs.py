@@ -49,7 +49,7 @@ class CostEstimator:
         self._entries: dict[syntax.Node, _KeyValueSizeRanges] = {}
 
     def estimate_size(self, node: syntax.Node) -> EstimateRange:
-        """Returns the size range of a string, list or map. Other values have size 1, or 0 if a schema declares them."""
+        """Returns the range of possible sizes of the node's value."""
         return self._known_size(node) or UNKNOWN
 
     def element_size(self, node: syntax.Node) -> EstimateRange:
@@ -242,7 +242,8 @@ def _child_type(declared: Type, name: str) -> Type | None:
     if name == "@keys":
         return declared.parameters[0] if declared.kind is Kind.MAP else None
     field = declared.fields.get(name)
-    # Size limits are looked up by escaped name only, so the unescaped alias of a reserved word has no limit.
+    # A field named after a reserved word has a size limit only under its escaped name, such as
+    # `__namespace__`.
     return None if field is None or f"__{name}__" in declared.fields else field.type
 
 

@@ -91,8 +91,8 @@ class Program:
         except KeyError as error:
             raise EvaluationError(f"no such attribute(s): {error.args[0]}") from None
         except (AttributeError, TypeError):
-            # The literal `[]` matches any list type, so a value's runtime type can differ from its checked
-            # type.
+            # Report a Python type error as a CEL error. It can occur despite type checking, because the
+            # literal `[]` matches any list type.
             raise EvaluationError("no such overload") from None
         except RecursionError:
             raise EvaluationError("expression recursion limit exceeded") from None

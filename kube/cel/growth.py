@@ -13,7 +13,9 @@ _MAX_STEPS: Final = 10_000_000
 
 
 def enforce_work_limit(steps: int) -> None:
-    """Raises CostExceeded if ``steps`` is too large. A step is one output character or about 100 ns of work."""
+    """Raises CostExceeded if ``steps`` exceeds the limit. Count one step per output character or per 100 ns
+    of work.
+    """
     if steps > _MAX_STEPS:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")
 

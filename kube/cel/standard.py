@@ -220,8 +220,8 @@ _ARITHMETIC: Final = sorted(
     ),
     key=lambda row: row.id,
 )
-"""The arithmetic overloads, in cel-go's order. The order matters because an operand of unknown type gets its
-type from the first matching overload.
+"""The arithmetic overloads, in cel-go's order. The order matters, because the first matching overload
+determines the type of an untyped operand.
 """
 
 FUNCTIONS: Final = (

@@ -45,10 +45,9 @@ class Field(NamedTuple):
 class Type:
     """A type. Two types are equal if their kinds, names and parameters are.
 
-    A schema can add more information. `convert` turns a JSON value into the CEL value, such as a string into
-    a timestamp, and is None if no conversion is needed. `max_elements` is the maximum number of elements,
-    keys, characters or bytes. `min_size` is the minimum size of the JSON in bytes. Cost estimation uses both
-    bounds.
+    Types derived from a schema have extra fields. ``convert`` turns a JSON value into a CEL value, such as a
+    string into a timestamp. ``max_elements`` (the maximum length) and ``min_size`` (the minimum JSON size in
+    bytes) are used for cost estimation.
     """
 
     __slots__ = ("convert", "fields", "kind", "max_elements", "min_size", "name", "parameters")

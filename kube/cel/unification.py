@@ -51,7 +51,7 @@ def substitute_type_parameters(
         substitute_type_parameters(bindings, inner, rest_dyn=rest_dyn) for inner in subject.parameters
     )
     if all(map(_is_identical, replaced, subject.parameters)):
-        return subject  # Preserve the fields and limits of a schema type.
+        return subject  # Nothing changed. Keep the original, which may carry a schema's fields and limits.
     return Type(subject.kind, subject.name, replaced)
 
 

@@ -105,8 +105,8 @@ def type_of(value: Any) -> Type:
 class EqualityVisitTracker:
     """Tracks the pairs of lists and maps that an equality check has visited, and counts their elements.
 
-    An expression can build a deeply nested list that contains the same list many times, so each pair is
-    compared only once.
+    Each pair is compared only once. Otherwise, a nested list that contains the same sublist many times could
+    take exponential time.
     """
 
     __slots__ = ("elements", "pairs")
@@ -148,7 +148,7 @@ def equal(left: Any, right: Any, seen: EqualityVisitTracker | None = None) -> bo
     if isinstance(left, Mapping) and isinstance(right, Mapping):
         return equal(dict(left), dict(right), seen)
     if _is_list_like(left) and _is_list_like(right):
-        # Set and map lists define their own equality, which applies only when they are the left operand.
+        # A list of type set or map has its own `==`, which is used only if that list is on the left.
         return equal(left, list(right), seen) if kind is list else bool(left == right)
     return False
 

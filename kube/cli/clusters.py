@@ -68,9 +68,9 @@ class NamedCluster:
 
     @contextlib.contextmanager
     def _hold_guard_lock(self) -> Iterator[None]:
-        """Holds a short-lived second lock. ``is_running`` tests the name's lock by briefly acquiring it.
-        Without the second lock, a starting cluster could conclude from that test that its name is taken.
-        Raises CommandError.
+        """Holds a short-lived lock that guards access to the cluster name's lock. ``is_running`` briefly
+        acquires the name's lock to test it, and a starting cluster must not mistake that for a running
+        cluster. Raises CommandError.
         """
         with contextlib.closing(OsDisk(self.directory / "guard")) as guard:
             for attempts_left in reversed(range(GUARD_SECONDS * 100)):
@@ -228,7 +228,7 @@ def _stop_cluster(cluster: NamedCluster) -> None:
         return
     pid = facts["pid"]
     ended = has_process_exited(facts["process"]) if facts["process"] else False
-    if ended is None:  # the PID is from another host that shares this home directory
+    if ended is None:  # the process runs on another host that shares this home directory
         raise CommandError(f'"{cluster.name}" runs on another machine or in another container: stop it there')
     if not ended:
         with contextlib.suppress(ProcessLookupError):

@@ -1,8 +1,8 @@
 """Tunes the garbage collector and returns freed memory to the OS, in a process that is dedicated to the
 cluster.
 
-The C allocator retains the free memory between live objects. After the store's history is compacted, that is
-a large share of the heap. An embedded cluster leaves its host program's heap alone.
+glibc does not return free memory in the middle of the heap to the OS by itself. Compacting the store's
+history frees a lot of such memory. Embedded clusters do not use this module.
 """
 
 import asyncio

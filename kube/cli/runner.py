@@ -47,8 +47,8 @@ def install_stop_handlers(stop: Callable[[], object]) -> None:
                 with suppress(RuntimeError):  # the loop is already closed
                     loop.call_soon_threadsafe(stop)
 
-            # Use a thread, because uvloop's add_reader would make the pipe non-blocking for its other writers
-            # too.
+            # Wait in a thread. uvloop's add_reader would make the pipe non-blocking, which would also affect
+            # other processes that write to it.
             threading.Thread(target=wait_for_closed_pipe, name="stdout", daemon=True).start()
 
 

@@ -28,8 +28,8 @@ def find_kubeconfig(given: Path | None) -> Path | None:
 
 
 def find_kube_up_kubeconfig(given: Path | None, name: str | None) -> Path:
-    """Returns the kubeconfig path for commands that create or print credentials. $KUBECONFIG often points to
-    a production cluster, so it is used only if it selects a ``kube up`` cluster. The file may not exist.
+    """Returns the kubeconfig path for commands that create or print credentials. The file may not exist.
+    $KUBECONFIG is used only if it selects a ``kube up`` cluster, because it often points to production.
     Raises CommandError.
     """
     if given is not None:
@@ -51,7 +51,9 @@ def _default_running_cluster_name() -> str:
 
 
 def _kubeconfig_from_environment() -> Path | None:
-    """Return the file that ``kube up`` wrote for the cluster that $KUBECONFIG selects."""
+    """If $KUBECONFIG points to a ``kube up`` cluster, returns the path of that cluster's own kubeconfig
+    file.
+    """
     if not os.environ.get("KUBECONFIG"):
         return None
     try:
@@ -64,7 +66,7 @@ def _kubeconfig_from_environment() -> Path | None:
         if facts["server"] == server:
             return Path(facts["kubeconfig"])
     is_own = config.current_context.startswith(NamedCluster().context)
-    # An unnamed cluster is not in the list above.
+    # Clusters without a name are not listed as running, so recognize them by their kubeconfig.
     if is_own and len(config.files) == len(config.contexts) == 1:
         return config.files[0]
     warn(

@@ -25,8 +25,8 @@ from kube.client.wait import watch_until_predicate_holds
 
 RETRY: Final = Backoff(2.0, 120.0, factor=2.0, jitter=0.1)
 CSR_TIMEOUT_SECONDS: Final = 900.0
-"""If a CSR is neither signed nor denied within this time, a new CSR is created, because the cluster deletes
-old ones.
+"""How long to wait for a CSR to be signed or denied before creating a new one. The wait is limited because
+the cluster deletes old CSRs.
 """
 _CHECK_SECONDS: Final = 60.0
 """The longest single sleep. Waking up regularly detects clock changes and host suspension."""
@@ -96,8 +96,8 @@ def compute_renewal_time(certificate: str, chance: SeededRandom) -> float:
 async def _wait_until_renewal(certificate: str, clock: Clock, chance: SeededRandom) -> None:
     """Waits until the renewal time, or until the clock is set back to before the certificate became valid."""
     due = compute_renewal_time(certificate, chance)
-    # If the node's clock is already before notBefore, it lags behind the signer's clock, and renewing would
-    # not help. Renew early only if the clock is set back from now on.
+    # A clock that is already before notBefore lags behind the signer's, so a new certificate would not be
+    # valid either. In that case, renew early only if the clock is set back further.
     begin = min(validity_period(certificate)[0], clock.now() - _CHECK_SECONDS)
     while begin <= (now := clock.now()) < due:
         await clock.sleep(min(due - now, _CHECK_SECONDS))

@@ -30,7 +30,7 @@ class CustomResourceTracker:
         """Applies a CRD change. Returns the resource that stopped being served and the one that started,
         either of which may be None.
 
-        A single resource represents all versions of a kind.
+        Each result stands for the whole kind, even if the kind has several versions.
         """
         definition = new or old
         assert definition is not None

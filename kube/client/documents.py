@@ -25,8 +25,8 @@ _JSON: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 _MAX_REPORTED_ERRORS: Final = 20
 """Limits the reported errors, because each one takes a pass over the whole input."""
 _MAX_GROWTH: Final = 8
-"""The maximum ratio of JSON size to YAML size. Only YAML aliases can exceed it. It is needed because the
-per-document size limit does not bound an input with many documents.
+"""The maximum ratio of JSON size to YAML size, which limits the expansion of YAML aliases across all
+documents of an input.
 """
 
 
@@ -109,11 +109,12 @@ def _split_at_separators(text: str) -> Iterator[tuple[int, int]]:
 def _scan_json_values(
     text: str, start: int, end: int
 ) -> tuple[list[tuple[int, int]], json.JSONDecodeError | None]:
-    """Returns the spans of consecutive JSON values, if the first is an object, and any parse error before
-    ``end``. The error's position is relative to ``start``.
+    """Scans consecutive JSON values between ``start`` and ``end``. Returns their spans and the parse error,
+    if any. The first value must be an object. The error's position is relative to ``start``.
     """
     values: list[tuple[int, int]] = []
-    part = text[start:end]  # slice the text, or JSONDecodeError would count all earlier lines
+    # Slice the text, because JSONDecodeError scans everything before the error to count lines.
+    part = text[start:end]
     position = _skip_whitespace(part, 0)
     while position < len(part) and (values or part[position] == "{"):
         try:

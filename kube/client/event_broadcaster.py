@@ -1,8 +1,8 @@
 """Writes events in the background, using a bounded queue and tasks that run while it is not empty.
 
 Modelled on client-go's ``record.EventBroadcaster``. An event that the server rejects is dropped. If the
-server is unreachable, the event is retried every 10 s, for 12 attempts in total. Unlike in client-go, queued
-repeats of an event are written once with their latest count, and several writes run concurrently.
+server is unreachable, the event is tried 12 times, 10 s apart. Unlike client-go, this module merges queued
+repeats of an event, and can write several events concurrently.
 """
 
 import asyncio
@@ -42,8 +42,8 @@ share a broadcaster.
 """
 CONCURRENT_WRITES: Final = 16
 WRITES_BEFORE_CONCURRENCY: Final = 64
-"""Events are written one at a time, as in client-go, until this many writes have started since the last event
-was recorded. Delaying concurrent writes keeps them from slowing down the startup of thousands of pods.
+"""Concurrent writes begin only after this many writes without a new event. Until then, events are written one
+at a time, as in client-go, so that they don't slow down a burst of pod starts.
 """
 STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
@@ -115,14 +115,18 @@ class EventBroadcaster:
         concurrency limit.
         """
         self._paused_writers = 0
-        """The number of writers waiting at the checkpoint. Starting more writers would not shorten that wait."""
+        """The number of writers that are waiting for a time slice. Starting more writers would not help
+        them.
+        """
         self._is_detecting_stalls = False
         self._writes_since_last_event = 0
-        """The number of writes that have begun since the last event was recorded."""
+        """The number of writes started since an event was last recorded."""
         self._held_by_host: dict[str, deque[_PendingWrite]] = {}
-        """The writes held back for each disconnected host. Hosts without their own client share the key ""."""
+        """The writes held back for each disconnected host. The key "" stands for all hosts that use the
+        shared client.
+        """
         self._is_writer_starting = False
-        """Whether a writer has been started that has not looked at the queue yet."""
+        """Whether a writer task has been created but has not begun to run."""
         self._idle = asyncio.Event()
         self._idle.set()
         self._log = get_logger(__name__)
@@ -161,7 +165,9 @@ class EventBroadcaster:
             self.dropped += 1
             return
         self._queue.append(record)
-        if waiting < self._max_queued // 2:  # a fuller queue needs more writers, or it would overflow
+        # Resetting this counter postpones concurrent writes. Skip the reset if the queue is half full, so
+        # that it does not overflow.
+        if waiting < self._max_queued // 2:
             self._writes_since_last_event = 0
         self._start_writer_if_needed()
 
@@ -178,7 +184,9 @@ class EventBroadcaster:
                 self._tasks.start(self._detect_stalled_writers(), name="watch writers")
 
     async def _detect_stalled_writers(self) -> None:
-        """Allows more writers whenever all running writers are stalled. Returns when all writers have exited."""
+        """Starts another writer task whenever the running ones make no progress. Returns when no writer is
+        left.
+        """
         while self._writers:
             written = self.written
             await self.clock.sleep(STALL_TIMEOUT)
@@ -207,7 +215,8 @@ class EventBroadcaster:
             while True:
                 if self._ready_writes or self._queue:
                     self._paused_writers += 1
-                    await yield_if_time_slice_spent(queue="pods")  # pod work takes priority over its events
+                    # Events share the pods' time slice, so they queue behind pod work.
+                    await yield_if_time_slice_spent(queue="pods")
                     self._paused_writers -= 1
                 self._is_writer_starting = False
                 if not self._ready_writes:
@@ -257,7 +266,9 @@ class EventBroadcaster:
         return host if host in self._clients else ""
 
     def _hold_until_reconnect(self, write: _PendingWrite, tries: int) -> None:
-        """Holds back an event until its host reconnects. Events of other hosts are still written."""
+        """Holds back an event until its node can reach the API server again. Events of other nodes are still
+        written.
+        """
         host = self._client_key_for_event_host(write)
         if host not in self._held_by_host:
             self._held_by_host[host] = deque()
@@ -266,8 +277,8 @@ class EventBroadcaster:
         self._held_by_host[host].append(write)
 
     async def _retry_until_reconnected(self, host: str) -> None:
-        """Retries a host's first event until the server responds, then hands the remaining events back to the
-        writers.
+        """Retries a disconnected host's oldest event until the server responds. Then requeues the host's
+        other events.
         """
         waiting = self._held_by_host[host]
         # The first delay is random, so that the clients of a failed server do not all retry at the same time.
@@ -298,7 +309,8 @@ class EventBroadcaster:
             try:
                 await self._send_event_write(write)
             except ConnectionFailedError as error:
-                write.is_new = write.is_new and error.refused  # unless refused, the create may have succeeded
+                # The create may have succeeded, unless the connection was refused.
+                write.is_new = write.is_new and error.refused
                 raise
             except ApiError as error:
                 self._drop_event(written, error)

@@ -78,7 +78,8 @@ class EventNameGenerator:
 
     def __init__(self, chance: SeededRandom) -> None:
         self._rng = chance
-        # All components in a simulation share one clock, so a random offset keeps their event names distinct.
+        # Add a random offset to the timestamps in event names. Otherwise, components that share a simulated
+        # clock would generate identical names.
         self._offset = chance.randrange(1_000_000)
         self._last = 0
 
@@ -137,7 +138,7 @@ def is_repeated_event(event: Event) -> bool:
 
 
 def build_repeat_patch(event: Event) -> dict[str, Any]:
-    """Returns the patch that updates the stored event for a repeat."""
+    """Returns the patch that records another occurrence of a stored event."""
     if (series := event.series) is not None:
         return {"series": {"count": series.count, "lastObservedTime": series.last_observed_time}}
     return {"count": event.count, "lastTimestamp": event.last_timestamp, "message": event.message}
@@ -157,10 +158,7 @@ class EventCorrelator:
         """The event history for each pair of source and object."""
 
     def correlate(self, event: Event, now: float) -> Event | None:
-        """Returns the event to write, or None if the source has exceeded its rate limit for the object.
-
-        See ``is_repeated_event`` and ``build_repeat_patch``.
-        """
+        """Returns the event to write, or None if the source has exceeded its rate limit for the object."""
         if len(event.message) > _MAX_CACHED_MESSAGE_LENGTH:
             return self._correlate_by_message_digest(event, now)
         of = event.involved_object

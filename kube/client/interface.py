@@ -35,7 +35,7 @@ class Patch(Struct, frozen=True):
     data: bytes
     """The encoded patch."""
     repeated: tuple[str, ...] | None = None
-    """Warnings about duplicate keys in the YAML that was converted to ``data``; None if nothing was converted."""
+    """Warnings about duplicate keys in the original YAML, or None if ``data`` was not converted from YAML."""
 
 
 class RequestOptions(Struct, frozen=True, kw_only=True):
@@ -110,8 +110,8 @@ class WatchSink(Protocol):
     """The receiver of a watch. Both methods are called on the event loop and must not block."""
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
-        """Receives a batch of events in order. A receiver that has fallen behind returns False, which closes
-        the stream without calling ``closed``. The receiver can start a new watch later.
+        """Receives a batch of events in order. Return False to stop the watch, for example after falling
+        behind. ``closed`` is not called in that case.
         """
 
     def closed(self, error: ApiError | None) -> None:

@@ -1,7 +1,8 @@
-"""Copies all objects that pass between a program and its in-process cluster, as a network connection would.
+"""Copies all objects that pass between an application and the cluster it embeds, as a network connection
+would.
 
-The cluster's components share objects by reference. An embedding program could mutate the dicts in those
-objects, or pass objects that no decoder would accept. The program's client therefore uses this transport.
+The cluster's components share objects by reference. An application that embeds the cluster could mutate those
+objects or pass in invalid ones, so its client uses this transport.
 """
 
 import asyncio
@@ -28,13 +29,13 @@ def deep_copy(obj: T) -> T:
 
 
 def _validate_and_copy(obj: T, field_validation: str) -> T:
-    """Copies an object that a program writes. An unknown dict key causes a warning, or a DecodeError with
-    Strict field validation.
+    """Copies an object that the application is writing. An unknown dict key causes a warning, or a
+    DecodeError with Strict field validation.
     """
     try:
         decoded = serializer.decode_strict(type(obj), serializer.encode(obj), encoded=True)
     except serializer.DecodeError:
-        return deep_copy(obj)  # the lenient decoder accepts larger numbers
+        return deep_copy(obj)  # fall back to lenient decoding, which accepts larger numbers
     if decoded.problems and field_validation == serializer.STRICT:
         raise serializer.DecodeError(serializer.strict_decoding_message(decoded.problems))
     if decoded.problems and field_validation != serializer.IGNORE:
@@ -58,7 +59,8 @@ class CopyingTransport:
     async def call(self, request: Request) -> Any:
         """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared types."""
         self._calls += 1
-        must_yield = not self._calls % _CALLS_PER_YIELD  # yield after the call, to preserve order
+        # Yield only after the call, so that requests keep their order.
+        must_yield = not self._calls % _CALLS_PER_YIELD
         try:
             answer = await self._inner.call(_copy_request(request))
         except ApiError as error:

@@ -17,8 +17,8 @@ else:
     T = TypeVar("T", bound=HasMetadata)
 
 Kind = type[T] | str | Resource | tuple[str, str, str]
-"""A kind is given as a type, which gives typed results. It can also be a kubectl name (``deploy``, ``pods``,
-``sites.example.com``), a ``Resource`` or a (group, version, plural) tuple, which give untyped results.
+"""The ways to specify a kind. A Python type gives typed results. A kubectl name (``deploy``,
+``sites.example.com``), a ``Resource`` or a (group, version, plural) tuple gives untyped results.
 """
 
 

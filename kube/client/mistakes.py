@@ -1,7 +1,7 @@
 """Explains type errors in an object in Python terms, giving the field's path and the expected type.
 
-Structs do not check their arguments, and the decoder's messages use Go terms. This check is slow, so it runs
-only after an object has been rejected. Messages show types but never values, which may be secret.
+Struct constructors do not check types, and the decoder reports errors in Go terms. The check in this module
+is slow, so it only runs after an object has been rejected. Its messages omit values, which may be secret.
 """
 
 import difflib
@@ -33,7 +33,7 @@ ARGUMENT_CONVERSIONS: Final[Conversions] = {
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
-    "name": models.to_manifest,  # in patch(obj, model), the model is passed as `name`
+    "name": models.to_manifest,  # in the call patch(obj, model), the second positional argument is `name`
     "preconditions": lambda given: msgspec.convert(given, serializer.ensure_decoder(Preconditions)),
     "resource_version": str,
     "timeout_seconds": lambda given: ceil(float(given)),
@@ -85,8 +85,8 @@ def add_status_subresource_hint(error: ApiError, resource: Resource, subresource
 
 
 def warn_of_str_in_secret_data(obj: Any) -> None:
-    """Warns about a str in a Secret's ``data``. It is probably a mistake, but existing programs may rely on
-    it being decoded as base64.
+    """Warns if a value in a Secret's ``data`` is a str instead of bytes. This is not an error, because
+    existing programs may pass base64 strings.
     """
     data: Any = obj.data if isinstance(obj, Secret) else None
     if isinstance(data, Mapping) and (keys := [key for key in data if isinstance(data[key], str)]):
@@ -95,8 +95,8 @@ def warn_of_str_in_secret_data(obj: Any) -> None:
 
 
 def warn_of_unknown_keys(obj: Any) -> None:
-    """Warns about unknown keys in the dicts inside a typed object. Existing programs may rely on such keys
-    being dropped.
+    """Warns about unknown keys in the dicts inside a typed object. This is not an error, because existing
+    programs may rely on such keys being dropped.
     """
     for why in filter(_UNKNOWN.match, _find_type_errors(obj, type(obj), "")):
         _warn_at_user_call_site(f"{type(obj).__name__} is written without the {why}")
@@ -131,7 +131,7 @@ def _suggest_field_name(form: Any, path: str) -> str:
 
 def find_error_path(complaint: str, data: bytes, kind: type) -> tuple[str | int, ...]:
     """Returns the path (keys and indexes) of the field that a decoder error refers to, or () if it is not
-    found. For type errors, the decoder's own path omits indexes and map keys.
+    found. The path in the error itself can lack indexes and map keys.
     """
     if unknown := _UNKNOWN.search(complaint):
         path = unknown[1]

@@ -1,5 +1,5 @@
-"""Logs failed requests to show why a controller is idle. Informers and leader election would otherwise retry
-forever with little logging.
+"""Logs failed requests, to show why a controller is idle. Informers and leader election retry forever and log
+little by themselves.
 """
 
 from collections.abc import Awaitable

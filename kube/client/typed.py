@@ -24,7 +24,7 @@ from kube.client.interface import (
 from kube.client.kinds import Kind, T, resolve_resource, resource_for_kind
 
 _BUILT_IN: Final = "kube.api.types."
-"""The package of the types that have patch strategies."""
+"""The module prefix of the built-in types, which are the only types that support strategic merge patches."""
 
 PatchName = Literal["apply", "json", "merge", "strategic"]
 
@@ -50,7 +50,9 @@ _SELECTORS: Final = (("label_selector", "app=web,tier!=cache"), ("field_selector
 
 
 def build_request_options(**given: Any) -> RequestOptions:
-    """Builds Options from the non-empty arguments. Returns the shared ``NO_OPTIONS`` if all are empty."""
+    """Builds RequestOptions from the non-empty arguments. Returns the shared ``NO_OPTIONS`` if all are
+    empty.
+    """
     given = {
         name: value
         for name, value in given.items()
@@ -69,7 +71,8 @@ def _format_selector(name: str, given: object, example: str) -> str:
         raise TypeError(f'{name} is a dict of strings, or a string as in "{example}", not {given!r}')
     if name == "field_selector":
         return ",".join(fields.equality_selector(key, value) for key, value in given.items())
-    if any("," in f"{key}{value}" for key, value in given.items()):  # a comma separates requirements
+    # A comma would split the selector into two requirements.
+    if any("," in f"{key}{value}" for key, value in given.items()):
         raise ValueError(
             f'a label cannot contain a comma: select several values with "app in (a, b)", not {given!r}'
         )
@@ -354,7 +357,7 @@ class TypedClient:
         return resolve_resource(self.resources, kind)
 
     async def discover(self, kind: Kind[Any]) -> Resource:
-        """Like ``resource``, but a Client that uses HTTP queries the server for unknown kinds."""
+        """Like ``resource``, but a subclass may ask the server about unknown kinds."""
         return self.resource(kind)
 
     def _lookup_resource(self, obj: Any) -> Resource:
@@ -362,7 +365,8 @@ class TypedClient:
         LookupError.
         """
         row = resource_for_kind(self.resources, obj.api_version, obj.kind)
-        if not row.is_custom and row.type is type(obj):  # all custom kinds share one type
+        # Custom kinds share one Python type, so they can't be cached by type.
+        if not row.is_custom and row.type is type(obj):
             self._resources_by_type[type(obj)] = row
         return row
 

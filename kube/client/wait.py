@@ -40,7 +40,8 @@ class WatchRetrier:
         if isinstance(error, WatchFellBehindError) or is_resource_version_too_old(error):
             return
         is_transient = error.code == 429 or error.code >= 500
-        # A server that has just restarted rejects requests until it has loaded its roles and CRDs.
+        # After an outage, also retry 401, 403 and 404. A restarted server returns them until it has loaded
+        # its roles and CRDs.
         is_starting = self.failure is not None and error.code in (401, 403, 404)
         if isinstance(error, ClientClosedError) or not (is_transient or is_starting):
             raise error
@@ -119,8 +120,8 @@ class ObjectWaiter:
         limit = asyncio.timeout(seconds)
         try:
             async with aclosing(self._states), limit:
-                async for self.objects in self._states:  # noqa: B020  # the loop does not iterate over self
-                    for self.last in self.objects or (None,):  # noqa: B020  # the loop does not iterate over self
+                async for self.objects in self._states:  # noqa: B020  # the iterable does not depend on the loop variable
+                    for self.last in self.objects or (None,):  # noqa: B020  # the iterable does not depend on the loop variable
                         verdict = done(self.last)
                         if not (await verdict if inspect.isawaitable(verdict) else verdict):
                             break
@@ -215,9 +216,9 @@ def phase_and_condition_types(obj: Any) -> Iterator[str]:
 
 
 def has_condition(name: str, value: str = "True") -> Callable[[Any], bool]:
-    """Returns a predicate like ``kubectl wait --for=condition=NAME=VALUE``. The condition must have the value
-    for the object's current generation. For built-in kinds, ``name`` may also be a phase such as Running or
-    Bound.
+    """Returns a predicate like ``kubectl wait --for=condition=NAME=VALUE``. A condition that refers to an
+    older generation of the object does not count. For built-in kinds, ``name`` may also be a phase such as
+    Running or Bound.
     """
     wanted = name.lower()
 

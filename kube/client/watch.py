@@ -27,10 +27,9 @@ class Watch(Generic[T]):
     ``async with``, the stream starts when the first event is awaited, and runs until ``aclose``, the server's
     timeout or the client's shutdown.
 
-    Iteration stops when the server times the stream out. It raises ApiError if the stream breaks (410 if the
-    version was compacted). It raises WatchFellBehindError if more than ``buffer`` events (plus one batch) or
-    32 MiB were left unread, after delivering the earlier events. ``resource_version`` is the version of the
-    last event read.
+    Iteration stops when the server times the stream out. If the stream breaks, it raises ApiError (410 if the
+    version was compacted). If the reader falls behind by about ``buffer`` events or 32 MiB, it gets the
+    buffered events and then WatchFellBehindError. ``resource_version`` is the version of the last event read.
     """
 
     def __init__(

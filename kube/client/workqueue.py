@@ -19,9 +19,8 @@ from kube.base.metrics import Counter, Gauge, Histogram, MetricFamily, Metrics
 K = TypeVar("K", bound=Hashable)
 
 _RESOLUTION: Final = 1e-6
-"""The tolerance in seconds within which a delayed item counts as due. Rounding can make a timer fire slightly
-too soon. Without a tolerance, the timer would be set again and again under a simulated clock that does not
-advance. Delays are at least twice this value, so that a delayed item is never due immediately.
+"""A delayed item counts as due this many seconds early. Otherwise a timer that fires slightly early because
+of rounding would be set again forever under a simulated clock. Every delay is at least twice this long.
 """
 
 

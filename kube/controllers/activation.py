@@ -32,9 +32,7 @@ def _has_disruption_condition(pod: Any) -> bool:
 
 
 def _may_be_tracked_by_job(pod: Any) -> bool:
-    """Returns whether the pod has finalizers. One of them may be a Job's tracking finalizer, even if that Job
-    has been deleted.
-    """
+    """Returns whether the pod has any finalizer, since it could be a Job's tracking finalizer."""
     return bool(pod.metadata.finalizers)
 
 
@@ -44,8 +42,8 @@ def _is_custom_or_terminating_cidr(cidr: Any) -> bool:
 
 
 def _lacks_ttl_annotation(node: Any) -> bool:
-    """Returns whether the node lacks the TTL annotation. Such a node has an external kubelet, which polls
-    Secrets instead of watching them and so needs the TTL controller.
+    """Returns whether the node lacks the TTL annotation, so that the TTL controller must add it. Only nodes
+    with an external kubelet lack it.
     """
     return TTL_ANNOTATION not in node.metadata.annotations
 

@@ -82,8 +82,8 @@ def _count_traffic_distributions(services: Iterable[Any]) -> Reading:
 
 
 def _count_volume_attachments(state: str, attachments: Iterable[Any]) -> Reading:
-    """Counts VolumeAttachments per volume plugin. ``state`` selects upstream's "desired" or "actual" state of
-    the world.
+    """Counts VolumeAttachments per volume plugin. ``state`` is the metric label for the desired or the actual
+    state.
     """
     found = Counter(
         f"kubernetes.io/csi:{each.spec.attacher}"

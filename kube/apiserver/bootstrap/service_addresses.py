@@ -141,16 +141,16 @@ class IPAddressRepairController:
             self._enqueue_if_inconsistent(entry.object)
             if not all(map(self._ips.is_in_any_range, cluster_ips(entry.object))):
                 self._due[entry.object.metadata.namespace, entry.object.metadata.name] = None
-        # At startup, a Service without IPAddresses was written by an earlier release. That is expected, so no
-        # Warning event is recorded.
+        # Record no Warning events during the first pass. Services written by an earlier release are expected
+        # to lack IPAddresses.
         await self._repair_queued_service_ips(warns=self._was_complete)
         for entry in self._addresses.storage.peek_all():
             meta = entry.object.metadata
             if is_managed_by_allocator(entry.object) and not service_owns_address(
                 self._get_parent_service(entry.object), entry.object
             ):
-                # If this is the only API server and it is just starting, no request can be about to store the
-                # Service. The IPAddress has therefore leaked and needs no grace period.
+                # A sole API server that is just starting has no requests in flight. An IPAddress without a
+                # Service has then certainly leaked, so it needs no grace period.
                 is_left_over = self._is_alone and not self._was_complete
                 self._orphaned_since[meta.name] = 0.0 if is_left_over else to_seconds(meta.creation_timestamp)
         await self._delete_leaked_addresses()
@@ -217,8 +217,8 @@ class IPAddressRepairController:
     def _ensure_repair_worker(self) -> None:
         is_busy = self._worker is not None and not self._worker.done()
         if not is_busy and not self._tasks.closed:
-            # Start the worker with empty context variables. Otherwise it would inherit those of the
-            # triggering request, and its writes could fail when that request's sender loses its leader Lease.
+            # Start the worker with empty context variables. Otherwise its writes would count as writes of the
+            # triggering request, and would fail if that request's sender stopped being the leader.
             self._worker = contextvars.Context().run(self._start_worker)
 
     def _start_worker(self) -> asyncio.Task[None]:

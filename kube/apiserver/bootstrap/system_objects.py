@@ -18,7 +18,7 @@ from kube.store.errors import StoreError
 
 PERIOD: Final = 10.0
 """The interval between checks of the system objects, in seconds (upstream's
-DefaultEndpointReconcilerInterval). Upstream checks namespaces only once a minute.
+DefaultEndpointReconcilerInterval).
 """
 NO_SERVER: Final = ApiServerAddress(port=6443, ip=PLACEHOLDER_IP)
 """A placeholder, because the Endpoints need an address even if no API server is listening."""

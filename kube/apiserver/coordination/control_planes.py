@@ -1,9 +1,9 @@
 """A registry of the control planes that share a store, with their leader election identities and simulated
 node numbers.
 
-Simulated nodes are numbered. A new control plane gets the next free numbers. A restarted control plane gets
-its old numbers back, which stay reserved while their Nodes exist. A restart is recognized by the control
-plane's `place`, which is its host and listen address.
+Each control plane owns a set of simulated node numbers. A new control plane gets the next free numbers. A
+restarted one, recognized by its host and listen address, gets its old numbers back. They stay reserved while
+their Nodes exist.
 """
 
 import math
@@ -27,13 +27,13 @@ ALIVE: Final = b"/kube-actors/alive/"
 its identity.
 """
 AT_THE_STORE: Final = "store"
-"""The `place` of the control plane that runs in the store's process. At most one exists at a time."""
+"""Used instead of a host and address to identify the one control plane that runs in the store's process."""
 _MAX_PREDECESSORS: Final = 4
 
 
 class ControlPlaneRegistration(Struct, frozen=True, kw_only=True):
-    """A registered control plane. ``process`` is its ``process_identity``. ``predecessors`` lists earlier
-    identities at the same place, newest first.
+    """A registered control plane. ``process`` identifies its OS process. ``predecessors`` holds the
+    identities of the control planes that it replaced, newest first.
 
     ``nodes`` holds its node numbers as inclusive (first, last) ranges.
     """
@@ -75,8 +75,8 @@ def add_control_plane(
 ) -> tuple[ControlPlaneRegistration, ...]:
     """Returns the list of control planes with ``new`` added and its predecessor ``before`` removed.
 
-    ``alive`` holds the identities of running control planes, and ``existing`` the numbers that have a Node. A
-    control plane that is not running and has no Nodes is dropped.
+    ``alive`` holds the identities of the running control planes. ``existing`` holds the numbers of the
+    existing Nodes. A stopped control plane without Nodes is dropped from the list.
     """
     others = []
     for each in table:
@@ -102,8 +102,8 @@ class ControlPlaneRegistry:
     async def register(
         self, new: ControlPlaneRegistration, wanted: int, existing: Callable[[], Awaitable[Collection[int]]]
     ) -> ControlPlaneRegistration:
-        """Registers a control plane with at least ``wanted`` node numbers. Raises StoreError and any error
-        from ``existing``.
+        """Registers a control plane and assigns it at least ``wanted`` node numbers. ``existing`` returns the
+        numbers of the existing Nodes. Raises StoreError and any error from ``existing``.
         """
         if self._session is not None:
             await self._session.put_key(ALIVE + new.identity.encode(), b"")
@@ -111,9 +111,9 @@ class ControlPlaneRegistry:
             found = await self._store.range(TABLE)
             table = _decode_control_planes(found.kvs[0]) if found.kvs else ()
             before = await self._find_predecessor(new, table)
-            # If the store has no list of control planes yet, an earlier release wrote it and ran a single
-            # control plane. Treat the numbers of its Nodes as free, so that the new control plane takes over
-            # those Nodes.
+            # A store without a list of control planes comes from an earlier release, which ran only one.
+            # Ignore its existing Nodes here, so that the new control plane reuses their numbers and takes
+            # them over.
             nodes = await existing() if found.kvs else ()
             entered = add_control_plane(
                 table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes

@@ -1,8 +1,7 @@
 """A store that accepts a leader's writes only while the leader holds its Lease.
 
-A process can be paused in the middle of a write and resume after another process has become leader, which no
-timeout can prevent. Each write by a leader is therefore a transaction that also checks the Lease, and a new
-leader updates the Lease before it acts.
+A leader can be paused in the middle of a write, and resume after another process has taken over. To reject
+such late writes, each write is a transaction that also checks that the writer still holds the Lease.
 """
 
 from collections.abc import Awaitable
@@ -69,7 +68,7 @@ class FencedStore:
                 return OptimisticResult(False, result.revision, found)
             if lease is None or _lease_holder(lease) != leader.identity:
                 raise _leadership_lost_error()
-            revision = lease.mod_revision  # the Lease was renewed concurrently
+            revision = lease.mod_revision  # the Lease was only renewed, so retry with its new revision
 
 
 def _compare_mod_revision(key: bytes, revision: int) -> Compare:
@@ -84,7 +83,7 @@ def _first_key_value(response: Any) -> KeyValue | None:
 def _lease_holder(kv: KeyValue) -> str | None:
     try:
         return msgspec.json.decode(kv.value, type=ensure_decoder(Lease)).spec.holder_identity
-    except msgspec.DecodeError:  # a leader wrote it as protobuf through kube-apiserver
+    except msgspec.DecodeError:  # stored as protobuf, so it was written by a real kube-apiserver
         return None
 
 

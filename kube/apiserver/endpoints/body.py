@@ -74,7 +74,7 @@ class BodyReader:
             older = await run_in_thread_if_slow(
                 gated_fields.drop_fields_unknown_to_version, self._features.version, decoded
             )
-            # Protobuf silently ignores unknown fields.
+            # Report no unknown fields for a protobuf body, because protobuf ignores them.
             decoded = (
                 replace(older, problems=()) if request_body_format(content_type) == "protobuf" else older
             )

@@ -44,11 +44,13 @@ _YAML_SPLIT_THRESHOLD: Final = 128 * 1024
 _YAML_BATCH_MEMBERS: Final = 1000
 """The number of list items or map entries converted to YAML per batch."""
 _SHORT_KEY: Final = 100
-"""Fields with longer keys are not split, because YAML writes long keys in a different syntax."""
+"""The longest key whose value may be converted to YAML in pieces. YAML uses a different syntax for long
+keys.
+"""
 _YAML_PIECE: Final = 12 * 1024
 """The number of JSON bytes converted to YAML per event loop iteration."""
 _PROTOBUF_BYTES: Final = 2
-"""The number of JSON bytes that can be encoded as protobuf for one `kube.base.cost` unit."""
+"""The number of JSON bytes whose conversion to protobuf costs one `kube.base.cost` unit."""
 _PROTOBUF_PIECE: Final = 64 * 1024
 """The number of JSON bytes converted to protobuf per event loop iteration."""
 _DEFAULT_ITEM_SIZE: Final = 4 * 1024
@@ -242,7 +244,8 @@ def _prepare_list_encoding(
             head = _ListEnvelope("PartialObjectMetadataList", version, metadata)
             return encode(head), lambda entry: encode(partial_metadata(entry.object, version))
         case "":
-            if resource.is_custom:  # items keep their kind and apiVersion, and `continue` is always present
+            # Custom resource lists always have `continue`, and their items keep kind and apiVersion.
+            if resource.is_custom:
                 always = {"continue": "", **msgspec.to_builtins(metadata)}
                 head = _ListEnvelope(resource.list_kind, resource.api_version, always)
                 return encode(head), lambda entry: entry.encoded
@@ -267,8 +270,8 @@ def _encode_object_as_protobuf(entry: StoredObjectVersion) -> bytes:
 def _encode_protobuf_list(
     head: bytes, entries: Sequence[StoredObjectVersion], message: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[Piece]:
-    """Yields a protobuf list in chunks. The list begins with its total size, so nothing can be sent until all
-    items are encoded. Until then, empty chunks are yielded to let other tasks run.
+    """Yields a protobuf list in chunks. The encoding starts with the total size, so all items must be encoded
+    first. Meanwhile, this yields empty chunks to let other tasks run.
     """
     made: dict[int, bytes] = {}
 
@@ -326,8 +329,8 @@ def type_meta_prefix(resource: Resource) -> bytes:
 def _encode_json_list(
     head: bytes, entries: Sequence[StoredObjectVersion], item: Callable[[StoredObjectVersion], bytes]
 ) -> Iterator[bytes]:
-    """Yields a JSON list by inserting the items into the empty array at the end of `head`. Only the last
-    chunk ends with a newline.
+    """Yields a JSON list in chunks. `head` is the list's JSON with an empty items array. The last chunk ends
+    with a newline.
     """
     before, left = head[:-2], len(entries)
     for batch in _split_into_batches(entries, PIECE):
@@ -341,8 +344,8 @@ def _encode_json_list(
 def _encode_list_from_stored_json(
     head: bytes, entries: Sequence[StoredObjectVersion], start: int
 ) -> Iterator[bytes]:
-    """Yields a non-empty JSON list directly from stored bytes, skipping the first `start` bytes of each
-    object. Copying each object only once makes listing pods 25 % faster.
+    """Yields a non-empty JSON list directly from the stored bytes, which avoids a copy of each object. The
+    first `start` bytes of each object, its kind and apiVersion, are skipped.
     """
     parts: list[bytes | memoryview] = []
     before, size = head[:-2] + b"{", 0

@@ -66,7 +66,9 @@ REQUEST_TIMEOUT: Final = 60.0
 _AUDIT_ID: Final = "Audit-ID"
 _MAX_AUDIT_ID: Final = 64
 _READ_VERBS: Final = frozenset({"get", "list", "watch"})
-"""Read verbs, which are limited by the store's deadline or the watch timeout instead of the request timeout."""
+"""The read verbs. The request timeout does not apply to them, because the store's deadline or the watch
+timeout already limits them.
+"""
 _LONG_RUNNING: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 """Subresources that are exempt from priority and fairness, because their requests can stay open indefinitely."""
 _PANIC: Final = "This request caused apiserver to panic. Look in the logs for details."
@@ -179,7 +181,7 @@ class FilterChain:
 
     async def handle(self, request: HttpRequest) -> Answer:
         """Handles one request. All errors except CancelledError become responses."""
-        IS_LENGTHY.set(False)  # reset, because requests on one connection share a task
+        IS_LENGTHY.set(False)  # clear the previous request's value: requests on one connection share a task
         audit_id = request.header(_AUDIT_ID)[:_MAX_AUDIT_ID] or self._rng.uid()
         info = request_info(request.method, request.path, request.query)
         request.observation = RequestTelemetry(decisions=AuthorizationTimer(self._access.stopwatch))

@@ -1,9 +1,9 @@
 """Impersonation: a user makes a request as another user.
 
 The caller must be authorized for each impersonated value: the user, each group, the UID and each extra value.
-Constrained modes use verbs such as `impersonate:user-info` for the values and `impersonate-on:user-info:list`
-for the request. The legacy `impersonate` verb allows any request. Source of the semantics: the page "User
-Impersonation"; KEP-5284 (constrained impersonation).
+The legacy `impersonate` verb then allows any request. Constrained modes check the values with a verb such as
+`impersonate:user-info`, and the request with a verb such as `impersonate-on:user-info:list`. The behavior
+follows the "User Impersonation" documentation and KEP-5284.
 """
 
 from collections.abc import Callable, Iterator
@@ -101,8 +101,8 @@ _CACHE_SIZE: Final = 10_000
 class Impersonator:
     """Tries each impersonation mode in order, starting with the mode that last succeeded for the same caller.
 
-    A caller that relies on the legacy ``impersonate`` verb therefore skips the authorization checks of the
-    other modes, and gets the legacy error messages.
+    As a result, a repeat caller that uses the legacy ``impersonate`` verb is checked against the legacy mode
+    first, and gets that mode's error messages.
     """
 
     def __init__(self, authorizer: Authorizer) -> None:
@@ -145,7 +145,8 @@ async def _authorize_impersonation(
 ) -> UserInfo:
     """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises ApiError."""
     caller = request.user
-    if mode.name == "associated-node":  # drop pod-specific values, so all pods get one decision
+    # Keep only the keys of the caller's extras, so that all pods get the same decision.
+    if mode.name == "associated-node":
         caller = replace(caller, extra={_ASSOCIATED: tuple(sorted(caller.extra))})
     if mode.name:
         verb = f"impersonate-on:{mode.name}:{request.verb}"

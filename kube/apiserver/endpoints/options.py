@@ -27,7 +27,7 @@ from kube.client.interface import NO_OPTIONS, RequestOptions
 
 if TYPE_CHECKING:
     from kube.apiserver.registry import deletion
-else:  # imported lazily, because the kubelet server also uses this module but never deletes
+else:  # lazy, so that the kubelet server can use this module without importing the registry
     deletion = LazyModule("kube.apiserver.registry.deletion")
 
 T = TypeVar("T", bound=Struct)
@@ -71,8 +71,8 @@ def validate_and_default_options(
 
 
 def _with_watch_defaults(options: RequestOptions) -> RequestOptions:
-    """Sets sendInitialEvents for a watch that allows bookmarks and would start with the existing objects
-    anyway. The client only notices this in the bookmarks that it receives.
+    """Enables sendInitialEvents for a watch that starts with the existing objects anyway and allows
+    bookmarks. The only visible effect is in the bookmarks.
     """
     is_implied = options.send_initial_events is None and options.resource_version in (None, "", "0")
     if is_implied and options.allow_watch_bookmarks:
@@ -184,8 +184,7 @@ def _validate_watch(options: RequestOptions, field: Field) -> None:
 
 
 def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, field: Field) -> None:
-    # If the field manager is too long, skip its other checks, whose error messages would quote the whole
-    # name.
+    # Skip the other checks for an overlong field manager, because their error messages would quote all of it.
     if len(manager.encode()) > MAX_FIELD_MANAGER:
         field.child("fieldManager").too_long(MAX_FIELD_MANAGER)
     else:

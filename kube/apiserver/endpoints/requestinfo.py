@@ -144,8 +144,7 @@ def _name_from_field_selector(field_selector: str) -> str:
 def find_route(info: RequestInfo, table: ResourceTable) -> ResourceRoute:
     """Returns the resource and subresource that a request targets.
 
-    Raises ApiError 404 for an unknown path, with the message that kubectl expects, or 405 for an unsupported
-    verb. Errors for custom resources name the resource, as those of upstream's CRD handler do.
+    Raises ApiError 404 for an unknown path, or 405 for an unsupported verb. The messages match upstream's.
     """
     resource = table.get(info.group, info.version, info.resource)
     if resource is None or not _matches_scope(info, resource):
@@ -193,7 +192,9 @@ def _matches_scope(info: RequestInfo, resource: Resource) -> bool:
 
 
 def _is_path_served(info: RequestInfo, resource: Resource) -> bool:
-    """Returns whether any verb is served at this path. For example, reviews have no path for a single object."""
+    """Returns whether the resource supports any verb at this path. For example, ``tokenreviews/NAME``
+    supports none.
+    """
     if info.name:
         return not _NAMED.isdisjoint(resource.verbs)
     return bool(info.namespace) or not resource.namespaced or "list" in resource.verbs

@@ -36,7 +36,9 @@ from kube.client.interface import NO_OPTIONS, Request, RequestOptions
 
 _BODIES: Final = frozenset({"create", "update"})
 _SENT_AS_EVENT: Final = frozenset({410, 500, 504})
-"""Status codes that are sent as a watch's only event: expired or future resource versions, and store errors."""
+"""The errors that a watch reports as an ERROR event instead of an HTTP status: expired or future resource
+versions, and store errors.
+"""
 
 
 _WITHOUT_TABLE_OF_STATUS: Final = frozenset(
@@ -155,10 +157,10 @@ class ResourceRequestHandler:
         return patch
 
     async def _get_stored_json(self, info: RequestInfo, route: ResourceRoute, user: UserInfo) -> bytes:
-        """Returns the stored JSON of the object being updated, or b"" if it does not exist. The caller needs
-        it because a stored object may already exceed the limits for request bodies.
+        """Returns the stored JSON of the object being updated, or b"" if it does not exist. It is used to
+        relax the body limits for objects that are already too large.
 
-        The user needs no read permission, because only the object's size is used.
+        The read skips authorization, because only the object's size is used.
         """
         call = replace(_build_backend_request(info, route, NO_OPTIONS, None), verb="get")
         try:
@@ -182,7 +184,7 @@ class ResourceRequestHandler:
         form = negotiate(request.header("Accept"), streaming=True, protobuf=protobuf)
         include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options("watch", request.query, self._features)
-        # Reject an invalid resourceVersion now, because later errors are sent as watch events.
+        # Validate the resourceVersion before the stream starts, while an error can still be an HTTP status.
         parse_watch_or_get_revision(options.resource_version or "")
         is_watch_list = bool(options.send_initial_events and options.allow_watch_bookmarks)
         may_compress = is_watch_list and not websocket and "WatchListCompression" in self._features

@@ -1,8 +1,8 @@
 """Encodes client warnings as HTTP Warning headers.
 
-Source of the semantics: KEP-1693 and k8s.io/apiserver/pkg/endpoints/filters/warning.go. Each warning is sent
-once, as `299 - "text"`. If the warnings total more than 4,096 characters, each is truncated to 256, and those
-beyond the 4,096 limit are dropped.
+The behavior follows KEP-1693 and k8s.io/apiserver/pkg/endpoints/filters/warning.go. Each warning is sent
+once, as `299 - "text"`. If the warnings exceed 4,096 characters in total, each is truncated to 256
+characters. Any that still do not fit are dropped.
 """
 
 import re

@@ -42,7 +42,7 @@ _TIME_SLICE_SECONDS: Final = 0.001
 _TIME_SLICE_PER_EVENT: Final = 0.00002
 """Extra time budget per queued event, so that streams with a large backlog can catch up."""
 _CHEAP_SECONDS: Final = 0.001
-"""If flushing all streams takes less than this many seconds, the next flush starts without a pause."""
+"""If a flush of all streams takes less than this many seconds, no pause follows it."""
 _MAX_PAUSE_SECONDS: Final = 0.02
 
 
@@ -90,8 +90,8 @@ def _protobuf_event_frame(type_: str, body: bytes) -> bytes:
 class WatchFrameEncoder:
     """Encodes the frames of one watch for its representation and transport.
 
-    Frames are shared between streams with the same representation. The exception is a stream's first Table,
-    which carries the column definitions.
+    Streams that use the same format share their encoded frames. Only a stream's first Table is encoded
+    separately, because it includes the column definitions.
     """
 
     def __init__(
@@ -107,9 +107,9 @@ class WatchFrameEncoder:
     ) -> None:
         """`resource` is the watched resource. `now` is used to compute the ages shown in Tables.
 
-        `chunked` frames are parts of one HTTP body and may be written together; otherwise each frame is a
-        WebSocket message. `gzipped` frames are compressed and chunked per write. With a `tracer`, each plain
-        JSON event carries its trace context, for components in other processes.
+        Set `chunked` for an HTTP body, and clear it for a WebSocket, where each frame is one message. With
+        `gzipped`, frames are compressed when they are written. With a `tracer`, plain JSON events carry their
+        trace context.
         """
         self._chunked = chunked
         self._gzipped = gzipped
@@ -134,8 +134,8 @@ class WatchFrameEncoder:
             kind, self._make = "plain", _encode_json_event_chunk if wrapped else _encode_json_event
         self._key = intern(f"{kind} {wrapped}")
         self.shared = self._key if chunked and not self._first else None
-        """A key common to all streams that write identical frames for the same events, or None if writes
-        cannot be shared.
+        """A cache key under which streams with the same format share their encoded batches, or None if this
+        stream cannot share them.
         """
 
     def encode_batch(self, events: list[StoredEvent]) -> _EncodedEventBatch:
@@ -177,10 +177,10 @@ class WatchFrameEncoder:
 class WatchFlusher:
     """Schedules the writes of all watch streams so that they do not starve other tasks.
 
-    A round flushes every stream that has pending events. Under light load, a round starts in the next event
-    loop iteration. If many streams have events, the round spans several iterations, each with a time budget.
-    If more events arrive during a round, the flusher then pauses for as long as the round took. The next
-    round sends all accumulated events in one write per stream, so the cost per event falls as load rises.
+    The flusher works in rounds. Each round flushes every stream that has pending events, spread over several
+    event loop iterations if necessary. If more events arrive meanwhile, the flusher pauses for as long as the
+    round took. Events accumulate during the pause and are then sent in one write per stream, which is
+    cheaper.
     """
 
     def __init__(self, *, watches_first: bool = False) -> None:
@@ -206,8 +206,8 @@ class WatchFlusher:
     def must_flush_before_response(self, call: Request) -> bool:
         """Returns whether pending watch events must be flushed before responding to this request.
 
-        Operators such as Kueue ignore objects whose namespace is not in their cache yet. The watch event for
-        a new Namespace is therefore sent before its creator gets the response and can create objects in it.
+        For a new Namespace, the watch event is sent before the response. Otherwise the client could create
+        objects in it before operators have seen it, and some operators, such as Kueue, ignore such objects.
         """
         return self._watches_first or (call.verb == "create" and call.resource.kind == "Namespace")
 
@@ -216,7 +216,7 @@ class WatchFlusher:
         if streams := dict.fromkeys((*self._due, *self._next)):
             for stream in streams:
                 stream.flush()
-            await asyncio.sleep(0)  # uvloop sends at the end of an iteration, in arbitrary socket order
+            await asyncio.sleep(0)  # let uvloop send the events now, or the response could overtake them
 
     def _start_flush_round(self) -> None:
         self._due.extend(self._next)
@@ -226,7 +226,7 @@ class WatchFlusher:
 
     def _flush_for_time_slice(self) -> None:
         due = self._due
-        begin = now = perf_counter()  # loop.time() does not advance within an iteration
+        begin = now = perf_counter()  # not loop.time(), which can stay constant during a loop iteration
         until = begin + _TIME_SLICE_SECONDS + due[0].pending_count * _TIME_SLICE_PER_EVENT
         while due:
             try:
@@ -299,7 +299,7 @@ class WatchStream:
     # -- watch sink
 
     def deliver(self, events: Sequence[StoredEvent]) -> bool:
-        waiting = len(self._pending)  # queued for a flush round or for a slow client
+        waiting = len(self._pending)  # earlier events that have not been written yet
         self._pending.extend(events)
         if self._live and (
             len(self._pending) - self._initial > MAX_PENDING

@@ -159,8 +159,8 @@ class FlowController:
         return waiter
 
     def meter_response_chunks(self, flow: Flow, pieces: Iterator[T]) -> Iterator[T]:
-        """Yields the chunks of a long response, counting each toward the priority level's work limit. No seat
-        is held meanwhile, because a client that stops reading would never release it.
+        """Yields the chunks of a long response, and counts each toward the priority level's work limit. The
+        request holds no seat while it sends them, because a stalled client would keep the seat forever.
         """
         for piece in pieces:
             if not flow.level.exempt:
@@ -199,7 +199,7 @@ class FlowController:
             async with asyncio.timeout(_queue_timeout(level, began)):
                 await waiter.future
         except TimeoutError:
-            if waiter.future.cancelled():  # otherwise a seat was granted in the same iteration
+            if waiter.future.cancelled():  # a seat may have been granted just as the timeout fired
                 level.queue.remove(waiter)
                 raise self._record_rejection(flow, "time-out") from None
         except BaseException:

@@ -24,8 +24,8 @@ _LEVELS: Final = {
     "global-default": (20, 50, (128, 6, 50)),
     "catch-all": (5, 0, None),
 }
-"""Maps each level's name to (shares, lendable percent, (queues, hand size, queue length limit)). A level
-without queues rejects excess requests.
+"""Maps each level's name to (shares, lendable percent, queuing settings). The queuing settings are (queues,
+hand size, queue length limit). A level without queues rejects excess requests.
 """
 
 _EVERYBODY: Final = ("group:system:unauthenticated", "group:system:authenticated")

@@ -20,8 +20,8 @@ class _RequestQueue:
     def __init__(self, service: float) -> None:
         self.requests: deque[QueuedRequest] = deque()
         self.service = service
-        """The total execution time of this queue's requests, in seconds. A new queue starts with the value of
-        the queue that was served last.
+        """The total execution time of this queue's requests, in seconds. For fairness, a new queue starts at
+        the total of the most recently served queue.
         """
 
 
@@ -35,7 +35,7 @@ class QueuedRequest:
         self.queue = queue
 
     def record_duration(self, seconds: float) -> None:
-        """Replaces the request's estimated duration with its actual duration in the queue's service time."""
+        """Charges the request's actual duration to its queue, in place of the earlier estimate."""
         self.queue.service += seconds - _ASSUMED_SECONDS
 
 

@@ -59,19 +59,21 @@ class PriorityLevel:
         self.steps = 0
         """The work counted in this event loop iteration: requests started, plus chunks of long responses."""
         self.pieces = 0
-        """The response chunks sent in this iteration. They count toward `steps` in the next iteration."""
+        """The response chunks sent in this event loop iteration. They are charged to the next iteration's
+        work limit.
+        """
         self.last_wait = -math.inf
         """The monotonic time at which a request last had to wait."""
         self.crowded_since = 0.0
-        """The process CPU time at which the current period of continuous queuing began."""
+        """The process's CPU time when this level's queue last became non-empty."""
 
 
 class SeatAllocator:
     """Allocates seats to priority levels. Each level is guaranteed its lower limit and may borrow unused seats."""
 
     def __init__(self, steps_per_turn: float = math.inf, seats: int = SERVER_SEATS) -> None:
-        """``steps_per_turn`` limits a priority level's work per event loop iteration. Once it is reached, the
-        level's requests wait for ``start_event_loop_iteration`` even if seats are free.
+        """``steps_per_turn`` is the amount of work that each priority level may do per event loop iteration.
+        Further requests wait for the next iteration, even if seats are free.
         """
         self._steps_per_turn = steps_per_turn
         self._seats = seats
@@ -126,8 +128,8 @@ class SeatAllocator:
             self._grant_seats_to_waiters()
 
     def start_event_loop_iteration(self) -> bool:
-        """Resets the work counters for a new event loop iteration. Returns whether any level's counter is
-        already above zero again afterwards.
+        """Resets the work counters for a new event loop iteration, and admits waiting requests. Returns
+        whether any work is already counted against the new iteration.
         """
         for level in self._levels.values():
             level.steps, level.pieces = level.pieces, 0

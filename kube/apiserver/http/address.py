@@ -39,7 +39,7 @@ class NetworkListener(Struct, frozen=True):
     sockets: tuple[socket.socket, ...]
     ip: str
     dial: Callable[[str, int], Awaitable[socket.socket | None]] | None = None
-    """Connects to an address and port in that network. Returns None if the address is outside the network."""
+    """Opens a connection into the listener's network. Returns None if the address is outside that network."""
 
     @property
     def port(self) -> int:

@@ -41,8 +41,8 @@ def compress_as_gzip_member(data: bytes) -> bytes:
     event loop.
     """
     packer = zlib.compressobj(_LEVEL if THRESHOLD < len(data) <= 2 * _PIECE else 0, zlib.DEFLATED, _GZIP)
-    # Flush the data first, so that the final deflate block is empty. Go's gzip reader would hold back any
-    # data in the final block until the next gzip member arrives.
+    # Flush the data before ending the gzip member. Go's gzip reader does not release a member's final block
+    # until the next member arrives, so that block must be empty.
     return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH) + packer.flush()
 
 

@@ -50,7 +50,7 @@ _MAX_HEAD: Final = 1024 * 1024 + 4096
 """The maximum size of the request line and headers, as in Go's server."""
 _SLICE: Final = 96 * 1024
 """The maximum bytes per transport write. The limit saves memory, because a connection's TLS buffer never
-shrinks after a large write. A lower limit of 32 KB made bursts of events to 1,000 watchers slower.
+shrinks after a large write. Much lower limits slow down watches.
 """
 _ASCII: Final = bytes(range(128))
 _LINGER_SECONDS: Final = 0.5
@@ -81,7 +81,7 @@ class Connection(asyncio.Protocol):
         self._parser: HttpRequestParser | None = HttpRequestParser(self)
         """None once no more requests will be read from the connection."""
         self._head_size = 0
-        """The bytes received so far of request headers that span several reads."""
+        """The number of header bytes received so far, if the request's headers span several reads."""
         self._head_timer: asyncio.TimerHandle | None = None
         """Closes the connection if the rest of the request headers does not arrive in time."""
         self._target = b""
@@ -106,7 +106,7 @@ class Connection(asyncio.Protocol):
         self._paused = False
         """Whether reading is paused because the client pipelines requests faster than they are handled."""
         self._is_sending = False
-        """Whether the client may still be sending data when its last response is written."""
+        """Whether the client may still be sending a request while the last response is written."""
         self._last_activity = 0.0
         self._idle: asyncio.TimerHandle | None = None
         self.worker: asyncio.Task[None]
@@ -529,8 +529,8 @@ class Connection(asyncio.Protocol):
         self._stop_reading()
 
     async def switch_protocol(self, successor: asyncio.Protocol, data: bytes = b"") -> None:
-        """Hands the connection to another protocol, starting with `data`. Returns when the connection is
-        closed.
+        """Hands the connection to another protocol. `data` is the first input for that protocol. Returns when
+        the connection is closed.
 
         All upgrades use this method. Protocols other than WebSocket must first write the 101 response
         themselves.

@@ -19,8 +19,8 @@ from kube.base.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
 
 MAX_TARGET: Final = 256 * 1024
-"""The maximum size of a path plus query, in bytes. It is twice the longest selector that can be passed to
-kubectl as an argument.
+"""The maximum size of a path plus query, in bytes. It is twice the size limit of one command-line argument,
+such as a kubectl selector.
 """
 
 _SHORT_TARGET: Final = 8 * 1024
@@ -76,8 +76,8 @@ class HttpRequest:
     """An HTTP request. Its handler starts once the headers are complete, while the body may still be
     arriving.
 
-    Its strings contain no surrogates, so they are safe to log, store and encode. Non-UTF-8 bytes are
-    percent-encoded in the target, and replaced with U+FFFD in the path, query and headers, as in Go's JSON.
+    Its strings contain no surrogates, so they are safe to log, store and encode. In the raw target, non-UTF-8
+    bytes are percent-encoded. In the path, query and headers, they become U+FFFD, as in Go's JSON.
     """
 
     originals: Mapping[tuple[str, str], bytes] = MappingProxyType({})
@@ -97,7 +97,7 @@ class HttpRequest:
         """`certificate` is the client's verified certificate in DER format. `upgrade` is the requested
         protocol in lowercase, or "".
 
-        `invite` sends `100 Continue` if the client is waiting for it (`Expect: 100-continue`).
+        `invite` is a callback that sends `100 Continue` to a client that asked for it.
         """
         self.method = method
         self.target = target
@@ -182,8 +182,8 @@ class HttpResponse:
     An async generator body may run indefinitely. It is closed when the client disconnects, and may raise
     ConnectionError to abort the response.
 
-    Leave the content type empty if there is no body. Otherwise a client that receives a 304 would overwrite
-    the content type of its cached document.
+    Leave the content type empty if there is no body. On a 304, a content type would overwrite the one in the
+    client's cache.
 
     ``document`` is the API object in the body. The audit log records it as JSON regardless of the body's
     format.
@@ -233,8 +233,8 @@ class StreamWriter(Protocol):
 
 
 class ResponseStreamSource(Protocol):
-    """The source of a streamed response. It may start writing when `on_opened` is called, and stops when
-    `on_connection_lost` is called or when it calls `finish`.
+    """The source of a streamed response. It may write from `on_opened` until it calls `finish` or loses the
+    connection.
     """
 
     def on_opened(self, writer: StreamWriter, finish: Callable[[], None]) -> None:

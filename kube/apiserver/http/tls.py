@@ -38,9 +38,9 @@ def create_server_context(pair: "KeyPair | None", client_authority: bytes) -> ss
 
 
 def skip_client_cert_date_check(context: ssl.SSLContext) -> None:
-    """Skips client certificate date checks in the handshake, so that a client with an expired certificate
-    gets a 401 or can use its token. The authenticator checks the dates instead. Do not use this with
-    intermediate CAs, whose dates would go unchecked.
+    """Disables the handshake's date check for client certificates, and leaves it to the authenticator. A
+    client with an expired certificate then gets a 401 or can use its token. Do not use this with intermediate
+    CAs, whose dates would go unchecked.
     """
     context.verify_flags |= _NO_CHECK_TIME
 

@@ -54,7 +54,7 @@ def background_receive_loop(
         connection.close()
 
     task = connection.tasks.start(run(), name="receive")
-    task.add_done_callback(lambda _: work.close())  # the task may be cancelled before it starts
+    task.add_done_callback(lambda _: work.close())  # avoids a "never awaited" warning after an early cancel
     try:
         yield
     finally:

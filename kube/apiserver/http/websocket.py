@@ -58,8 +58,8 @@ async def accept_websocket(
 
 
 def _build_handshake_request(request: HttpRequest, protocol: str) -> bytes:
-    """Builds a minimal handshake request for aiohttp, which would reject the original if any line, such as an
-    exec command, exceeded 8 KB.
+    """Builds a minimal copy of the handshake request for aiohttp. aiohttp rejects lines over 8 KB, and an
+    exec command in the original URL can be longer.
     """
     key = request.header("Sec-WebSocket-Key").strip()
     offer = f"Sec-WebSocket-Protocol: {protocol}\r\n" if protocol else ""
@@ -69,9 +69,8 @@ def _build_handshake_request(request: HttpRequest, protocol: str) -> bytes:
 async def stream_over_websocket(
     connection: UpgradableConnection, request: HttpRequest, answer: HttpStream
 ) -> None:
-    """Sends each frame of the stream as a WebSocket text message. As upstream, client messages are ignored.
-    If the client offers exactly one subprotocol it is accepted regardless of its name, because browsers
-    require that.
+    """Sends each frame of the stream as a WebSocket text message, and ignores client messages, as upstream
+    does. If the client offers exactly one subprotocol, the server echoes it, because browsers fail otherwise.
     """
     offered = request.header("Sec-WebSocket-Protocol").strip()
     messages = _WebSocketWriter(connection)

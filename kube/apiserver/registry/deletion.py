@@ -105,7 +105,7 @@ def plan_deletion_step(
             marked = _with_grace_period(obj, ctx.now + grace, grace)
             options = replace(options, grace_period_seconds=grace)
     elif held := meta.deletion_grace_period_seconds:
-        # A second DELETE may only shorten the grace period.
+        # A repeated DELETE can shorten the grace period, but not extend it.
         held = max(held, 1)
         wanted = options.grace_period_seconds
         if wanted is None or wanted >= held:

@@ -21,8 +21,8 @@ def split_api_version(api_version: str) -> tuple[str, str]:
 def conversion_error_message_for_kind(
     api_version: str, kind: str, group: str, wanted: str, *, known: bool
 ) -> str:
-    """Returns upstream's message for an object that cannot be converted to the ``wanted`` kind. ``known``
-    means that its own kind is served.
+    """Returns upstream's message for an object whose ``kind`` cannot be converted to the ``wanted`` kind.
+    ``known`` says whether ``kind`` is served at all.
     """
     if not known:
         return (

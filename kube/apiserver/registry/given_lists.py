@@ -1,9 +1,10 @@
 """Preserves the difference between explicitly empty and absent lists in a request body, which decoding would
 otherwise lose.
 
-The difference matters in three cases. An empty managedFields list clears the managed fields. A list without
-`omitempty` gets an owner in managedFields if the client sends it empty, although upstream stores and returns
-it as null. A pod's ``resourceClaimStatuses`` is kept if absent and cleared if empty.
+The difference matters in three cases:
+- An empty managedFields list clears the managed fields.
+- A client that sends an empty list without `omitempty` becomes its owner in managedFields.
+- A pod's ``resourceClaimStatuses`` is kept if absent and cleared if empty.
 """
 
 import re
@@ -30,7 +31,9 @@ ALWAYS_PRESENT: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] = {
     ("storage.k8s.io/v1", "CSINode"): (("spec", "drivers"),),
     ("v1", "LimitRange"): (("spec", "limits"),),
 }
-"""The lists that are serialized even when empty and are not inside an atomic list, keyed by apiVersion and kind."""
+"""Maps (apiVersion, kind) to the paths of list fields that are serialized even when empty. Lists nested in an
+atomic list are left out.
+"""
 _CLAIM_STATUSES: Final = ("status", "resourceClaimStatuses")
 
 
@@ -41,7 +44,9 @@ class _ExplicitEmptyList(tuple[Any, ...]):
 
 
 EXPLICIT_EMPTY: Final = _ExplicitEmptyList()
-"""Marks a list that the client sent as empty, until field ownership has been computed. It compares equal to ``()``."""
+"""A marker for a list that the client explicitly sent as empty. It equals ``()``, and is only kept until
+managedFields are computed.
+"""
 
 _EMPTY: Final = re.compile(
     rb'"(?:managedFields|resourceClaimStatuses|%s)"\s*:\s*\[\s*\]'

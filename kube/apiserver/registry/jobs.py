@@ -1,7 +1,7 @@
 """The Job strategy, which generates each Job's selector.
 
-Source of the semantics: pkg/registry/batch/job (strategy.go, storage/storage.go); the page "Jobs" (labels
-with the prefix ``batch.kubernetes.io/`` since 1.27).
+The behavior follows pkg/registry/batch/job (strategy.go, storage/storage.go) and the "Jobs" page of the
+Kubernetes documentation.
 """
 
 from collections.abc import Iterable
@@ -53,7 +53,7 @@ class JobStrategy(Strategy):
         """A Job without its own labels inherits its template's labels, including the generated labels."""
         obj = super().prepare_for_create(ctx, obj)
         own = obj.metadata.labels
-        # If the Job had no labels, defaulting has set them to the very dict that its template uses.
+        # The Job has no labels of its own if defaulting has reused its template's label dict.
         has_none = not own or own is obj.spec.template.metadata.labels
         job = with_generated_selector(obj)
         if not has_none:

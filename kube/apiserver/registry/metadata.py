@@ -69,8 +69,8 @@ def without_duplicate_owners(obj: Any, warnings: list[str], *, after_admission: 
 
 
 def preserve_immutable_metadata(obj: Any, before: ObjectMeta, namespace: str) -> Any:
-    """Returns ``obj`` with the request's namespace, and with the timestamps and generation of ``before``. A
-    missing UID is also copied from ``before``. Raises ApiError (400).
+    """Copies the fields that an update cannot change from ``before`` to ``obj``: the timestamps, the
+    generation, and the UID if it is missing. Also sets the request's namespace. Raises ApiError (400).
     """
     meta: ObjectMeta = obj.metadata
     if (
@@ -104,7 +104,7 @@ def ignore_timestamp_only_changes(obj: Any, old: Any) -> Any:
     given, held = obj.metadata.managed_fields, old.metadata.managed_fields
     if given is held or len(given) != len(held) or not given:
         return obj
-    if replace(old, metadata=obj.metadata) != obj:  # the common case, and cheap to detect
+    if replace(old, metadata=obj.metadata) != obj:  # fast path: something besides the metadata changed
         return obj
     kept = replace(obj, metadata=replace(obj.metadata, managed_fields=held))
     if kept != old:

@@ -43,7 +43,9 @@ class NamespaceStrategy(Strategy):
         return replace(obj, metadata=replace(meta, labels={**meta.labels, NAMESPACE_NAME_LABEL: meta.name}))
 
     def has_non_finalizer_removal_block(self, obj: Namespace) -> bool:
-        """The first DELETE only marks a namespace. A later DELETE removes it once ``spec.finalizers`` is empty."""
+        """A namespace is only removed once it has been marked for deletion and ``spec.finalizers`` is
+        empty.
+        """
         return obj.metadata.deletion_timestamp is None or bool(obj.spec.finalizers)
 
     def mark_as_deleting(self, obj: Namespace, now: float) -> Namespace:
@@ -65,7 +67,9 @@ class AlwaysFinalizedDeletionStore(Store):
     """The store for namespaces and CRDs, whose deletion always waits for a controller."""
 
     async def create_deleter(self, ctx: Context, options: DeleteOptions) -> ObjectDeleter:
-        """Checks the UID precondition first, because these kinds have their own error message for it."""
+        """Checks the UID precondition early, because upstream words that error differently for namespaces and
+        CRDs.
+        """
         wanted = options.preconditions
         if wanted is not None and wanted.uid is not None:
             uid = (await self.get(ctx)).object.metadata.uid

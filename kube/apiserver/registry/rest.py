@@ -8,9 +8,9 @@ method for each verb that it serves, and each may raise ApiError:
 - ``list(ctx, options)`` returns a ListResult, ``watch(ctx, options, sink)`` a StorageWatch.
 - ``connect(ctx, options, path)`` returns a stream (exec, attach, port-forward, proxy, log) for the HTTP side to run.
 
-Writes consist of several steps, which ``backend.writes`` calls. Most resources use a ``store.Store`` for
-them, scale subresources use a ``subresources.ScaleRest``, and kinds that are created but not stored use an
-:class:`CreateOnlyRestHandler`.
+For writes, ``backend.writes`` calls several handler methods in sequence. The handler is usually a
+``store.Store``. It is a ``subresources.ScaleRest`` for scale, and a :class:`CreateOnlyRestHandler` for kinds
+that are never stored.
 """
 
 from abc import abstractmethod

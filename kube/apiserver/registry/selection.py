@@ -35,7 +35,7 @@ def make_field_getter(resource: Resource, label: str, stored: Resource | None = 
     """Returns a function that reads a selectable field from a stored object. Raises KeyError for an unknown
     field.
 
-    ``stored`` is the storage version of the resource, if ``resource`` is a different version.
+    Pass ``stored`` if the objects are stored in a different API version than ``resource``.
     """
     if (getter := _META.get(label)) is not None:
         return getter
@@ -74,7 +74,9 @@ def _string_attribute_path(value: Any, path: str) -> str | None:
 
 
 _CHARS_PER_FILTER: Final = 1024
-"""For cost accounting, a selector counts as one extra filter per this many characters."""
+"""When estimating the cost of matching, each run of this many selector characters counts as one extra
+filter.
+"""
 _COST_PER_CHAR: Final = 7
 """The cost of one selector character, in `kube.base.cost` units."""
 
@@ -89,8 +91,8 @@ class SelectorCompiler:
         self._getter = memoize(64)(partial(make_field_getter, resource, stored=stored))
 
     def compile(self, namespace: str, name: str, label_selector: str, field_selector: str) -> Selection:
-        """Compiles a request's selection. ``name`` comes from the URL. Must be called through ``offload``.
-        Raises ApiError (400).
+        """Compiles a request's namespace, object name and selectors into a ``Selection``. Call this through
+        ``offload``, because large selectors are slow. Raises ApiError (400).
         """
         return self._known(namespace, name, label_selector, field_selector)
 

@@ -103,7 +103,8 @@ class Store:
 
     async def get(self, ctx: Context) -> ObjectResult:
         if ctx.options.resource_version and self.resource.kind == "Event":
-            # Upstream has no watch cache for Events, so a malformed version gets 400 and not 500.
+            # Match upstream, which rejects a malformed resourceVersion with 400 for Events and with 500 for
+            # other kinds.
             parse_revision(ctx.options.resource_version)
         try:
             key = self.key(ctx.namespace, ctx.name)
@@ -168,8 +169,8 @@ class Store:
         return [*own, *[each.warning for each in self._unattended if each.concerns(new)]]
 
     async def create(self, ctx: Context, new: Any, undo: Undo) -> ObjectResult:
-        """Stores a validated object. Raises ApiError (409). The rollback callbacks in ``undo`` are removed if
-        the object was or may have been written.
+        """Stores a validated object. Raises ApiError (409). Clears ``undo`` unless the write definitely
+        failed, so that reservations are not rolled back.
         """
         name = new.metadata.name
         try:
@@ -267,8 +268,8 @@ class Store:
     async def finish_update(
         self, ctx: Context, update: OptimisticKeyUpdate, new: Any, old: Any, undo: Undo
     ) -> ObjectResult:
-        """Stores a validated object, or deletes it if its last finalizer was removed. The rollback callbacks
-        in ``undo`` are removed unless the write definitely failed.
+        """Stores a validated object, or deletes it if its last finalizer was removed. Clears ``undo`` unless
+        the write definitely failed, so that reservations are not rolled back.
         """
         is_over = (
             old is not None
@@ -326,7 +327,7 @@ class Store:
     ) -> ListResult:
         """Lists the objects that a deletecollection request will delete."""
         ctx.warn(*self.strategy.warnings_on_delete(options))
-        # Upstream always lists with a limit here. With a limit, the list is read at exactly the requested
+        # Always set a limit, as upstream does, because that makes the list read exactly the requested
         # resourceVersion.
         return await self.list(ctx, replace(list_options, limit=list_options.limit or sys.maxsize))
 

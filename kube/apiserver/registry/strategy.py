@@ -28,8 +28,8 @@ from kube.apiserver.registry.reset_fields import metadata_for_status_update
 from kube.base.chance import SeededRandom
 
 _KINDS_WITHOUT_METADATA_CHECK: Final = frozenset((("", "Event"), ("policy", "PodDisruptionBudget")))
-"""Kinds whose own validation in upstream does not check the metadata. Only the generic metadata validation
-applies to them.
+"""The kinds whose upstream validation function skips the metadata. They get only the generic metadata
+validation.
 """
 _KINDS_WITHOUT_METADATA_DIFF: Final = frozenset(
     (
@@ -48,7 +48,9 @@ _KINDS_WITHOUT_METADATA_DIFF: Final = frozenset(
         "VolumeAttachment",
     )
 )
-"""Kinds whose own validation in upstream checks the new metadata, but does not compare it with the old metadata."""
+"""The kinds whose upstream validation function checks the new metadata, but does not compare it with the
+old.
+"""
 _FORMERLY_ACCEPTED_ERRORS: Final = re.compile(
     r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
 )
@@ -88,7 +90,7 @@ class Strategy:
         """
 
     async def allocate_ips_and_ports(self, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
-        """Returns the object with cluster-allocated values, such as a cluster IP or node port, filled in.
+        """Allocates values such as a cluster IP or node port, and returns the object with them filled in.
         Raises ApiError.
 
         Appends callbacks to ``undo`` that release these values if the object is not written.
@@ -159,12 +161,10 @@ class Strategy:
     def with_metadata_errors(
         self, ctx: Context, faults: list[FieldError], new: Any, old: Any
     ) -> list[FieldError]:
-        """Combines the errors from ``validate_update``, passed as ``faults``, with the generic metadata
-        errors.
+        """Returns the generic metadata errors, followed by the kind's own validation errors (``faults``).
 
-        Many kinds' rules do not check finalizers, so this is also called with an empty ``faults`` when
-        finalizers change. A metadata error can appear twice, as in upstream, where both the generic code and
-        most kinds validate the metadata.
+        When finalizers change, this is called even with no ``faults``, because many kinds do not validate
+        finalizers themselves. As in upstream, a metadata error can be reported twice.
         """
         if (ctx.resource.group, self.resource.kind) in _KINDS_WITHOUT_METADATA_CHECK:
             faults = [fault for fault in faults if not fault.field.startswith("metadata")]
@@ -178,14 +178,15 @@ class Strategy:
     ) -> list[FieldError]:
         """Returns the errors that should reject the update.
 
-        An object imported from a dump may already be invalid. Errors that it already had do not stop
-        controllers from writing its status or removing its finalizers, or its namespace could never be
-        deleted. Custom resources are exempt because they have their own validation ratcheting.
+        An object imported from a dump may already be invalid. Its existing errors must not block status
+        updates or finalizer removal, because then its namespace could never be deleted. Custom resources have
+        their own validation ratcheting instead.
         """
         is_deleted = old.metadata.deletion_timestamp is not None
         if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
             return faults
-        if old.metadata.generation < 0:  # controllers copy the invalid generation to observedGeneration
+        # A negative generation makes observedGeneration invalid too, so tolerate that.
+        if old.metadata.generation < 0:
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
         known = self.with_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)
         return [

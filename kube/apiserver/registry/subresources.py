@@ -59,7 +59,7 @@ class ScaleRest:
         return self.store.begin_update(ctx, None, may_create=False)
 
     def build_scale_storage_entry(self, ctx: Context, stored: StoredObjectVersion) -> StoredObjectVersion:
-        """Returns a stored object's Scale as an entry, with the field managers of its replica count."""
+        """Builds the Scale of a stored object, with managedFields that show who owns the replica count."""
         paths = {ctx.resource.api_version: self.replicas_path(ctx)}
         managers = to_scale_entries(stored.object.metadata.managed_fields, paths)
         return StoredObjectVersion(
@@ -75,7 +75,7 @@ class ScaleRest:
         version = ctx.resource.api_version
         paths = {version: self.replicas_path(ctx)}
         meta = replace(
-            old.metadata,  # some kinds reject an update without a resourceVersion
+            old.metadata,  # keep the old resourceVersion if the Scale has none, since some kinds require one
             resource_version=scale.metadata.resource_version or old.metadata.resource_version,
             managed_fields=to_parent_entries(
                 old.metadata.managed_fields, scale.metadata.managed_fields, version, paths

@@ -72,7 +72,9 @@ Name = tuple[str, str]
 """A resource's (API group, plural name)."""
 
 MakeStorage = Callable[[Resource, Mapping[str, FieldGetter]], Storage]
-"""Returns the shared storage for a resource, given the fields that its watch cache should index."""
+"""A function that returns a resource's storage. Its second argument is the fields that the watch cache should
+index.
+"""
 
 
 STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
@@ -191,11 +193,14 @@ def install_all_resources(
 ) -> Mapping[Name, Store]:
     """Installs every resource in the registry's table. Returns the stores, keyed by group and resource.
 
-    ``reviews`` holds the REST handlers of the review kinds. Without a ``guard``, RBAC escalation is not
-    checked. ``authorizer`` checks field-level permissions. ``controllers`` names the running controllers, or
-    is None if unknown; creating an object that needs any other controller returns a warning. ``components``
-    holds the health checks behind componentstatuses. ``prepare_ips`` is awaited before a cluster IP is
-    allocated. ``issuer`` signs service account tokens. Raises LookupError if a resource has no handler.
+    ``reviews`` holds the REST handlers of the review kinds.
+    ``guard`` checks for RBAC escalation, if given.
+    ``authorizer`` checks field-level permissions.
+    ``controllers`` names the running controllers, or is None if they are unknown.
+    ``components`` holds the health checks for componentstatuses.
+    ``prepare_ips`` is awaited before a cluster IP is allocated.
+    ``issuer`` signs service account tokens.
+    Raises LookupError if a resource has no handler.
     """
     rows = {(row.group, row.plural): row for row in registry.table.list_storage_version_resources()}
 

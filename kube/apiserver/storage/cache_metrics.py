@@ -19,7 +19,7 @@ class CacheCounts(Struct, frozen=True, kw_only=True):
     """The total number of objects that were loaded to initialize the cache."""
     changes: int
     lists: Mapping[str, tuple[int, int]]
-    """Maps each index to the number of lists served from the cache and the number of objects examined for them."""
+    """Maps each index name to (lists served from the cache, objects examined)."""
     returned: int
     """The number of objects returned by lists that were served from the cache."""
     stored_lists: int

@@ -45,9 +45,8 @@ from kube.store.kv import Event, EventType, WatchBatch
 class Cacher:
     """Implements ``storage.interface.Storage``.
 
-    ``open_storage`` creates the underlying storage, which reads the cache through its ``peek`` argument.
-    ``fields`` maps each indexed field to a function that reads it from an object. ``tasks`` owns the
-    background tasks that start the cache and restart it when the store watch fails.
+    ``open_storage`` creates the underlying etcd storage. ``fields`` maps each indexed field to a function
+    that reads it from an object. ``tasks`` owns the cache's background tasks.
     """
 
     def __init__(
@@ -121,8 +120,8 @@ class Cacher:
 
     @property
     def is_cache_populated(self) -> bool:
-        """Whether the cache holds the current state, or the last state before an undecodable value stopped
-        its updates.
+        """Whether the cache has content to serve. That content may be stale if a corrupt value has stopped
+        the cache's updates.
         """
         return self._follower.is_populated
 
@@ -176,7 +175,7 @@ class Cacher:
 
     async def get(self, key: bytes, resource_version: str = "") -> StoredObjectVersion:
         if not resource_version:
-            # Start the cache, because the object is likely to be read again.
+            # Start the cache now, so that it can serve later reads.
             self._follower.start_in_background()
             return await self._storage.get(key)
         revision = continue_token.parse_watch_or_get_revision(resource_version)
@@ -312,7 +311,8 @@ class Cacher:
                 prev = known.pop(kv.key, None)
                 if prev is None and event.prev_kv is not None:
                     prev = self._storage.decode_entry(event.prev_kv)
-                if prev is None and kv.version != 1:  # the key's earlier versions were compacted
+                # The previous version of this key is no longer available after compaction.
+                if prev is None and kv.version != 1:
                     raise too_old_resource_version(after, kv.mod_revision)
                 entry = None if event.type is EventType.DELETE else self._storage.decode_entry(kv)
                 if entry is not None:

@@ -37,10 +37,10 @@ class Codec:
         """Returns the object's JSON in an exactly sized buffer. The encoder's own result can use up to 50%
         more memory.
         """
-        # Only unscheduled pods share a spec whose JSON can be cached.
+        # Cache the spec's JSON only for unscheduled pods, whose specs are often identical.
         if obj.__class__ is Pod and not obj.spec.node_name:
             obj = replace(obj, spec=_encode_pod_spec(obj.spec))
-        buffer, self._buffer = self._buffer, bytearray()  # another thread may encode concurrently
+        buffer, self._buffer = self._buffer, bytearray()  # take the buffer, so that no other thread uses it
         encode_into(obj, buffer)
         value = empty_lists_to_null(obj, bytes(buffer))
         if len(value) <= MAX_REUSED_BUFFER_BYTES:

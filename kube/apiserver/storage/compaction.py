@@ -1,10 +1,8 @@
 """Compaction of the store's history, by age and by size (k8s.io/apiserver/pkg/storage/etcd3/compact.go).
 
-By age: each run compacts the revision that was current one interval ago, so a revision stays readable for one
-to two intervals. If several API servers share a store, all of them compact, and only the first request has an
-effect.
-By size: an in-process store keeps its history in memory, so the oldest revisions are compacted when the
-history exceeds its limit.
+There are two triggers. Periodic compaction drops the revisions that are more than one interval old. API
+servers that share a store all do this, which is harmless. Compaction by size drops the oldest revisions when
+an in-process store's history exceeds its memory limit.
 """
 
 import asyncio
@@ -54,8 +52,8 @@ class StoreCompactor:
     async def run(self, grown: asyncio.Event | None = None) -> None:
         """Compacts until cancelled. Store errors are logged, and the next check retries.
 
-        If the event ``grown`` is given, the history size is not polled while it is small. The caller must
-        then set the event after each large volume of writes.
+        If ``grown`` is given, a small history is checked only when that event is set, instead of being
+        polled. The caller must set it after each large volume of writes.
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:
@@ -84,8 +82,8 @@ class StoreCompactor:
         history = status.history_bytes
         self._pause = CHECK_SECONDS if history <= self._max_history_bytes // 2 else BUSY_CHECK_SECONDS
         if history > self._max_history_bytes:
-            # This assumes that all revisions have the same size. If the newest are larger, later checks
-            # compact more.
+            # This assumes that all revisions have the same size. If that frees too little, the next check
+            # compacts again.
             kept = int(
                 (status.revision - status.compact_revision) * KEPT_SHARE * self._max_history_bytes / history
             )

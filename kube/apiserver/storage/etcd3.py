@@ -1,8 +1,8 @@
 """Stores the objects of one resource as JSON in the key-value store (k8s.io/apiserver/pkg/storage/etcd3).
 
-Stored values contain no resourceVersion, because that is the key's mod revision. No version of an object is
-decoded twice: a write passes the decoded object to the watch cache in the put's ``note`` argument, and a read
-reuses the cached object if the revisions match.
+Stored values contain no resourceVersion, because the key's mod revision serves as that. To avoid decoding an
+object twice, a write hands the decoded object to the watch cache, and a read reuses the cached object if it
+is current.
 """
 
 from __future__ import annotations
@@ -158,7 +158,7 @@ class Etcd3Storage:
         result = await self._kv.optimistic_put(key, stored, revision, lease, note=entry)
         if not result.succeeded:
             return result.kv
-        if not entry.revision:  # the watch cache has not received the write yet
+        if not entry.revision:  # the watch cache normally sets the revision, but has not seen this write yet
             entry.set_revision(result.revision)
         return entry
 

@@ -1,8 +1,8 @@
 """Makes writes leave headroom below the store's value size limit.
 
-An object at the size limit could not be labelled or marked for deletion, so a creation must leave room for
-updates, and an update must leave room for the deletion. etcd does not report its limit, so with etcd an
-object may reach the limit, as in Kubernetes.
+An object at the size limit could not be labelled or marked for deletion. So a create must leave room for
+updates, and an update must leave room for the deletion marks. This does not apply to a real etcd, which does
+not report its limit.
 """
 
 from typing import Any, Final
@@ -20,13 +20,15 @@ AFTER_METADATA: Final = 1024
 """The bytes reserved for marking an object as deleted, which adds a timestamp, a grace period and a finalizer."""
 
 MAX_UNCHECKED_BYTES: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
-"""Values up to this size always leave enough headroom under the default limit."""
+"""Values up to this size need no headroom check, because they are well below the default size limit."""
 
 
 async def require_request_size_headroom(
     store: Store, entry: StoredObjectVersion, stored: bytes, current: StoredObjectVersion | None
 ) -> None:
-    """Raises RequestTooLargeError if writing ``entry`` as the bytes ``stored`` would leave too little headroom."""
+    """Raises RequestTooLargeError if ``stored``, the bytes to be written for ``entry``, is too close to the
+    store's size limit.
+    """
     limit = (await store.status()).max_request_bytes
     needed = len(entry.key) + len(stored) + _required_free_bytes(entry.object, entry.size, current)
     if limit and needed > limit:

@@ -34,8 +34,8 @@ _UP_TO_UID: Final = re.compile(
     rb'\{"kind":%b,"apiVersion":%b,"metadata":\{"name":%b,(?:"generateName":%b,)?(?:"namespace":%b,)?"uid":%b,'
     % ((rb'"[^"\\]*"',) * 6)
 )
-"""Matches the start of an object's JSON, as this server encodes it, up to the uid. The resourceVersion is
-inserted after the match, which is where upstream puts it.
+"""Matches an object's JSON from the start up to its uid. The resourceVersion is inserted there, to match
+upstream's field order.
 """
 
 
@@ -63,10 +63,10 @@ class DerivedFormCache(msgspec.Struct, eq=False, kw_only=True):
 class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
     """One version of one object.
 
-    ``object`` has ``revision`` as its metadata.resourceVersion. ``value`` holds the stored bytes, which
-    contain no resourceVersion. ``value`` is None if the object is not stored in this form: it is the result
-    of a dry run, is in another API version, or was defaulted on read. ``cause`` is what triggered the write,
-    if this process made it. Entries are immutable except for :meth:`set_revision`.
+    ``object`` is the decoded object, whose resourceVersion is ``revision``. ``value`` is its stored JSON,
+    which has no resourceVersion. ``value`` is None for dry-run results and for objects that were converted or
+    defaulted on read. ``cause`` traces a write made by this process. Only :meth:`set_revision` modifies an
+    instance.
     """
 
     # gc=False is set because entries are numerous and never form reference cycles.
@@ -83,12 +83,11 @@ class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
     def set_revision(self, revision: int, stored: KeyValue | None = None) -> None:
         """Sets the revision at which this entry was written. Later calls do not change the revision.
 
-        While a write is in flight, its entry has revision 0 and travels in the ``note`` argument of the
-        store's put. No other code references the object yet, so the object's resourceVersion can be set in
-        place.
+        The revision is 0 until the write commits. No other code uses the object before then, so it is safe to
+        set its resourceVersion in place.
 
-        ``stored`` is the store's key-value record. If the record holds the same bytes as this entry, the
-        entry shares the record's key and value to save memory.
+        ``stored`` is the store's record of the write. The entry reuses the record's key and bytes where
+        possible, to save memory.
         """
         if not self.revision:
             self.revision = revision
@@ -114,11 +113,11 @@ class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
         return self._encoded or b"".join(parts)
 
     def encoded_chunks(self, start: int) -> tuple[bytes, bytes, memoryview]:
-        """Returns ``encoded[start:]`` as three chunks to be joined. ``start`` must not be past the kind and
-        apiVersion fields.
+        """Returns ``encoded[start:]`` in three chunks. ``start`` may skip at most the leading kind and
+        apiVersion.
 
-        For a stored object, the resourceVersion is spliced into the stored bytes on every call. This is
-        cheaper than keeping a second copy of every object in memory.
+        Inserts the resourceVersion into the stored bytes on every call, to avoid keeping a second copy of
+        each object in memory.
         """
         if self._encoded is None:
             value = self.value or b""
@@ -167,7 +166,7 @@ class EventSink(Protocol):
         """Receives the next batch of events. If it returns False (the receiver is too slow), the watch ends
         and ``closed`` is called.
 
-        The initial state arrives as one batch of any length, which should not be rejected.
+        The initial state arrives as a single batch. Accept it however large it is.
         """
 
     def closed(self, error: ApiError | None) -> None:
@@ -177,9 +176,9 @@ class EventSink(Protocol):
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The objects that a list or a watch selects.
 
-    ``namespace`` and ``name`` select by key, and ``matches`` applies all other criteria. ``index`` is a
-    (field, value) pair. If that field is indexed, the cache looks up the value and filters the result with
-    ``residual`` instead of ``matches``.
+    ``namespace`` and ``name`` select by key, and ``matches`` checks everything else. ``index`` is an optional
+    (field, value) pair that the cache can look up directly. After such a lookup, only ``residual`` remains to
+    be checked.
     """
 
     namespace: str = ""
@@ -256,7 +255,9 @@ class OptimisticKeyUpdate(Protocol):
         ...
 
     async def should_retry(self, error: Exception) -> bool:
-        """Returns whether the attempt failed with ``error`` because it had read stale state."""
+        """Returns whether ``error`` may have been caused by reading stale state, so that the attempt should
+        be repeated.
+        """
         ...
 
 
@@ -340,8 +341,8 @@ class Storage(Protocol):
     ) -> StoredObjectVersion:
         """Store a new object for ``ttl`` seconds, or forever if that is 0. Raises KeyExistsError.
 
-        In all methods, ``dry_run`` does everything except the write. The returned entry then has the revision
-        that the write would have replaced.
+        In all write methods, ``dry_run`` skips only the write itself. The returned entry then has the
+        object's current revision.
         """
         ...
 

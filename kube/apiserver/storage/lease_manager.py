@@ -1,8 +1,8 @@
 """Leases for objects that expire (Events): many objects share one lease of the store.
 
-The rules follow k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go. An object may outlive its TTL by up to
-5%, but by no more than a minute. Unlike upstream, the number of objects is limited: above the limit, the
-oldest lease is revoked early, which deletes its objects.
+The rules follow k8s.io/apiserver/pkg/storage/etcd3/lease_manager.go. An object may outlive its TTL by 5%, up
+to one minute. Unlike upstream, there is a limit on the number of objects with a TTL. Above it, the oldest
+lease is revoked early, which deletes its objects.
 """
 
 import asyncio
@@ -27,8 +27,8 @@ MAX_EXPIRING: Final = 50_000
 
 
 class _GrantedLease(msgspec.Struct):
-    """A lease that the store has granted. ``objects`` is the number of writes that used the lease. Once
-    ``counted`` is true, it is instead the number of attached keys that the store reported.
+    """A lease that the store has granted. ``objects`` estimates the number of attached keys by counting
+    writes. ``counted`` is True once the store has reported the exact number.
     """
 
     id: int
@@ -38,7 +38,9 @@ class _GrantedLease(msgspec.Struct):
 
 
 class LeaseManager:
-    """Assigns leases to objects, reusing the newest lease while its expiry time fits the requested TTL."""
+    """Assigns etcd leases to objects that have a TTL. Objects that expire at about the same time share a
+    lease.
+    """
 
     def __init__(self, leases: LeaseOperations, clock: Clock, *, max_expiring: int = MAX_EXPIRING) -> None:
         self._leases = leases

@@ -1,8 +1,7 @@
 """Handles the empty lists and zero timestamps that upstream serializes as null.
 
-Some list fields are serialized even if they are empty. Upstream's storage format cannot represent an empty
-list, so it returns these fields as null, and this server does the same. The timestamp fields are present only
-if a client has set them.
+Upstream's storage format cannot represent an empty list. Lists that are always serialized therefore come back
+as null, and this server does the same. A zero timestamp is only stored if a client has set it.
 
 Fields are matched by their full path, because free-form values may have keys with the same names.
 """
@@ -98,8 +97,8 @@ def empty_lists_to_null(obj: Any, data: bytes) -> bytes:
 
 
 def nulls_to_zero_values(zero: Any, data: bytes) -> bytes:
-    """Replaces nulls with empty lists, which the fast decoder requires, and with zero timestamps, which
-    differ from unset ones.
+    """Replaces the nulls that stand for empty lists and zero timestamps with those values, so that they
+    decode correctly.
 
     ``zero`` is an object of the same kind as ``data``. Only its apiVersion and kind are used.
     """

@@ -1,7 +1,7 @@
 """Keeps a watch cache in sync with the store: lists, watches, and restarts the watch after an error.
 
-An in-process store sends each change to the cache before it reports that change's revision as the latest. A
-consistent list therefore never has to wait for the cache.
+An in-process store passes each change to the cache before it makes the change visible. A consistent list
+therefore never has to wait for the cache.
 """
 
 import asyncio
@@ -29,7 +29,7 @@ WAIT_SECONDS: Final = 3.0
 PROGRESS_SECONDS: Final = 0.1
 """The interval between progress requests to a remote store while a request is waiting."""
 CORRUPT_SECONDS: Final = 1.0
-"""The interval between attempts to read a corrupt value. Upstream restarts its cache at the same interval."""
+"""The interval between retries after a corrupt value has stopped the cache, as in upstream."""
 _RETRY: Final = Backoff(initial=0.1, cap=10.0)
 
 
@@ -86,9 +86,7 @@ class WatchCacheFeeder:
 
     @property
     def is_cache_bypassed(self) -> bool:
-        """Whether reads bypass the cache because a corrupt value stopped it. The store can still serve the
-        other objects.
-        """
+        """Whether reads go directly to the store, because a corrupt value keeps the cache from syncing."""
         return self._corrupt is not None and self._stream is None and not self._closed
 
     # -- starting and stopping
@@ -107,12 +105,13 @@ class WatchCacheFeeder:
             task = self._ensure_startup_task()
             try:
                 async with asyncio.timeout(self._wait_seconds):
-                    # If the start task is cancelled, gather() keeps that from cancelling this caller too.
+                    # return_exceptions keeps a cancellation of the startup task from propagating to this
+                    # caller.
                     await asyncio.gather(asyncio.shield(task), return_exceptions=True)
             except TimeoutError:
                 raise too_many_requests("storage is (re)initializing", 1) from None
         self.raise_if_closed()
-        if self._stream is None:  # the watch has already failed again
+        if self._stream is None:  # the watch started, but has already failed
             raise too_many_requests("storage is (re)initializing", 1)
 
     def raise_if_closed(self) -> None:
@@ -176,7 +175,7 @@ class WatchCacheFeeder:
         except CorruptObjectError:
             return True
         except StoreError:
-            return False  # the restart will wait for the store and log the outage
+            return False  # restart anyway: the restart waits for the store and logs the outage
         return False
 
     async def _try_start_watch(self) -> StoreError | CorruptObjectError | None:
@@ -228,8 +227,8 @@ class WatchCacheFeeder:
     # -- watching the store
 
     def _handle_batch(self, batch: WatchBatch) -> None:
-        """Handles a batch of events. The store calls this in the same event loop iteration in which it
-        applies the changes.
+        """Applies a batch of store events to the cache. The store calls this as soon as it has applied the
+        changes.
         """
         try:
             if batch.events:

@@ -1,8 +1,8 @@
 """The watchers of one watch cache, indexed by the objects that they can select.
 
-Each watcher is registered under exactly one index key (a ``Place``): an object's key, an indexed field's
-value, a namespace, or ``ANY``. An event is matched only against the watchers under its own index keys, so
-thousands of watchers of other nodes' pods add no cost.
+Each watcher is registered under one index key: an object's key, a field value, a namespace, or ``ANY``. An
+event is only checked against the watchers under matching keys. A pod event thus skips the watchers of all
+other nodes.
 """
 
 from collections import defaultdict
@@ -19,14 +19,14 @@ log = get_logger(__name__)
 Filter = Callable[[Any], bool]
 
 Place = bytes | tuple[str, str]
-"""What a watcher is indexed by: an object key, a namespace, a (field, value) pair, or ``ANY`` for all objects."""
-ANY: Final = ("", "")
-"""The index key for watchers of all objects. It is a (field, value) pair with an empty field, so that it
-cannot collide with a namespace name that a client sends.
+"""The key under which a watcher is registered: an object key, a namespace, a (field, value) pair, or ``ANY``
+for all objects.
 """
+ANY: Final = ("", "")
+"""The index key for watchers of all objects. It is a tuple, so that no namespace name can collide with it."""
 
 _Change = tuple[SharedChangeWatchEvents, bool, bool]
-"""A change, and whether its object matched a ``Place`` before and after the change."""
+"""A change, and whether its object matched the watchers' index key before and after it."""
 
 
 class Watcher:
@@ -169,7 +169,7 @@ class CacheWatcherRegistry:
                     watcher.deliver(batch)
 
     def _group_by_index_key(self, events: Sequence[CacheEvent]) -> dict[Place, list[_Change]]:
-        """Groups the changes by the ``Place`` of the watchers that they affect."""
+        """Groups the changes by the index keys of the watchers that they affect."""
         places, fields = self._places, self._cache.fields
         parts: defaultdict[Place, list[_Change]] = defaultdict(list)
         everything = parts[ANY] if ANY in places else []

@@ -21,8 +21,8 @@ MAX_DELAYED_BATCHES: Final = 10_000
 
 
 class InjectedRequestFault(Struct, frozen=True, kw_only=True):
-    """The fault to inject into one request. If ``error`` is set, the client gets the ApiError that this
-    function returns instead of the response.
+    """The fault to inject into one request. ``error`` is an optional function that builds the ApiError for
+    the client.
     """
 
     delay: float = 0.0
@@ -66,8 +66,8 @@ class DelayedWatch:
         on_wait: Callable[[], object] = lambda: None,
         on_end: Callable[[], object] = lambda: None,
     ) -> None:
-        """``lag`` returns the delay in seconds for an event sent now. No events are forwarded while
-        ``is_cut`` returns True.
+        """``lag`` returns the current delay for events, in seconds. ``is_cut`` returns True while events must
+        be withheld.
         """
         self._sink = sink
         self._lag = lag

@@ -29,7 +29,9 @@ class Selection(TypedDict, total=False):
     """The keyword arguments that select the requests for a ``Faults`` method. An omitted one matches everything."""
 
     user: str
-    """The user name, in which ``*`` matches any string. The cluster's own components match only if it is set."""
+    """The user name, in which ``*`` matches any string. If it is omitted, the cluster's own components are
+    not affected.
+    """
     agent: str
     """The program name from the User-Agent header, in which ``*`` matches any string."""
     verb: str
@@ -53,8 +55,8 @@ class Selection(TypedDict, total=False):
 class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
     """Empty selectors select everything. ``user``, ``agent``, ``namespace`` and ``name`` may contain ``*``.
 
-    The rule skips the selected requests before the ``nth``, affects a fraction (``share``) of the rest, and
-    stops after ``times`` hits. ``nth`` without ``times`` affects one request.
+    The rule starts at the ``nth`` matching request and affects a fraction (``share``) of the requests from
+    there on. It stops after ``times`` hits. If only ``nth`` is set, it affects just that request.
     """
 
     action: str

@@ -193,7 +193,8 @@ class WebhookClient:
                 raise OutgoingRequestError("the URL must have the form https://host[:port][/path]")
             host = parts.netloc.rpartition("@")[2]
             port = host.rpartition(":")[2]
-            if port.isdecimal() and int(port) > _MAX_PORT:  # validation accepts such a port, as upstream does
+            # API validation lets out-of-range ports through, as upstream does.
+            if port.isdecimal() and int(port) > _MAX_PORT:
                 raise OutgoingRequestError(f"dial tcp: address {port}: invalid port")
             return target.url, host, parts.hostname
         address = await self.services.resolve(service.namespace, service.name, service.port)

@@ -34,14 +34,14 @@ class PodPortResolver(Protocol):
         """Returns the forwarding address for a pod's port, or None if the pod's own IP and port are
         reachable.
 
-        Raises OutgoingRequestError if no program serves the port. The message tells the user how to start
-        such a program.
+        Raises OutgoingRequestError if no host program serves the port. The message tells the user how to
+        start one.
         """
         ...
 
 
 class SimulatedPodPortResolver:
-    """Implements PodPortResolver for clusters whose pods run no real programs. It rejects every port."""
+    """Implements PodPortResolver for clusters whose pods are only simulated. It rejects every port."""
 
     async def resolve_port(self, namespace: str, pod: str, port: int) -> WebhookServiceAddress | None:
         raise OutgoingRequestError(

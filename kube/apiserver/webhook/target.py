@@ -50,9 +50,9 @@ class Target(Struct, frozen=True, kw_only=True):
     headers: tuple[tuple[str, str], ...] = ()
     """Headers to send with every request, such as credentials for this server."""
     is_guarded: bool = True
-    """Whether cluster users may have chosen the address, so that it must be restricted. An unguarded target
-    comes from the administrator's flags or files. Such a target may use plain HTTP, resolve to this host and
-    redirect, and it uses the proxy from the environment variables.
+    """Whether the address is untrusted, because cluster users may have chosen it. It is False for addresses
+    from the administrator's flags or files. Only those may use plain HTTP, local addresses, redirects and the
+    proxy from the environment.
     """
 
     @property

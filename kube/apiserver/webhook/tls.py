@@ -40,8 +40,7 @@ class TlsContextCache:
         """Returns the TLS context for these settings. Raises TrustError for unusable certificates."""
         found = self._cache.get(trust)
         if found is None:
-            # A context that uses the system CAs is created in a thread, because loading them takes 20 ms or
-            # more.
+            # Loading the system CAs takes 20 ms or more, so do that in a thread.
             make = create_context if trust.ca or trust.insecure else None
             found = make(trust) if make is not None else await asyncio.to_thread(create_context, trust)
             self._cache[trust] = found

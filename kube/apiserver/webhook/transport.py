@@ -37,8 +37,8 @@ class Transport:
     """Pools connections. It does not follow redirects, store cookies or decompress responses."""
 
     def __init__(self) -> None:
-        # Use two pools, so that a request to a user-chosen address never reuses a connection whose IP address
-        # was not checked.
+        # Keep a separate pool for user-chosen addresses, so that they never reuse a connection whose IP
+        # address was not checked.
         self._guarded, self._others = _create_pool(resolver=CheckedAddressResolver()), _create_pool()
 
     async def send(

@@ -128,7 +128,7 @@ def _socket_with_keepalive(address: aiohttp.AddrInfoType) -> socket.socket:
     made.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
     for name, value in _KEEPALIVE:
         if hasattr(socket, name):
-            with suppress(OSError):  # the system's default setting detects a dead peer too, only later
+            with suppress(OSError):  # optional: the system's defaults just detect a dead peer more slowly
                 made.setsockopt(socket.IPPROTO_TCP, getattr(socket, name), value)
     return made
 

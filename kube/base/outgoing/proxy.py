@@ -30,7 +30,7 @@ def proxy_url_from_environment(url: str, environ: Mapping[str, str]) -> str:
     value = _get_env_var(environ, name)
     port = target.port or _PORTS[target.scheme]
     if name == "http_proxy" and environ.get("REQUEST_METHOD"):
-        return ""  # under CGI, HTTP_PROXY comes from the client's "Proxy" header
+        return ""  # in a CGI script, HTTP_PROXY can be set by the request's "Proxy" header
     if not value or _should_bypass_proxy(target.hostname or "", port, _get_env_var(environ, "no_proxy")):
         return ""
     return validate_proxy_url(value if "://" in value else f"http://{value}", name.upper())

@@ -222,7 +222,7 @@ class WebSocketChannels:
 
     def _create_channel(self, number: int) -> Channel:
         async def send(data: bytes, last: bool) -> None:  # matches the Send signature
-            if not last:  # clients don't expect an EOF message
+            if not last:  # skip the final EOF, which WebSocket clients don't expect
                 await self.send(number, data)
 
         return Channel(number, send)

@@ -1,7 +1,7 @@
 """A minimal HTTP/1.1 server for health checks and metrics. It serves one request per connection.
 
-It exists for two reasons: etcd serves these pages and gRPC on the same port, and kube-proxy should not have
-to import aiohttp.
+aiohttp is not used, because the store must serve these pages on its gRPC port, and because kube-proxy should
+start without importing it.
 """
 
 import asyncio

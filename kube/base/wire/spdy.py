@@ -161,7 +161,7 @@ class SpdyFrameParser:
         """The stream ID, remaining bytes and FIN flag of a partially received data frame."""
 
     def receive(self, data: bytes) -> Iterator[Event]:
-        """Yields the events that the received bytes complete. Raises SpdyError."""
+        """Parses the received bytes, and yields the resulting events. Raises SpdyError."""
         self._buffer += data
         while True:
             if self._data is not None:
@@ -185,9 +185,7 @@ class SpdyFrameParser:
             del self._buffer[: 8 + size]
             yield from self._parse_control_frame(head & 0xFFFF, body, is_last=is_last)
 
-    def _read_data_chunk(
-        self, stream: int, left: int, last: bool
-    ) -> DataFrameChunk:  # the arguments are the fields of _data
+    def _read_data_chunk(self, stream: int, left: int, last: bool) -> DataFrameChunk:
         part = bytes(self._buffer[:left])
         del self._buffer[:left]
         left -= len(part)

@@ -18,7 +18,7 @@ def build_field_access(run: Run, key: str, *, is_object: bool = False) -> Run:
         try:
             value = run(frame)
         except EvaluationError:
-            frame[0] += 1  # Refund the cost that the planner charged in advance for this selection.
+            frame[0] += 1  # The planner charged for this field selection in advance. Refund that cost.
             raise
         found = value.get(key) if type(value) is dict else None
         if found is not None:

@@ -93,7 +93,7 @@ def _build_set_lookup(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) 
 
 
 _HASHED: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, float)}
-"""Maps each element type that supports set lookup to the types of values that can equal it."""
+"""Maps each element type that can be looked up in a set to the types that can compare equal to it."""
 
 
 def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
@@ -106,7 +106,8 @@ def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> Compi
         try:
             text, source = subject.run(frame), pattern.run(frame)
         except EvaluationError:
-            frame[0] -= 0 if known else 1  # cel-go charges for the call only if the pattern is not a literal.
+            # If an operand fails, cel-go still charges 1, unless the pattern is a literal.
+            frame[0] -= 0 if known else 1
             raise
         if type(text) is not str or type(source) is not str:
             raise EvaluationError("no such overload")
@@ -144,8 +145,8 @@ def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalSte
 
 
 def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
-    """Plans `+` for lists and dynamic types. The CEL cost is always 1, even for long lists, so the result's
-    length is charged to the separate work limit.
+    """Plans `+` for lists and dynamic types. CEL charges only 1 even for long lists, so the result's length
+    is also charged to the work limit.
     """
     if len(node.overloads) == 1 and node.overloads[0].id != "add_list":
         return None
@@ -162,8 +163,8 @@ def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) ->
 
 
 def _plan_regex_find(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
-    """Plans `find` or `findAll`. A literal pattern is compiled now, and the step references the compiled
-    pattern to keep it cached.
+    """Plans `find` or `findAll`. A literal pattern is compiled in advance, and kept alive so that it stays in
+    the pattern cache.
     """
     if type(steps[1].constant) is not str:
         return None

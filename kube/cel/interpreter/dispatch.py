@@ -22,8 +22,8 @@ _OPERANDS: Final[dict[str, tuple[Kind, ...]]] = {
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), (*_NUMBERS, Kind.BOOL, Kind.BYTES)),
     "@in": tuple(Kind),
 }
-"""Maps each operator to the type kinds that it accepts as its first operand. If the operand has another kind
-that is not in ``_TEXTS``, the "no such overload" error names the operator.
+"""Maps each operator to the kinds of value that it accepts as its first operand. This decides whether a "no
+such overload" error names the operator.
 """
 
 
@@ -32,7 +32,7 @@ def build_dispatcher(
 ) -> tuple[Callable[..., Any], Callable[..., int] | int]:
     """Returns the function that implements a call, and the call's cost.
 
-    If several overloads are possible, the call costs 1, unless they all share one cost function.
+    If the possible overloads have different costs, the call costs 1.
     """
     only = overloads[0]
     costs = {overload.cost for overload in overloads}

@@ -24,7 +24,9 @@ _END: Final = object()
 _CHECK: Final = {"all": 2, "exists": 3}
 """The cost of the loop condition, which checks before each iteration whether the result is already decided."""
 _KEEP: Final = {"entries": 2, "exists_one": 2, "list": 12, "map": 3}
-"""The cost of adding an element to the result, by macro. Appending a literal to a list costs 10 less."""
+"""Maps each kind of macro to the cost of adding one element to its result. For lists, the cost is 10 lower if
+the element is a literal.
+"""
 
 
 class LoopExpressionPlanner(Protocol):
@@ -64,7 +66,7 @@ def plan_comprehension(planner: LoopExpressionPlanner, node: Comprehension) -> C
 
 
 def _build_range_evaluator(run: Run, node: Comprehension) -> Run:
-    """Builds a closure that returns the elements to iterate over and charges for reading the loop's result."""
+    """Builds a closure that returns the elements to iterate over. It also charges the loop's fixed cost."""
     pairs = bool(node.variables[1])
     cost = 2 if node.macro == "exists_one" else 1
 
@@ -114,8 +116,8 @@ def _build_all_or_exists_evaluator(
 def _build_filtered_loop(
     values: Run, slot: int, node: Comprehension, test: CompiledEvalStep | None, cost: int
 ) -> Callable[[Frame], Iterator[bool]]:
-    """Builds a closure that binds the loop variable to each element that passes the filter, and charges
-    ``cost`` for it.
+    """Builds a closure that iterates over the elements that pass the filter. It sets the loop variable and
+    charges ``cost`` for each one.
 
     If the filter raises for several elements, the last error is reported.
     """

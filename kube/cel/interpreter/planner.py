@@ -1,8 +1,7 @@
 """Compiles a type-checked syntax tree to Python closures.
 
-The planner sums the costs that don't depend on values, and a closure charges the sum when a branch or
-iteration starts. The costs match cel-go, including some surprises: a `?:` branch that is just a variable
-costs nothing, and neither does a list of literals.
+Constant costs are summed in advance, and charged when a branch or loop iteration starts. All costs match
+cel-go. For example, a list of literals is free, and so is a variable that forms a whole `?:` branch.
 """
 
 import operator
@@ -31,7 +30,9 @@ _INDEXING: Final = ("_[_]", "_[?_]", "_?._")
 
 
 class EvaluationPlanner:
-    """Plans one expression. `names` maps variable and type names to steps, and `size` is the number of frame slots."""
+    """Compiles one expression to closures. `names` maps variable and type names to their compiled form, and
+    `size` is the number of slots in the evaluation frame.
+    """
 
     def __init__(self, variables: Mapping[str, Type], types: Mapping[str, CompiledEvalStep]) -> None:
         inputs = {
@@ -57,7 +58,9 @@ class EvaluationPlanner:
         return step.with_conversion(node.type)
 
     def compile_operand(self, node: syntax.Node) -> CompiledEvalStep:
-        """Returns the step for the operand of a selection or a branch of `?:`, where a variable costs nothing."""
+        """Like ``plan_node``, but does not charge for reading a variable. Used for the left side of a field
+        selection and for the branches of `?:`.
+        """
         return self.plan_reference(node) or self.plan_node(node)
 
     def plan_reference(self, node: syntax.Node) -> CompiledEvalStep | None:
@@ -204,7 +207,7 @@ class EvaluationPlanner:
 
 
 def _is_conditional(node: syntax.Node) -> bool:
-    """Whether the node is a `?:`, or a field or element of its value."""
+    """Whether the node is a conditional (`a ? b : c`), possibly followed by field selections or indexing."""
     while True:
         if isinstance(node, syntax.Select):
             node = node.operand

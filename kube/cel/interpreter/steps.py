@@ -1,9 +1,8 @@
-"""The planner's output: one step per node, holding a closure that computes the value, and its cost.
+"""The compiled form of a syntax tree node: a closure that computes its value, and its cost.
 
-A closure takes a frame, which is a list of the remaining cost budget, the remaining work, and the variables.
-Costs match cel-go. Some operations have a low cost but can be slow: concatenating lists, comparing deep
-values and matching large patterns. A separate work limit bounds them, so that the costs stay the same as
-upstream.
+Each closure takes a frame: a list that holds the remaining cost budget, the remaining work budget and the
+variables. Costs match cel-go, which undercharges some slow operations, such as concatenating lists or
+comparing deep values. The separate work budget limits those.
 """
 
 from collections.abc import Callable
@@ -57,7 +56,7 @@ def charge_cost(frame: Frame, cost: int) -> None:
 MAX_WORK: Final = 100_000_000
 """The work limit for one evaluation, in units of about 10 ns."""
 IGNORED_ERROR_WORK: Final = 500
-"""The work charged for raising an error that `&&`, `||` or a loop then ignores."""
+"""The amount of work to charge for an error that `&&`, `||` or a loop ignores."""
 WORK_PER_COST: Final = 10
 """The number of work units that take about as long as one unit of CEL cost."""
 

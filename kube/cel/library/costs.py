@@ -1,6 +1,6 @@
 """Runtime costs and static cost estimates for the library functions.
 
-A rule is passed to an ``Overload`` as `**RULE`. A function without a rule costs 1.
+Each cost rule is a dict of keyword arguments for ``Overload``. A function without a rule costs 1.
 
 The costs follow k8s.io/apiserver/pkg/cel/library/cost.go, and cel-go's `ext` package for its list and set
 functions.
@@ -60,8 +60,8 @@ def _estimate_replace(sizes: CostEstimator, text: Node, old: Node, new: Node, *_
 
 
 def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
-    """Returns the number of replacements of a ``found``-character substring in ``length`` characters, and the
-    length left unreplaced.
+    """Estimates a replacement in a string of ``length`` characters, where ``found`` is the length of the
+    substring to replace. Returns the number of replacements and the number of characters left over.
     """
     if found == 0:
         return min(length + 1, UNLIMITED), length
@@ -203,8 +203,8 @@ def build_sort_cost_rule(kind: Kind, by_keys: bool = False) -> Rule:
 
 
 def _build_ip_address_cost_rule(passes: int, base: int) -> Rule:
-    """Returns the cost rule for a function that reads an address ``passes`` times, and parses its second
-    argument if that is a string.
+    """Returns the cost rule for an IP address function. It charges for ``passes`` scans of the address, plus
+    parsing the second argument if that is a string.
     """
 
     def compute_cost(cidr: Any, other: Any, _: Any) -> int:

@@ -1,7 +1,7 @@
 """String formatting, as in `'%d of %s'.format([1, x])`.
 
-The behavior follows cel-go's `ext/formatting.go` with the `en_US` locale: fixed-point numbers have thousands
-separators, and the precision of `%e` is treated as a width.
+The behavior follows cel-go's `ext/formatting.go` with the `en_US` locale. So `%f` adds thousands separators,
+and in `%.5e` the 5 sets the width rather than the precision.
 """
 
 import math

@@ -128,11 +128,10 @@ class ComprehensionFold(NamedTuple):
 class Comprehension(Node):
     """A macro that loops over a list or over the keys of a map.
 
-    A single variable is bound to the element or key, and the second name in `variables` is then empty. Two
-    variables are bound to the index and element, or to the key and value. `macro` is `all`, `exists`,
-    `exists_one`, the kind of result that is built (`list`, `map` or `entries`), or `bind`, which only names a
-    value. `test` and `body` are the macro's arguments. `fold` holds the same loop in the general form, which
-    determines types and costs.
+    `variables` holds the names of the loop variables; the second is empty if there is only one. `macro` is
+    `all`, `exists`, `exists_one` or `bind`, or else the kind of collection that the loop builds: `list`,
+    `map` or `entries`. `test` and `body` are the macro's arguments. `fold` is the same loop in cel-go's
+    general form, used for types and costs.
     """
 
     __slots__ = ("body", "fold", "macro", "over", "test", "variables")

@@ -113,8 +113,8 @@ def load_connection(path: Path | None) -> Connection:
 
 
 def create_cause_factory(options: TracingOptions | None, clock: Clock, stack: AsyncExitStack) -> CauseFactory:
-    """Returns the cause factory for a standalone component. If tracing is on, spans are exported until the
-    stack is closed.
+    """Returns the ``CauseFactory`` for a standalone component. If tracing is on, this also starts exporting
+    spans until ``stack`` is closed.
     """
     if options is None:
         return CauseFactory()

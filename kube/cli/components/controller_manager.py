@@ -101,7 +101,8 @@ def controller_manager(  # noqa: PLR0917  # click passes them by name
         stack.push_async_callback(machines.aclose)
         chosen, own_part = names, controller_subset_name(names, table)
         if (permitted := await _find_permitted_controllers(TypedClient(transport), names)) is not None:
-            chosen, own_part = permitted, ""  # this user may update only the Lease kube-controller-manager
+            # Keep the default Lease name, the only one that this user may update.
+            chosen, own_part = permitted, ""
             transport = ServiceAccountTransport(transport, system.clock, system.metrics)
             stack.push_async_callback(transport.aclose)
 

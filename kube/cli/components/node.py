@@ -35,11 +35,11 @@ async def start_node(
     rules: Sequence[ImageRule] = (),
     registries: RegistrySettings | None = None,
 ) -> KubeletApi:
-    """Starts the node and returns once its Node is registered. If the kubelet's ``port`` is None, 10250 is
-    used, or a free port if that is taken. ``folder`` holds the files of a node with real containers, and with
-    ``lasting`` the containers outlive this process. ``rules`` select the host programs that pods may run.
+    """Starts the node and returns once its Node is registered. The kubelet's ``port`` defaults to 10250, or
+    to a free port if that is taken. ``folder`` holds the files of real containers. With ``lasting``, those
+    containers outlive this process. ``rules`` select the host programs that pods may run.
 
-    The stack must be closed after the actor system. Raises CommandError.
+    Close ``stack`` only after the actor system has stopped. Raises CommandError.
     """
     client, chance = TypedClient(transport), system.chance
     api = KubeletApi(client, transport.connection.ca, system.clock, chance.fork("certificates"))
@@ -72,7 +72,8 @@ async def start_node(
             registries=registries,
         )
     await node.start(system)
-    if api.kubelet is None and node.server is not None:  # a real node is already serving
+    # A node with real containers has already started serving.
+    if api.kubelet is None and node.server is not None:
         api.serve(node.server, node.config)
     return api
 

@@ -104,8 +104,8 @@ async def create_real_node(
 
 
 def guess_cluster_cidr(cidr: str, others: Iterable[str]) -> str:
-    """Guesses the cluster CIDR, which the API does not report: a default range, or else the smallest range
-    that covers all pod CIDRs.
+    """Guesses the cluster CIDR, which the API does not report. Returns a well-known default range if one
+    fits, and otherwise the smallest range that covers all pod CIDRs.
     """
     own = ip_network(cidr)
     for usual in (SMALL_DEFAULT_CIDR, LARGE_DEFAULT_CIDR):
@@ -135,8 +135,8 @@ async def _has_network_permissions(client: TypedClient) -> bool:
 
 
 async def _wait_for_pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
-    """Registers the Node early and returns the pod CIDRs that it is assigned. They are needed first, because
-    the node's own address is taken from them. Raises CommandError.
+    """Registers the Node and waits for its pod CIDRs. This must precede the node's startup, because the node
+    takes its own IP address from them. Raises CommandError.
     """
     try:
         await client.create(Node(metadata=ObjectMeta(name=name)))

@@ -51,7 +51,7 @@ _LISTS: Final = (
     "-admission-plugins", "-allowed-names", "-headers", "-headers-prefix", "api-audiences", "authorization-mode",
     "emulated-version", "etcd-servers", "feature-gates", "oidc-signing-algs", "runtime-config",
 )  # fmt: skip
-"""The name suffixes of flags whose values accumulate. envtest repeats such a flag for each value."""
+"""The name suffixes of list-valued flags. envtest passes such a flag once per value."""
 
 
 class _PflagCommand(click.Command):
@@ -83,16 +83,17 @@ def _normalize_flag_values(name: str, option: click.Option, values: list[str]) -
         items = [
             item for each in values for item in pflag.convert_flag_value(name, each, pflag.parse_string_list)
         ]
-        if name in ("feature-gates", "emulated-version"):  # items may have a component prefix
+        # Strip the optional component prefix, as in kube:Gate=true.
+        if name in ("feature-gates", "emulated-version"):
             items = [item.strip().removeprefix("kube:").removeprefix("kube=") for item in items]
-        # For a repeated feature gate the last value wins, whereas a repeated authorizer keeps its first
-        # position.
+        # Remove duplicate items, except in the two flags where the last value wins.
         values = [",".join(items if name in ("feature-gates", "runtime-config") else dict.fromkeys(items))]
     if option.type.name == "boolean":
         return [str(pflag.convert_flag_value(name, values[-1], pflag.parse_bool))]
     if option.type.name.startswith("integer"):
         return [str(pflag.convert_flag_value(name, values[-1], pflag.parse_int))]
-    return values[-1:] if values[-1] or option.type is DURATION else []  # in Go, an empty string means unset
+    # Go treats an empty flag value as unset.
+    return values[-1:] if values[-1] or option.type is DURATION else []
 
 
 def _add_upstream_options(function: Any) -> Any:

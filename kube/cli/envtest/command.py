@@ -108,7 +108,7 @@ def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
         own = folder / "kubectl"
         if is_foreign_wrapper_file(own) or (
             found and Path(found).resolve() == own.resolve()
-        ):  # a script must not run itself
+        ):  # the wrapper would otherwise call itself
             return ()
     if found:
         return (str(Path(found).absolute()),)
@@ -116,4 +116,4 @@ def _kubectl_command(folder: Path | None, layout: str) -> tuple[str, ...]:
         raise CommandError("kube-api-test runs kubectl at each start: put kubectl on the PATH")
     return (
         _NO_KUBECTL if layout == "download-binary-assets" else ()
-    )  # without a kubectl file, envtest would download all the real binaries
+    )  # write a stub, because envtest downloads all binaries again if kubectl is missing

@@ -1,8 +1,8 @@
 """The ``etcd`` replacement of ``kube envtest``. It serves ``/health`` and proxies all other connections to
 ``shared_store``.
 
-Each start of a test suite runs this program twice, but few suites use it. To start quickly, it imports little
-and avoids click.
+Every test suite runs this executable twice at startup, although few suites talk to etcd. It therefore imports
+little and avoids click.
 """
 
 import os
@@ -29,7 +29,9 @@ _IMPLIED: Final = (
     *("advertise-client-urls", "initial-advertise-peer-urls", "initial-cluster", "listen-peer-urls"),
     *("unsafe-no-fsync", "wal-dir"),
 )
-"""Flags that launchers pass and that are irrelevant to a single member that never syncs to disk."""
+"""Flags that launchers pass but that have no effect here, because the store has one member and never syncs to
+disk.
+"""
 _HEALTH: Final = b"GET /health"
 _HEALTHY: Final = (
     b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 29\r\nConnection: close\r\n\r\n"

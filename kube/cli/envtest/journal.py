@@ -75,7 +75,8 @@ class StoreJournalFile:
                 get_logger(__name__).error("the store will not survive a restart", error=str(error))
                 watch.cancel()
                 if self._file >= 0:
-                    os.ftruncate(self._file, 0)  # keep the next start from loading stale data
+                    # Empty the journal, so that the next start loads no stale data.
+                    os.ftruncate(self._file, 0)
 
         watch = await store.watch(b"\0", b"\0", sink=write_batch_to_journal, patient=True)
         write_batch_to_journal(WatchBatch((), 0))

@@ -1,8 +1,8 @@
 """The kube-apiserver 1.33 to 1.37 flags that have no effect here. Each is either ignored with a warning or
 rejected.
 
-Each flag is listed with the value that matches this server's behavior. That value is accepted silently and
-determines the flag's type.
+Each flag is listed with the value that describes what this server does anyway. Passing that value causes no
+warning. The flag's type is inferred from it.
 """
 
 import re
@@ -72,8 +72,8 @@ FLAGS: Final = {
     for why, flags in (*_HARMLESS.items(), ("", _FIXED))
     for name, _, value in (each.partition("=") for each in flags.split())
 }
-"""Maps each flag to the value that matches this server, and to the reason why other values can be ignored. An
-empty reason means that other values are rejected.
+"""Maps each flag to (the value that describes this server, why other values are harmless). If the second item
+is empty, other values are rejected.
 """
 
 

@@ -45,9 +45,7 @@ class _ClusterWithEtcd(Cluster):
 
 
 async def serve_with_etcd(settings: dict[str, Any], servers: str, prefix: str) -> None:
-    """Runs the cluster with the store of ``--etcd-servers`` (``servers``) and ``--etcd-prefix`` (``prefix``).
-    Raises CommandError.
-    """
+    """Runs the cluster on the etcd at ``servers``, with keys under ``prefix``. Raises CommandError."""
     shared = take_over_store(servers, prefix)
     await run_cluster_until_signal(
         settings, make=Cluster if shared is None else partial(_ClusterWithEtcd, shared)

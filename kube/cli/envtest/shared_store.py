@@ -1,8 +1,8 @@
 """The store that the ``kube-apiserver`` and ``etcd`` replacements hand back and forth.
 
-The API server owns the store while it runs, so its requests need no socket. At other times the ``etcd``
-replacement takes the store as soon as an etcd client connects. The current owner writes the journal and
-serves the etcd API on a Unix socket, to which ``etcd`` proxies its clients.
+While the API server runs, it owns the store and accesses it in process. Otherwise the ``etcd`` replacement
+takes over the store when an etcd client connects. The owner writes the journal and serves the etcd API on a
+Unix socket. The ``etcd`` replacement proxies its clients to that socket.
 """
 
 import asyncio
@@ -36,7 +36,9 @@ CONNECT_SECONDS: Final = 5.0
 
 class JournaledEtcdStore:
     def __init__(self, folder: Path, prefix: str = PREFIX) -> None:
-        """A non-default ``prefix`` gets its own journal and is not served to etcd clients. Raises CommandError."""
+        """Opens the journal for the key ``prefix``. Only the default prefix also gets a socket for etcd
+        clients. Raises CommandError.
+        """
         self._listener: socket.socket | None = None
         self._parts = AsyncExitStack()
         suffix = "" if prefix == PREFIX else f"-{sha256(prefix.encode()).hexdigest()[:12]}"

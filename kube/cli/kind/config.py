@@ -18,7 +18,7 @@ from kube.cri.network.node_network import NODE_CIDRS
 CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
 _NO_LOAD_BALANCER: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
 _NODE_FILES: Final = ("/etc/containerd", "/etc/kubernetes", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet")  # fmt: skip
-"""The directories of the components that run inside real kind nodes. Those components do not run here."""
+"""The configuration directories of the components inside real kind nodes, which do not run here."""
 _REMEDY: Final = "leave it out, or use the real kind"
 
 

@@ -108,7 +108,7 @@ def _delete_cluster(name: str, path: str) -> None:
     if facts is not None:
         _stop_cluster(name)
         _print_stderr(f"Deleted nodes: {_format_quoted_names(facts.get('nodeNames', []))}")
-    if cluster.directory.exists():  # otherwise a context with this name belongs to the real kind
+    if cluster.directory.exists():  # don't touch a same-named context that the real kind created
         for each in _kubeconfig_paths(path):
             kubeconfig.remove_entries(each, cluster.name)
 

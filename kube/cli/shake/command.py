@@ -129,7 +129,7 @@ def _parse_shard(_context: click.Context, _parameter: click.Parameter, text: str
 @click.option("--nodes", type=click.IntRange(min=0), default=1, show_default=True, help="Simulated nodes.")
 @controllers_option
 @output_option
-@build_log_level_option("error")  # warnings would only report the injected faults
+@build_log_level_option("error")  # warnings would only be about faults that are injected on purpose
 def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None:
     """Find an operator's bugs by running its test with one fault at a time.
 

@@ -79,7 +79,7 @@ class ShakeProcess:
         install_stop_handlers(stopped.set)
         if (
             sys.platform != "win32"
-        ):  # the commands run in their own sessions, so closing the terminal would not stop them
+        ):  # handle SIGHUP here, because child processes run in their own sessions and do not receive it
             asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, stopped.set)
         if replay is not None:
             return await run_until_stopped(

@@ -62,7 +62,7 @@ class ScenarioCommandRunner:
     def run(self, scenarios: Sequence[Path], schedulers: Sequence[Path], report: Path | None) -> None:
         """Runs each scenario, and again with each of the extra scheduler configurations in ``schedulers``.
 
-        The report includes every scenario that ran, even if a later one is rejected. Raises CommandError.
+        If a scenario is invalid, the report still covers those that ran before it. Raises CommandError.
         """
         configure_gc_and_signals()
         results: list[Result] = []

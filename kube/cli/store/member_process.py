@@ -43,8 +43,8 @@ from kube.store.wal.disk import DataDirectoryError
 from kube.store.wal.segment import WalIdentity
 
 TICKS: Final = 2
-"""The number of Raft ticks per heartbeat. More ticks make it less likely that members start elections
-simultaneously.
+"""The number of Raft ticks per heartbeat. Election timeouts are a random number of ticks, so finer ticks make
+simultaneous elections less likely.
 """
 HAND_OVER_SECONDS: Final = 0.7
 REMOVAL_GRACE_SECONDS: Final = 0.5
@@ -292,7 +292,9 @@ class _MemberProcess:
         return directory
 
     async def _bootstrap_memory_storage(self, identity: _MemberIdentity) -> MemoryStorage:
-        """Announces this start to the other members, and returns new in-memory storage. Raises BootstrapError."""
+        """Tells the other members that this member is starting, and returns new in-memory storage. Raises
+        BootstrapError.
+        """
         await announce_member_incarnation(
             MemberBootstrapState(identity.cluster_id, identity.member, identity.initial),
             self._flags["name"],

@@ -41,7 +41,9 @@ class ServedUrls(NamedTuple):
 
 
 class EtcdApiServer:
-    """Serves etcd's API according to the validated flags. ``limits`` holds keyword arguments for StoreConfig."""
+    """Serves etcd's API as configured by the command-line flags. ``limits`` holds keyword arguments for
+    StoreConfig.
+    """
 
     def __init__(self, flags: dict[str, Any]) -> None:
         """Parses the flags. Raises CommandError if a flag is invalid."""

@@ -318,8 +318,7 @@ def up(  # noqa: PLR0917  # click passes them by name
         if data_dir is not None or store is not None:
             raise click.UsageError("--from starts a copy in memory: leave out --data-dir and --store")
         settings = _apply_snapshot(original, settings)
-    # Reserve a name for --merge too, because the context in ~/.kube/config must be unique among running
-    # clusters.
+    # --merge also needs a reserved name, because it is used to name the context in ~/.kube/config.
     cluster = reserve_cluster_name(name) if name or merge or is_detached or not path else NamedCluster()
     if is_detached:
         from kube.cli.up.detached import redirect_output_to_log  # noqa: PLC0415  # only needed with --detach

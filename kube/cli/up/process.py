@@ -161,8 +161,8 @@ def _write_kubeconfigs(
 
 
 def _update_home_kubeconfig_entry(config: kubeconfig.Kubeconfig) -> bool:
-    """Updates an earlier run's entry in ~/.kube/config, because an in-memory cluster gets a new CA on each
-    start.
+    """Refreshes the entry that an earlier run added to ~/.kube/config. This is needed because an in-memory
+    cluster gets a new CA on each start.
 
     Returns False if the entry has a different address, since it may belong to a cluster on another machine.
     Raises KubeconfigError.

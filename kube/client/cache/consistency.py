@@ -26,8 +26,8 @@ CONFLICT: Final = 409
 
 
 class PendingDeletion(Struct, frozen=True):
-    """A deletion that the cache must observe. It is tracked by UID, because a deletion returns no resource
-    version to wait for. ``prefix`` is the resource's storage prefix.
+    """A deletion that the cache has not seen yet. The object is tracked by UID, because a delete returns no
+    resource version to wait for. ``prefix`` is the resource's storage prefix.
 
     ``is_gone`` is False if the object may only have been marked for deletion.
     """
@@ -48,8 +48,8 @@ class ReconcileWriteLog:
     """The writes of one reconciliation.
 
     ``versions`` maps each storage prefix to the newest resource version written. ``ends`` lists the objects
-    that a write deleted or did not find. ``doubtful`` lists failed requests that may have taken effect, and
-    conflicts, which show that the cache is stale.
+    that were deleted or found missing. ``doubtful`` lists the requests that failed with a conflict or with an
+    unknown outcome.
     """
 
     __slots__ = ("_caches", "doubtful", "ends", "versions")
@@ -63,8 +63,7 @@ class ReconcileWriteLog:
     def get_cached_request_target(self, request: Request) -> PendingDeletion | None:
         """Looks up the cached object that this request is about to change.
 
-        Call this before sending the request, because afterwards the cache may hold a different object with
-        the same name.
+        Call this before sending the request. Afterwards, the object may have been deleted and recreated.
         """
         prefix = request.resource.storage_prefix
         cache = self._caches.get(prefix) if request.name else None
@@ -103,9 +102,7 @@ class ReconcileWriteLog:
 
 
 def _removed_last_finalizer(metadata: ObjectMeta) -> bool:
-    """Returns whether an update removed the last finalizer and so completed a deletion. Such a response has
-    the old resource version.
-    """
+    """Returns whether an update removed the last finalizer and thereby deleted the object."""
     return bool(metadata.deletion_timestamp) and not (
         metadata.finalizers or metadata.deletion_grace_period_seconds
     )
@@ -158,9 +155,8 @@ class WriteRecordingTransport:
 class ConsistencyStore:
     """Tracks, for each key, the writes that the caches do not reflect yet.
 
-    ``caches`` maps storage prefixes to listers of whole resources, and writes to other resources are ignored.
-    ``wake`` is called with a deferred key when its caches have caught up. ``skipped`` is called whenever a
-    key is deferred, with the storage prefix of a stale cache.
+    ``caches`` maps each tracked resource's storage prefix to its lister. ``skipped(prefix)`` is called when a
+    key is deferred because that cache is stale. ``wake(key)`` is called once the key's caches have caught up.
     """
 
     def __init__(
@@ -202,8 +198,8 @@ class ConsistencyStore:
         return [*self._behind, *self._doubtful]
 
     def record_writes(self, key: str, writes: ReconcileWriteLog, *, failed: bool) -> None:
-        """Records the writes of a finished reconciliation. Failed requests are ignored if the reconciliation
-        succeeded, because it has then handled them.
+        """Records the writes of a finished reconciliation. Its failed requests are recorded only if the
+        reconciliation itself failed.
         """
         if failed and writes.doubtful:
             self._doubtful[key] = writes.doubtful
@@ -243,7 +239,7 @@ class ConsistencyStore:
         """Determines whether a failed request took effect, and records the versions that the cache must reach."""
         name = request.name or request.body.metadata.name
         aim = writes.get_cached_request_target(replace(request, name=name))
-        # Use a list request, because controllers may have the list permission but not get.
+        # Use a list request, because a controller may be allowed to list but not to get.
         selector = fields.equality_selector("metadata.name", name) if name else ""
         query = Request(
             verb="list",

@@ -32,9 +32,8 @@ INBOX_SIZE: Final = 256
 """The maximum number of messages queued for the listeners. Beyond it, the watch is closed and resumed later."""
 
 Listener = Callable[[T | None, T | None], Awaitable[None] | None]
-"""A callback that receives the old and new object of each change (``kube.client.cache.store.Change``), and
-``(None, None)`` after the initial list. If it returns an awaitable, the informer awaits it before the next
-call.
+"""A callback that receives ``(old, new)`` for each change, and ``(None, None)`` once the initial list is
+complete. It may be async, in which case each call is awaited before the next.
 """
 
 
@@ -144,7 +143,9 @@ class SharedInformer(Generic[T]):
             await self._notify_listeners((change,))
 
     async def _dispatch(self, stream: ListWatch[T], message: ListWatchResultMessage | None) -> None:
-        """Passes a message's changes to all listeners. New listeners receive the cached objects between two changes."""
+        """Passes a message's changes to all listeners. A listener that is added meanwhile first receives all
+        cached objects.
+        """
         await self._replay_to_new_listeners()
         for changes in () if message is None else stream.iter_changes_by_event(message):
             await self._notify_listeners(changes)
@@ -260,7 +261,9 @@ class Informer(SharedInformer[T]):
         )
 
     def _has_inbox_capacity(self, waiting: int, message: ListWatchResultMessage) -> bool:
-        """Also limits the queued bytes, because a user's listener may block indefinitely."""
+        """Limits both the count and the total size of queued messages, because a user's listener may block
+        indefinitely.
+        """
         return waiting < INBOX_SIZE and not self._limit.add_and_check_exceeded(waiting, (message,))
 
     def add_handler(

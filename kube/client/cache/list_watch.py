@@ -1,7 +1,7 @@
 """Sends a reflector's list and watch requests, and passes the results as messages to the stream's owner.
 
-The owner decides when to handle a message. An actor handles it like any other actor message
-(``kube.actors.informer.WatchStream``), and an informer handles it in its own task.
+The owner is the actor (``kube.actors.informer.WatchStream``) or informer that created the stream. It handles
+each message later, in its own task.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -65,10 +65,10 @@ class _ListOrWatchAttempt:
 class ListWatch(Generic[T]):
     """Keeps ``reflector.indexer`` in sync with the server by listing and watching.
 
-    The ``tell`` callback passes each message to the stream's owner, which must iterate over
-    ``iter_changes_by_event(message)`` or ``receive(message)``. If ``tell`` returns False, the owner's queue
-    is full, and the owner calls ``start`` when there is room again. A reflector can outlive its stream. The
-    next stream then resumes from the reflector's resource version.
+    The stream passes each message to its owner through the ``tell`` callback. The owner applies it by
+    iterating over ``iter_changes_by_event(message)`` or ``receive(message)``. If its queue is full, the owner
+    returns False from ``tell`` and calls ``start`` again later. A new stream can reuse the reflector and
+    resume where the old one stopped.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
@@ -118,7 +118,7 @@ class ListWatch(Generic[T]):
         """Yields the changes in a message, grouped by event. Each change is applied to the cache before it is
         yielded.
 
-        While an event's changes are yielded, the current trace cause is set to the event's cause. The caller
+        While the changes of an event are being yielded, that event's ``Cause`` is the current one. The caller
         must exhaust the iterator.
         """
         return message.act(message.argument) if message.attempt is self.attempt else ()

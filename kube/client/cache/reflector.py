@@ -6,8 +6,8 @@ at least the last version seen, or the latest state if the server rejects that v
 
 Each method returns the next request. The caller sends it and reports the result with the next call:
 
-    start -> ListObjects -> listed | on_list_failed
-    listed, watch -> WatchObjects -> watch_failed | event ... on_watch_closed
+    after a list:  apply_list and then watch, or on_list_failed
+    after a watch: apply_event for each event and then on_watch_closed, or on_watch_failed
 """
 
 import random
@@ -33,8 +33,8 @@ SHORT_WATCH_SECONDS: Final = 1.0
 
 
 class ListObjectsInstruction(Struct, frozen=True):
-    """An instruction to wait ``after`` seconds and then list at ``resource_version`` or newer ("0" means any
-    version, "" the latest).
+    """Tells the caller to wait ``after`` seconds and then list. The list must be at least as new as
+    ``resource_version``, where "0" means any version and "" means the latest.
     """
 
     resource_version: str
@@ -85,7 +85,7 @@ class Reflector(Generic[T]):
         """Lazily replaces the cache's content with a list result (see ``Indexer.replace``). Call ``watch``
         next.
 
-        If the caller does not exhaust the iterator, ``start`` lists again at this resource version or newer.
+        If the caller stops iterating early, the cache is incomplete, and the next ``start`` lists again.
         """
         self.resource_version = resource_version
         self._list_applied = False
@@ -144,8 +144,8 @@ class Reflector(Generic[T]):
         return self._build_relist_request(error, now)
 
     def _build_relist_request(self, error: errors.ApiError, now: float) -> ListObjectsInstruction:
-        """Returns a new list request. The first relist after a compaction is not delayed, because the server
-        is healthy.
+        """Returns the next list request. After a 410 Gone, the first relist has no backoff, because the
+        server is healthy.
         """
         delay = self._next_backoff(error, now)
         first = errors.is_resource_version_too_old(error) and self._attempts == 1

@@ -80,8 +80,8 @@ class Indexer(Lister[T]):
         """Lists the matching objects. Large namespaces are searched with a label index, which is created on
         first use.
 
-        The index is needed because the disruption controller lists a PodDisruptionBudget's pods on every pod
-        change, so the cost must not grow with unrelated pods.
+        The disruption controller needs this index, because it lists a PodDisruptionBudget's pods whenever one
+        of them changes.
         """
         if (
             not isinstance(selector, Selector)
@@ -176,7 +176,7 @@ class Indexer(Lister[T]):
             for index, function in self._functions.items():
                 try:
                     self._remove_from_buckets(self._indexes[index], function(old), key)
-                except Exception:  # noqa: BLE001  # the object's old index values are unknown
+                except Exception:  # noqa: BLE001  # the index function failed, so search every bucket
                     self._remove_from_buckets(self._indexes[index], tuple(self._indexes[index]), key)
         return old
 
@@ -190,7 +190,7 @@ class Indexer(Lister[T]):
                     self._remove_from_buckets(
                         buckets, (value for value in before if value not in values), key
                     )
-            except Exception:  # noqa: BLE001  # logged below if the new object caused it
+            except Exception:  # noqa: BLE001  # if the new object caused the error, it is logged below
                 self._remove_from_buckets(buckets, tuple(buckets), key)
                 values = self._compute_index_values(index, function, new, key)
             for value in values:

@@ -105,7 +105,7 @@ def _encode_body(request: Request) -> tuple[bytes, str]:
     if body is None and request.verb in ("delete", "deletecollection"):
         body = request.options.delete
         if body is not None:
-            # The server ignores query options if a DELETE has a body.
+            # Copy dryRun into the body, because the server ignores the query of a DELETE that has a body.
             dry_run = ("All",) if request.options.dry_run else body.dry_run
             body = msgspec.structs.replace(body, kind="DeleteOptions", api_version="v1", dry_run=dry_run)
     return (b"", "") if body is None else (serializer.encode(body), JSON)

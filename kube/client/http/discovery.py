@@ -31,7 +31,7 @@ async def discover_resources(
             return
         for row in resources_from_discovery(group, version, found):
             if row.gvr not in table:
-                # Only Scale needs its own type. Other subresources are decoded as the parent resource.
+                # Of the subresources, only scale has its own type. The others use the parent resource's type.
                 scales = (each for each in row.subresources if each.kind == "Scale")
                 typed = tuple(replace(each, module="kube.api.types.autoscaling_v1") for each in scales)
                 table.add(replace(row, subresources=typed))

@@ -60,8 +60,8 @@ SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
 MAX_INFLATED: Final = 32 << 20
 MAX_RATIO: Final = 100
-"""A compressed response may expand to MAX_INFLATED bytes plus this multiple of its compressed size. Beyond
-that, the read is retried without compression, so memory use is bounded by what the server actually sends.
+"""The limit on decompression: a response may expand to MAX_INFLATED bytes plus this many times its compressed
+size. A larger response is requested again without compression.
 """
 USER_AGENT: Final = f"kube-actors/{VERSION}"
 _NO_TIMEOUT: Final = Request(verb="watch", resource=BUILTIN[0])
@@ -81,9 +81,8 @@ class CredentialProvider(Protocol):
 class HTTPTransport:
     """Sends requests to an API server as the user from a kubeconfig.
 
-    As in client-go, any request that gets a 429 with Retry-After is retried after that delay, up to 10 times.
-    Reads are also retried after a 5xx with Retry-After or a broken connection. Writes are not retried in
-    those two cases, because they may have taken effect.
+    As in client-go, a 429 with Retry-After is retried after that delay, up to 10 times. A broken connection
+    or a 5xx with Retry-After is retried only for reads, because a write may already have taken effect.
     """
 
     def __init__(
@@ -371,8 +370,8 @@ class HTTPTransport:
         self, credential: Credential | None, content_type: str, watch_of: Request | None
     ) -> Headers:
         headers = [*self._common_headers]
-        # Don't request gzip for a watch. The stream would consist of many gzip members, and older aiohttp
-        # versions decode only the first.
+        # Don't request gzip for a watch, because older aiohttp versions decode only the first gzip member of
+        # a stream.
         if watch_of is not None or not self._accepts_gzip:
             headers.append(("Accept-Encoding", "identity"))
         if self.tracer is not None:
@@ -427,8 +426,8 @@ class _WatchStream:
             self.sink.closed(error)
 
     async def _deliver_events(self) -> tuple[bool, ApiError | None]:
-        """Delivers events until the stream ends. Returns (True if the server rather than the sink ended the
-        stream, the error or None).
+        """Delivers events until the stream ends. Returns ``(ended, error)``, where ``ended`` is False if the
+        sink stopped the stream.
         """
         import aiohttp  # noqa: PLC0415  # already imported at this point
 

@@ -25,7 +25,7 @@ class ElectionConfig(Struct, frozen=True):
     lease_duration: float = 15.0
     """The seconds without a renewal after which a candidate takes over the Lease."""
     renew_deadline: float = 10.0
-    """The seconds from the start of its last successful renewal until the leader stops leading."""
+    """A leader stops leading this many seconds after its last successful renewal began."""
     retry_period: float = 2.0
     """The seconds between attempts to acquire or renew the Lease."""
     release_on_cancel: bool = True
@@ -77,7 +77,7 @@ class LeaseCandidateState:
         return self.expires_at > elapsed
 
     def record_lease_read(self, lease: Lease, elapsed: float) -> None:
-        """Records a Lease that was read from the server. If it has changed, its duration restarts now."""
+        """Records a Lease that was read from the server. If it has changed, it counts as renewed now."""
         if self.lease is None or self.lease.spec != lease.spec:
             self._seen_at = elapsed
         self.lease = lease
@@ -85,8 +85,8 @@ class LeaseCandidateState:
             self.leads_until = 0.0
 
     def record_lease_write(self, lease: Lease, began: float) -> None:
-        """Records a successful write of the Lease. The lease duration counts from ``began``, the start of the
-        request, because no other candidate can have seen the write earlier.
+        """Records a successful write of the Lease. ``began`` is the time when the request was sent. The Lease
+        is counted as renewed then, which is the earliest that another candidate could have seen it.
         """
         self.lease = lease
         self._seen_at = began

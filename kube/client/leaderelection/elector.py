@@ -97,7 +97,7 @@ class LeaderElector:
         return self._elapsed() < self._candidate.leads_until
 
     async def wait_until_leader(self) -> None:
-        while not self.holds_valid_lease:  # the caller is usually cancelled while it waits here
+        while not self.holds_valid_lease:
             await self._clock.sleep(self._config.retry_period)
 
     def mark_lease_lost(self) -> None:
@@ -138,7 +138,7 @@ class LeaderElector:
     async def _wait_until_lease_available(self, timers: TimerScheduler, tasks: TaskOwner) -> bool:
         """Waits until another candidate's Lease can be taken over. Returns False if the watch broke first."""
         if self._candidate.can_acquire(self._elapsed()):
-            return False  # the attempt failed for another reason
+            return False  # the Lease is already free, so there is nothing to wait for
         follower = _LeaseWatcher(self._candidate, self._elapsed, timers)
         watching = tasks.start(self._watch_lease(follower), name="watch")
         try:
@@ -256,7 +256,7 @@ class LeaderElector:
     async def _release_lease(self) -> None:
         candidate = self._candidate
         try:
-            # A cancelled renewal may still have been stored, so the last seen version may be stale.
+            # Read the Lease again, because a cancelled renewal may have changed it.
             candidate.record_lease_read(
                 await self._client.get(Lease, self._name, namespace=self._namespace), self._elapsed()
             )
@@ -296,7 +296,9 @@ class _LeaseWatcher:
         self._arm_expiry_timer()
 
     def _arm_expiry_timer(self) -> None:
-        """Sets a timer for the currently known expiry. The frequent renewals do not reset the timer."""
+        """Sets a timer for when the Lease expires. If the Lease is renewed meanwhile, the timer sets itself
+        again when it fires.
+        """
         left = self._candidate.expires_at - self._elapsed()
         self._timer = self._timers.call_later(max(left, 0.001), self._check_expiry)
 
@@ -313,8 +315,8 @@ class _LeaseWatcher:
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         for event in events:
-            # A deleted Lease is still honoured, because its holder only notices the deletion at the next
-            # renewal.
+            # Ignore a deletion of the Lease. The leader keeps leading until its next renewal, so the Lease
+            # must expire first.
             if event.type not in (BOOKMARK, DELETED):
                 self._candidate.record_lease_read(event.object, self._elapsed())
         if self._candidate.can_acquire(self._elapsed()):
@@ -338,9 +340,9 @@ class _LeaseWatcher:
 class LeaderGatedTransport:
     """A transport for a component that may write only while it is the leader.
 
-    Writes block while another candidate could be the leader, which can happen after this process was
-    suspended. The component is then cancelled along with the blocked write. If the API server is in the same
-    process, ``kube.apiserver.coordination.fenced_store`` also rejects writes that were already sent.
+    After this process was suspended, another candidate may have become the leader. A write then blocks until
+    the Lease is renewed or the component is cancelled. For an in-process API server,
+    ``kube.apiserver.coordination.fenced_store`` also rejects writes that were already sent.
     """
 
     def __init__(self, transport: Transport, elector: LeaderElector) -> None:
@@ -377,8 +379,8 @@ class LeaderGatedTransport:
 _CURRENT_WRITER: ContextVar[tuple["asyncio.Task[Any] | None", LeaderElector] | None] = ContextVar(
     "acting", default=None
 )
-"""The task that is currently writing, and its elector. Tasks started during a write inherit this context
-variable, so readers must check that the stored task is the current task.
+"""The task that is currently writing, and its elector. Child tasks inherit this variable, so check that the
+stored task is the current one before using it.
 """
 
 

@@ -30,7 +30,9 @@ _CONTENT: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
 
 
 class SourceLocation(NamedTuple):
-    """The location of an object in the manifest called ``name``. ``steps`` is the path to an item within a list."""
+    """The location of an object in a manifest. ``name`` identifies the manifest. If the object is an item of
+    a list, ``steps`` is its path in the document.
+    """
 
     name: str
     document: ManifestDocument
@@ -52,12 +54,14 @@ class ManifestItem(NamedTuple):
     def decode(self, resources: ResourceTable) -> Any:
         """Returns the typed object. Raises ApiError (400)."""
         with _add_location_to_errors(self.place):
-            if self.place:  # manifests get different error hints than Python values
+            if self.place:  # the object comes from a manifest, so use the error hints for manifests
                 return manifest.decode_json_manifest(serializer.encode(self.tree), resources)[0]
             return convert.decode_dict(self.tree, resource_for_kind(resources, *self.type).objects)
 
     def decode_leniently(self, resources: ResourceTable) -> tuple[Any, ApiError | None]:
-        """Returns the typed object with unknown fields dropped, and the error that ``decode`` would raise for them."""
+        """Decodes the object, dropping unknown fields. Returns it together with the error that ``decode``
+        would raise for those fields, or None.
+        """
         try:
             return self.decode(resources), None
         except ApiError as error:
@@ -152,7 +156,8 @@ def _flatten_lists(tree: Any, place: SourceLocation | None) -> Iterator[Manifest
         yield ManifestItem(tree, place)
         return
     element = {"apiVersion": api_version, "kind": kind.removesuffix("List")}
-    for index, item in enumerate(tree["items"] or ()):  # kubectl cluster-info dump writes null
+    # `items` is null in empty lists from kubectl cluster-info dump.
+    for index, item in enumerate(tree["items"] or ()):
         inner = place._replace(steps=(*place.steps, "items", index)) if place else None
         yield from _flatten_lists({**element, **item} if isinstance(item, Mapping) else item, inner)
 

@@ -62,8 +62,8 @@ async def iter_lines(pieces: AsyncGenerator[bytes, None]) -> AsyncGenerator[str,
 async def forward_local_port(streams: PodStreams, request: Request, port: int) -> AsyncIterator[int]:
     """Forwards connections from a loopback port to the pod. Yields the local port number.
 
-    A connection that cannot be forwarded is closed, with no way to report the reason to the peer. The reason
-    is therefore logged, and added as a note to any exception raised in the block.
+    If forwarding fails, the local connection is closed. The error is logged, and added as a note to any
+    exception raised in the ``with`` block.
     """
     failure = ""
 

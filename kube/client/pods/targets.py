@@ -20,8 +20,8 @@ _DEFAULT_CONTAINER: Final = "kubectl.kubernetes.io/default-container"
 
 
 async def build_pod_request(client: TypedClient, obj: Any, subresource: str, wish: Any) -> Request:
-    """Builds the request for a pod subresource. ``wish`` is the port for ``portforward``, and the options
-    object otherwise. Raises ApiError.
+    """Builds the request for a pod subresource. ``wish`` is the subresource's options object, or the port in
+    the case of ``portforward``. Raises ApiError.
     """
     pod = await _select_pod(client, obj)
     if subresource != "portforward":
@@ -64,7 +64,8 @@ def _resolve_port(obj: Any, pod: Pod, port: int | str) -> int:
     """Resolves a port number or name to a container port number. For a Service, ``port`` refers to a Service
     port. Raises ApiError.
     """
-    if isinstance(port, str) and port.isdecimal():  # port names always contain a letter
+    # A string of digits is a port number, since port names must contain a letter.
+    if isinstance(port, str) and port.isdecimal():
         port = int(port)
     if isinstance(port, int) and not 0 < port < 1 << 16:
         raise bad_request(f"a port is between 1 and 65535, not {port}")

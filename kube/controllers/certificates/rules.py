@@ -60,8 +60,8 @@ def validate_kubelet_serving_csr(request: CertificateRequest, usages: Sequence[s
 
 
 def _build_key_usage_check(usages: Sequence[str], purpose: str) -> dict[str, object]:
-    """Returns a check for ``_first_failure_message``, which fails unless the usages are exactly those
-    required for ``purpose``. Key encipherment is optional, because only RSA keys need it.
+    """Checks that ``usages`` are exactly those required for ``purpose``. Returns ``{error message: whether
+    the check failed}``. Key encipherment is optional, because only RSA keys need it.
     """
     required = {"digital signature", "key encipherment", purpose}
     fits = set(usages) in (required, required - {"key encipherment"})
@@ -69,8 +69,8 @@ def _build_key_usage_check(usages: Sequence[str], purpose: str) -> dict[str, obj
 
 
 def _first_failure_message(faults: Mapping[str, object]) -> str:
-    """Given a map from error messages to whether each check failed, returns the first failed check's message,
-    or an empty string.
+    """Returns the message of the first failed check, or "". ``faults`` maps each message to whether its check
+    failed.
     """
     return next((fault for fault, is_so in faults.items() if is_so), "")
 

@@ -20,8 +20,8 @@ _MESSAGE: Final = "Auto approving kubelet serving certificate for the addresses 
 
 
 class KubeletServingApprover(CSRApproverBase):
-    """Approves a CSR if it comes from the node itself or from an authorized approver, and all its SANs are
-    addresses in the Node's status.
+    """Approves a kubelet serving CSR under two conditions. The requester must be the node itself or an
+    authorized approver, and every SAN must be an address in the Node's status.
     """
 
     name = "kubelet-serving-approver"

@@ -36,9 +36,8 @@ class MutableCronJobStatus(Struct):
         )
 
     def recover_from_jobs(self, jobs: Iterable[Job], now: datetime) -> None:
-        """Restores the last schedule time and the active list from the Jobs' annotations, in case a Job was
-        created but the status update failed. Otherwise that Job could be started twice, or a second Job could
-        run concurrently.
+        """Restores the last schedule time and the active list from the existing Jobs. They can be stale if a
+        status update failed after a Job was created, which could start that Job twice.
         """
         known = self.last_schedule or ""
         for job in jobs:

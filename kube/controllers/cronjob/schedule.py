@@ -17,8 +17,8 @@ TOO_CLOSE: Final = "time difference between two schedules is less than 1 second"
 
 
 class MostRecentSchedule(Struct, frozen=True):
-    """The result of searching a period for scheduled times. The period starts at ``earliest``. ``time`` is
-    the latest scheduled time, and ``missed`` estimates the number of scheduled times.
+    """The scheduled times since ``earliest``. ``time`` is the most recent one, and ``missed`` estimates how
+    many there were.
     """
 
     earliest: datetime

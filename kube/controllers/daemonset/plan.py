@@ -109,8 +109,8 @@ def _is_terminating(pod: Pod) -> bool:
 
 
 def _plan_excess_pod_deletions(view: DaemonSetSnapshot, pods: Sequence[Pod], plan: DaemonSetPlan) -> None:
-    """Plans the deletion of terminated and duplicate pods on one node. The oldest running pod is kept. If
-    surge is enabled, one outdated pod and one updated pod are kept, in each case the oldest.
+    """Plans the deletion of terminated and duplicate pods on one node, keeping the oldest running pod. With
+    surge, it keeps both the oldest outdated pod and the oldest updated pod.
     """
     running: list[Pod] = []
     for pod in pods:

@@ -85,8 +85,8 @@ def get_int_annotation(replica_set: ReplicaSet, name: str) -> int | None:
 def get_replica_set_proportion(
     deployment: Deployment, replica_set: ReplicaSet, to_add: int, added: int
 ) -> int:
-    """Returns how many of the ``to_add`` replicas go to this ReplicaSet in proportional scaling. ``added``
-    replicas have already gone to other ReplicaSets.
+    """Returns this ReplicaSet's share of the ``to_add`` replicas in proportional scaling. ``added`` is the
+    number already given to other ReplicaSets.
     """
     replicas = spec_replicas(replica_set)
     if replicas == 0 or to_add in (0, added):

@@ -51,8 +51,8 @@ def new_condition(type_: str, status: str, reason: str, message: str, now: float
 
 
 def with_condition(conditions: Conditions, condition: DeploymentCondition) -> Conditions:
-    """Returns the conditions with ``condition`` added. They are unchanged if they already have a condition
-    with the same type, status and reason.
+    """Adds or replaces the condition of this type, and returns the new conditions. An existing condition with
+    the same status and reason is kept.
     """
     old = find_condition(conditions, condition.type)
     if old is not None and old.status == condition.status:
@@ -124,7 +124,9 @@ def is_rollout_complete(deployment: Deployment, status: DeploymentStatus) -> boo
 
 
 def is_progressing(deployment: Deployment, status: DeploymentStatus) -> bool:
-    """Returns whether more replicas are updated, ready or available than before, or fewer are old."""
+    """Returns whether the rollout has progressed: it has more updated, ready or available replicas, or fewer
+    old ones.
+    """
     before = deployment.status
     return (
         status.updated_replicas > before.updated_replicas

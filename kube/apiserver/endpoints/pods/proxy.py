@@ -117,7 +117,7 @@ class LinkRewriter:
         while start < len(page):
             end = start + _PART
             if end < len(page) and (tag := page.rfind(b"<", start + 1, end)) > 0:
-                end = tag  # split before a tag, unless the tag is very long
+                end = tag  # end the chunk before its last tag, so that the tag is not cut in two
             parts.append(_TAG.sub(self._rewrite_tag, page[start:end]))
             start = end
             await yield_if_time_slice_spent()

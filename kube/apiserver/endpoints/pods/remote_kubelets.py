@@ -35,7 +35,9 @@ from kube.cri.streaming import Terminal
 
 DIAL_SECONDS: Final = 30.0
 _ADDRESS_TYPES: Final = ("ExternalIP", "InternalIP", "Hostname")
-"""Node address types in order of preference. A real node's internal address is only reachable from its host."""
+"""Node address types in order of preference. ExternalIP comes first, because the InternalIP of a node with
+real containers is only reachable from its own host.
+"""
 _PATHS: Final = {"exec": "exec", "attach": "attach", "portforward": "portForward"}
 _FLAGS: Final = {"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"}
 """The kubelet's names for the options of exec and attach."""

@@ -16,8 +16,8 @@ from kube.cri.relay import PodPortRelay
 from kube.cri.stream_client import PORTS, Dial, Streams, forward_port, open_spdy_channels
 
 REFUSAL_SECONDS: Final = 0.1
-"""How long the first connection to a pod's port waits for an error, in seconds. A kubelet reports only failed
-connections, so silence is taken as success.
+"""How long to wait for an error after first connecting to a pod's port, in seconds. Kubelets do not confirm a
+connection, so no error means success.
 """
 _CACHE_SIZE: Final = 1024
 
@@ -33,8 +33,8 @@ class RemotePodPortTunnels:
         self._open: LruCache[tuple[str, int], None] = LruCache(_CACHE_SIZE)
 
     async def open_tunnel_address(self, node: str, namespace: str, pod: str, port: int) -> tuple[str, int]:
-        """Returns a local address that tunnels to the port for a few seconds. Raises ApiError, or
-        RuntimeServiceError if the port is closed.
+        """Returns a local address that forwards to the pod's port. It is valid for a few seconds. Raises
+        ApiError, or RuntimeServiceError if the port is closed.
         """
         return await self._relay.get_local_address(f"{node}/{namespace}/{pod}", port)
 

@@ -92,8 +92,8 @@ class SelfSubjectAccessReviews(SubjectAccessReviewHandler):
 
 
 class SelfSubjectRulesReviews(CreateOnlyRestHandler):
-    """Lists the caller's permissions in a namespace. ``gap`` returns why the list may be incomplete for a
-    user, or "".
+    """Lists the caller's permissions in a namespace. The ``gap`` callback returns the reason why a user's
+    list may be incomplete, or "" if it is complete.
     """
 
     def __init__(self, rules: RbacPolicy, gap: Callable[[UserInfo], str]) -> None:

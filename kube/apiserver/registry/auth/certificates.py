@@ -64,8 +64,8 @@ class CertificateApprovalStrategy(StatusStrategy):
 
 
 def _restore_stored_conditions(new: Conditions, old: Conditions, kind: str) -> Conditions:
-    """Replaces the conditions of type `kind` in ``new`` with those from ``old``. If the update adds or
-    removes such a condition, ``new`` is returned unchanged so that validation rejects it.
+    """Reverts any edits to conditions of type `kind`. Additions and removals of such conditions are not
+    reverted, so that validation rejects them.
     """
     stored = [each for each in old if each.type == kind]
     if sum(each.type == kind for each in new) != len(stored):

@@ -82,8 +82,7 @@ class EscalationGuard:
         except ApiError as error:
             if error.code != 404:
                 raise
-            # As upstream, the error names the binding's resource type, although it is the role that is
-            # missing.
+            # As upstream, the error for a missing role names the binding's resource type.
             raise not_found(GroupResource(GROUP, ctx.resource.plural), name) from None
         self._require_rules_held(ctx, binding.metadata.name, role.rules)
 

@@ -30,8 +30,8 @@ from kube.apiserver.registry.store import Store
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
 EXTENDED_SECONDS: Final = 365 * 86400
-"""The actual lifetime of the tokens that admission mounts into pods. It is longer than requested, so that
-clients that never reload their token keep working.
+"""The lifetime of the service account tokens that are mounted into pods. It exceeds the requested lifetime,
+so that clients that never reload their token keep working.
 """
 
 _BOUND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}

@@ -55,7 +55,7 @@ class ResourceClaimStrategy(Strategy):
         self, ctx: Context, obj: Any, field: Field, wanted: Iterable[bool | None]
     ) -> None:
         """Raises ApiError (422) if admin access is requested in a namespace that does not allow it.
-        ``wanted`` holds the adminAccess flag of each item in ``field``.
+        ``wanted`` holds the adminAccess flag of each device request.
         """
         at = next((index for index, is_wanted in enumerate(wanted) if is_wanted), None)
         if at is None:

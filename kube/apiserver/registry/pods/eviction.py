@@ -129,7 +129,7 @@ class EvictionRest(CreateOnlyRestHandler):
     ) -> meta_v1.DeleteOptions:
         asked = options.preconditions
         if asked is not None and asked.uid is not None and asked.uid != pod.metadata.uid:
-            return options  # the deletion will fail on the UID precondition
+            return options  # skip the condition, because the deletion will fail on the UID precondition
         wanted = _precondition_resource_version(options)
 
         def add_condition(old: Pod) -> Pod:

@@ -64,7 +64,8 @@ class PodStrategy(Strategy):
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
         if new.status is not old.status:
             new = replace(new, status=old.status)
-        if new.spec.resources is None and old.spec.resources is not None:  # older clients drop the field
+        # Keep spec.resources, which older clients omit.
+        if new.spec.resources is None and old.spec.resources is not None:
             new = replace(new, spec=replace(new.spec, resources=old.spec.resources))
         return _bump_generation_if_changed(_fix_negative_grace_period(new), old)
 
@@ -149,7 +150,9 @@ def _preserve_observed_generations(
 
 
 def _reset_metadata_for_status(new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
-    """Returns the old metadata, except for the fields that any update may set (upstream's ResetObjectMetaForStatus)."""
+    """Discards the metadata changes of a status update, except for the fields below (upstream's
+    ResetObjectMetaForStatus).
+    """
     return replace(
         old,
         resource_version=new.resource_version,

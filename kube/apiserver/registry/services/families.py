@@ -62,8 +62,8 @@ def default_ip_families(
 
 
 def _is_unchanged_prefer_dual(spec: ServiceSpec, old: ServiceSpec) -> bool:
-    """Returns whether a PreferDualStack Service's IP settings are unchanged. An unrelated update must not
-    upgrade it to dual-stack.
+    """Returns whether an update leaves the IP settings of a PreferDualStack Service unchanged. Such an update
+    must not upgrade the Service to dual-stack.
     """
     return spec.ip_family_policy == PREFER_DUAL and all(
         getattr(spec, name) == getattr(old, name)
@@ -74,8 +74,8 @@ def _is_unchanged_prefer_dual(spec: ServiceSpec, old: ServiceSpec) -> bool:
 def _drop_secondary_ip_family_changes(
     spec: ServiceSpec, old: ServiceSpec | None, policy: str, errors: list[FieldError]
 ) -> dict[str, Any]:
-    """Returns the changes that drop the secondary IP and family on a switch to SingleStack, if the client
-    left those fields unchanged.
+    """Returns the field changes that drop the second IP and IP family when a Service switches to SingleStack.
+    Fields that the client changed are left alone.
     """
     changes: dict[str, Any] = {}
     ips, families = spec.cluster_ips, spec.ip_families

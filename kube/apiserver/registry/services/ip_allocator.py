@@ -162,8 +162,8 @@ def _ranges_contain(spans: _Spans, ip: str) -> bool:
 
 
 def cidr_to_range(cidr: str) -> NumberRange:
-    """Returns a CIDR's usable addresses. The lowest 1/16 of them (at least 16 and at most 256) form the
-    static band, which is assigned automatically only when the rest is full (KEP-3070).
+    """Returns a CIDR's usable addresses. The lowest 1/16 of them (between 16 and 256) form the static band.
+    That band is assigned automatically only when the rest is full (KEP-3070).
     """
     network = ip_network(cidr)
     first, last = int(network.network_address) + 1, int(network.broadcast_address) - (network.version == 4)

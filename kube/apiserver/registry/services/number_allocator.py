@@ -15,8 +15,8 @@ class AllocationError(Exception):
 
 
 class NumberRange(NamedTuple):
-    """The inclusive range ``first`` to ``last``. The lowest ``static`` numbers are only assigned
-    automatically when the rest are taken.
+    """The numbers from ``first`` to ``last``, inclusive. The first ``static`` of them are meant for explicit
+    requests, and are assigned automatically only as a last resort.
     """
 
     first: int

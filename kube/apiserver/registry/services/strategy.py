@@ -283,7 +283,9 @@ def _allocate_health_check_port(
 
 
 def _without_type_dependent_fields(new: ServiceSpec, old: ServiceSpec) -> ServiceSpec:
-    """Clears the fields that only the old Service type needs, unless the client has changed them."""
+    """When the Service type changes, clears the fields that the new type does not use. Fields that the client
+    changed are kept.
+    """
     changes: dict[str, Any] = {}
     if _needs_cluster_ip(old) and not _needs_cluster_ip(new):
         if new.cluster_ip == old.cluster_ip and new.cluster_ips == old.cluster_ips:
