@@ -119,9 +119,7 @@ def _port_sort_key(port: EndpointPort) -> tuple[str, int, str]:
 def _group_ports_by_addresses(
     by_port: Mapping[EndpointPort | None, Mapping[Address, bool]],
 ) -> list[tuple[Mapping[Address, bool], tuple[EndpointPort, ...]]]:
-    """Groups the ports that have the same addresses. Each returned pair holds a map from address to
-    readiness, and the ports of those addresses.
-    """
+    """Groups the ports that have the same addresses. Returns (readiness by address, ports) pairs."""
     groups: dict[frozenset[Address], tuple[Mapping[Address, bool], list[EndpointPort]]] = {}
     for port, ready in by_port.items():
         group = groups.setdefault(frozenset(ready), (ready, []))
@@ -166,7 +164,9 @@ def truncate_subsets(
 
 
 def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
-    """Divides the total ``most`` in proportion to ``sizes``. Each share is rounded up until the total is used up."""
+    """Splits ``most`` into shares in proportion to ``sizes``. Shares are rounded up, so the last ones may get
+    less.
+    """
     left, total = most, sum(sizes)
     shares = []
     for size in sizes:
@@ -231,8 +231,8 @@ class EndpointController:
         )
 
     def _keys_for_endpoints(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
-        """Enqueues Endpoints that another writer has changed. After a restart, this also finds Endpoints
-        whose Service was deleted.
+        """Enqueues Endpoints that someone else has changed. At startup, it also enqueues existing Endpoints,
+        so that those of deleted Services are cleaned up.
         """
         (key,) = own_key(old, new)
         if new is None:

@@ -217,7 +217,9 @@ class EndpointSliceMirroringController:
 
 
 def _count_endpoint_changes(wanted: MirroredEndpoints, held: Iterable[EndpointSlice]) -> dict[str, int]:
-    """Counts the added, updated and removed endpoints, considering only slices whose ports are still wanted."""
+    """Counts the added, updated and removed endpoints. Slices whose ports are no longer needed are
+    ignored.
+    """
     before = {
         (slice_.address_type, slice_.ports, each.addresses): each
         for slice_ in held

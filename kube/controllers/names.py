@@ -1,5 +1,5 @@
-"""The names of the controllers. Most Kubernetes controllers have a short and a canonical name, and may use
-further names for their ServiceAccount, events and work queue.
+"""The names of the controllers. Most have a short name and a canonical name. A controller's ServiceAccount,
+event source and work queue may each use yet another name.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -75,8 +75,8 @@ SERVICE_ACCOUNTS: Final[Mapping[str, str]] = {
     "taint-eviction": "node-controller",
     "tokencleaner": "token-cleaner",
 }
-"""The ServiceAccount of each controller, where it is not ``NAME-controller``. An empty string means the
-controller manager's own user.
+"""The ServiceAccount names that differ from the default ``NAME-controller``, by controller. An empty string
+means that the controller runs as the controller manager's user.
 """
 
 QUEUES: Final[Mapping[str, str]] = {

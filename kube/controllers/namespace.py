@@ -30,10 +30,10 @@ from kube.controllers.framework.interface import (
 FINALIZER: Final = "kubernetes"
 PODS: Final = ("", "pods")
 FINALIZER_ESTIMATE: Final = 15
-"""The estimated seconds until the finalizers of a namespace's objects complete."""
+"""The estimated time, in seconds, that a namespace's objects need to run their finalizers."""
 FIRST_RETRY: Final = 0.25
 """The seconds before the first retry for a namespace that is not empty yet. The delay doubles with each
-retry, up to one second more than half of the estimated remaining time.
+retry. It is capped at half the estimated remaining time plus one second.
 """
 
 OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
@@ -52,7 +52,9 @@ OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
         "All content-preserving finalizers finished",
     ),
 }
-"""The reason and message of each condition while it is False, in the order in which conditions are added."""
+"""Maps each condition type to the (reason, message) to use when its status is False. Conditions are added in
+this order.
+"""
 
 
 class RemainingContent(Struct, frozen=True):
@@ -123,7 +125,9 @@ def update_deletion_conditions(
 
 
 def estimate_grace_period(pods: Iterable[Pod], deleted_at: float, now: float) -> int:
-    """Returns the pods' longest grace period, or 0 if that much time has passed since the namespace was deleted."""
+    """Returns the longest grace period among the pods. Returns 0 if the namespace was deleted longer ago than
+    that.
+    """
     longest = max(
         (pod.spec.termination_grace_period_seconds or 0 for pod in pods if not is_pod_terminal(pod)),
         default=0,
@@ -159,17 +163,17 @@ class NamespaceController:
     workers = 10
 
     def __init__(self, environment: Environment, deletion_delay: float = 0.0) -> None:
-        """``deletion_delay`` is the seconds to wait before deleting the content of a deleted namespace.
-        Without it, ``kubectl delete -f`` would fail to find objects that are listed after their namespace in
-        the file.
+        """``deletion_delay`` is how many seconds to wait before deleting the content of a deleted namespace.
+        The delay lets ``kubectl delete -f`` finish without NotFound errors when a file lists the namespace
+        first.
         """
         self._environment = environment
         self._deletion_delay = deletion_delay
         self._client = environment.client
         self._namespaces = environment.listers.lister(Namespace)
         self._attempts: dict[str, tuple[int, float]] = {}
-        """Maps each terminating namespace to the number of attempts that left content behind, and the
-        earliest time of the next attempt.
+        """Maps each terminating namespace to (number of incomplete deletion attempts, earliest time of the
+        next attempt).
         """
 
     def watches(self) -> Sequence[Watch[Any]]:
@@ -216,7 +220,9 @@ class NamespaceController:
         return Result()
 
     async def _delete_content(self, namespace: Namespace) -> RemainingContent:
-        """Deletes the pods first. Other objects are deleted once no pods remain, or if the pods cannot be deleted."""
+        """Deletes the namespace's pods, and then its other objects once the pods are gone. If deleting the
+        pods fails, the other objects are deleted anyway.
+        """
         extensions, unknown = await extension_kinds.discover_extension_resources(self._client)
         rows = [
             row
@@ -236,7 +242,7 @@ class NamespaceController:
         )
         total = NOTHING
         for result in results:
-            # Skip merging empty results, as most of the hundreds of kinds have no objects.
+            # Most kinds have no objects, so skipping empty results saves time.
             if result is not NOTHING:
                 total += RemainingContent(errors=(str(result),)) if isinstance(result, Exception) else result
         return total

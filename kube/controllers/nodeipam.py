@@ -21,7 +21,7 @@ Network = IPv4Network | IPv6Network
 
 
 def default_cluster_cidr(nodes: int, mask: int) -> str:
-    """Returns the CIDR that covers the pods of this many nodes if no ``cluster_cidr`` is configured."""
+    """Returns the default cluster CIDR for a cluster with this many nodes."""
     return (
         SMALL_DEFAULT_CIDR
         if nodes << (32 - mask) <= ip_network(SMALL_DEFAULT_CIDR).num_addresses
@@ -44,8 +44,8 @@ class CidrSet:
         self._shift = self.cluster.max_prefixlen - mask
         self._base = int(self.cluster.network_address)
         self.size = self._open = 1 << (mask - self.cluster.prefixlen)
-        """``size`` is the total number of subnets. Allocation currently uses only a window of ``_open``
-        subnets, which starts at the index ``_first``.
+        """The total number of subnets. Only ``_open`` of them, starting at index ``_first``, are currently
+        used for allocation.
         """
         self._first = 0
         if not cluster_cidr:

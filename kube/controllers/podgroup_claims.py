@@ -62,7 +62,9 @@ class PodGroupClaims(ResourceClaimController):
     def _queue_keys_for_claim_change(
         self, old: ResourceClaim | None, new: ResourceClaim | None
     ) -> Iterable[str]:
-        """Enqueues the PodGroup when one of its generated ResourceClaims is deleted, so that it is recreated."""
+        """Enqueues a PodGroup when one of its generated ResourceClaims is deleted, in order to recreate the
+        ResourceClaim.
+        """
         owner = None if old is None or new is not None else controller_of(old.metadata)
         if old is None or owner is None or owner.kind != "PodGroup":
             return ()

@@ -38,7 +38,9 @@ from kube.controllers.framework.interface import Environment, Result, Watch, del
 from kube.controllers.framework.metrics import ControllerMetrics
 
 POD_CLAIM_NAME_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
-"""The annotation on a generated ResourceClaim that names the corresponding entry in the pod's ``resourceClaims``."""
+"""An annotation on generated ResourceClaims. Its value is the name of the entry in the pod's
+``resourceClaims``.
+"""
 MAX_GENERATE_NAME_LENGTH: Final = 57
 """The maximum length of a ResourceClaim's generateName."""
 
@@ -155,7 +157,7 @@ class ResourceClaimController:
                 made[each.name] = claim.metadata.name
         if made:
             await self._patch_claim_statuses(pod, made)
-        if pod.spec.node_name:  # needed if the pod bypassed the scheduler, which normally reserves claims
+        if pod.spec.node_name:  # the scheduler does this, but the pod may have bypassed it
             await self._reserve_claims(pod, group)
 
     async def _patch_claim_statuses(self, user: Pod | PodGroup, names: dict[str, str]) -> None:
@@ -183,15 +185,15 @@ class ResourceClaimController:
     async def _ensure_claim(
         self, user: Pod | PodGroup, each: PodResourceClaim | PodGroupResourceClaim
     ) -> ResourceClaim | None:
-        """Finds or creates the ResourceClaim for an entry that refers to a template. Returns None if the
-        status already names the ResourceClaim. On failure, records a warning event and raises ApiError or
-        NotYetError.
+        """Finds or creates the ResourceClaim for a ``resourceClaims`` entry that refers to a template.
+        Returns None if the status already names the ResourceClaim. On failure, records a warning event and
+        raises ApiError or NotYetError.
         """
         try:
             return await self._find_or_create_claim(user, each)
         except (ApiError, NotYetError) as error:
-            # Upstream's message has the ResourceClaim's name before the colon, but the name is not generated
-            # yet.
+            # Upstream's message has the ResourceClaim's name before the colon. That name is empty here,
+            # because it has not been generated yet.
             which = "create ResourceClaim : " if isinstance(error, ApiError) else ""
             text = f"{type(each).__name__} {each.name}: {which}{error}"
             self._recorder.event(user, WARNING, "FailedResourceClaimCreation", text)
@@ -277,8 +279,8 @@ class ResourceClaimController:
         return False
 
     async def _delete_generated_claim(self, claim: ResourceClaim) -> None:
-        """Deletes the ResourceClaim if it was generated for a pod that has finished. The garbage collector
-        handles deleted pods.
+        """Deletes the ResourceClaim if it was generated for a pod that has finished. The ResourceClaims of
+        deleted pods are left to the garbage collector.
         """
         owner = controller_of(claim.metadata)
         pod = self._pods.get(claim.metadata.namespace, owner.name) if owner and owner.kind == "Pod" else None

@@ -1,10 +1,11 @@
 """Maintains the usage in the status of ResourceQuotas. Modelled on pkg/controller/resourcequota.
 
-The API server adds a new object to a quota's usage before it stores the object. A recount from the cache
-could miss that object, and the quota would then admit too many objects. This controller therefore normally
-just subtracts the usage of deleted objects. It does a full recount only for a new quota, for a quota that has
-not changed for a while, and when a terminating pod outlives its grace period. Such a pod stops counting,
-because its node may be lost.
+This controller normally just subtracts the usage of deleted objects. Recounting from the cache is risky,
+because the API server charges a new object to the quota before it stores the object. A recount could drop
+that charge.
+
+A full recount happens only for a new quota, for a quota that has been idle for a while, and when a
+terminating pod outlives its grace period. Such a pod no longer counts, because its node may be lost.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -45,7 +46,7 @@ from kube.controllers.framework.interface import (
 )
 
 RECOUNT_DELAY: Final = 5.0
-"""The seconds that a quota must be idle before its usage is recounted."""
+"""A quota's usage is recounted once the quota has been idle for this many seconds."""
 _MARGIN: Final = 0.1
 """Extra seconds to wait, to be sure that a deadline has passed."""
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
@@ -83,7 +84,7 @@ class ResourceQuotaController:
         self._classes: Lister[Any] | None = None
         """The DeviceClass lister, or None if that resource is not served."""
         self._freed: dict[str, Amounts] = {}
-        """The released usage that has not been subtracted yet, by quota key."""
+        """Usage that was freed but has not been subtracted from the quota's status yet, by quota key."""
         self._seen: dict[str, str] = {}
         """The resource version of each quota at its last reconcile."""
         self._idle_quotas: set[str] = set()
@@ -128,8 +129,8 @@ class ResourceQuotaController:
         ]
 
     def _schedule_recount_after_add(self, row: Resource, new: HasMetadata) -> None:
-        """Schedules a recount of quota usage after an object is added, because the last count may have run
-        before the object reached the cache.
+        """Schedules a recount of quota usage after an object is added. The previous count may have missed the
+        object, because it was not cached yet.
         """
         for quota in self._quotas.list(namespace=new.metadata.namespace):
             key = meta_namespace_key(quota)
@@ -169,7 +170,7 @@ class ResourceQuotaController:
     ) -> bool:
         now = self._environment.now()
         extended = self._get_extended_resources(row)
-        # This ResourceClaim's usage depends on its pod, so recount.
+        # The ResourceClaim that this pod owns is counted based on the pod, so recount the quota.
         if extended.resources and get_extended_claim_owner_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
@@ -222,8 +223,8 @@ class ResourceQuotaController:
         return Result(None if is_at_rest else RECOUNT_DELAY)
 
     def _recount_usage(self, quota: ResourceQuota) -> tuple[Amounts, Mapping[str, Quantity]]:
-        """Recounts the quota's usage. Also returns an example quantity per resource, whose format the status
-        reuses. Limits on unknown resources are left out.
+        """Recounts the quota's usage, ignoring unknown resources. Also returns a sample quantity for each
+        resource, which determines how the status formats it.
         """
         now = self._environment.now()
         used: Amounts = {}
@@ -250,8 +251,8 @@ class ResourceQuotaController:
     def _add_owner_pod_extended_usage(
         self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
     ) -> ExtendedResourceInfo:
-        """If the ResourceClaim was generated for a pod, returns ``extended`` with the usage that the pod
-        already counts for. Otherwise returns ``extended`` unchanged.
+        """If the ResourceClaim was generated for a pod, returns ``extended`` with that pod's usage added.
+        Otherwise returns ``extended`` unchanged.
         """
         name = get_extended_claim_owner_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None

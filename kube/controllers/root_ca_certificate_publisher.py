@@ -23,8 +23,8 @@ DESCRIPTION: Final = (
 
 
 def with_root_ca(config_map: ConfigMap, root_ca: str) -> ConfigMap:
-    """Returns the ConfigMap with the correct data, or the same object if it is up to date. Any non-empty
-    description is accepted.
+    """Returns the ConfigMap with the correct data, or the same object if it is up to date. A description
+    annotation with different text does not cause an update.
     """
     metadata, data = config_map.metadata, {DATA_KEY: root_ca}
     if metadata.annotations.get(ANNOTATION) and config_map.data == data:
@@ -86,6 +86,6 @@ class RootCACertificatePublisher:
 
     async def _create_config_map(self, namespace: str) -> None:
         metadata = ObjectMeta(name=CONFIG_MAP, namespace=namespace, annotations={ANNOTATION: DESCRIPTION})
-        # AlreadyExists is not ignored, because the existing ConfigMap may have the wrong data.
+        # Let AlreadyExists propagate, so that a retry checks the data of the existing ConfigMap.
         with ignoring_errors(is_namespace_unavailable):
             await self._client.create(ConfigMap(metadata=metadata, data={DATA_KEY: self._root_ca}))

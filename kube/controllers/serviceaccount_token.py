@@ -100,8 +100,8 @@ class ServiceAccountTokenController:
         return Result()
 
     async def _get_service_account(self, secret: Secret) -> ServiceAccount | None:
-        """Returns the Secret's ServiceAccount. If the cache lacks it, asks the server, because a Secret
-        without a ServiceAccount gets deleted.
+        """Returns the Secret's ServiceAccount. A cache miss is confirmed with the server, because a missing
+        ServiceAccount causes the Secret to be deleted.
         """
         annotations = secret.metadata.annotations
         name, uid = annotations[ACCOUNT_NAME], annotations.get(ACCOUNT_UID, "")

@@ -27,7 +27,7 @@ VERBS: Final = ("update", "patch", "list")
 MANAGER: Final = "storage-version-migrator-controller"
 RUNNER: Final = "migration-runner-controller"
 TIMEOUT: Final = 60.0
-"""How many seconds after its creation a migration keeps waiting for the API server to serve its resource."""
+"""How long a migration waits for its resource to be served, in seconds since the migration was created."""
 BATCH_SIZE: Final = 50
 _IS_RUNNING: Final = "The migration is running"
 _SUCCEEDED_REASON: Final = "StorageVersionMigrationSucceeded"
@@ -118,8 +118,8 @@ class StorageVersionMigratorController:
     async def _report_result(
         self, migration: StorageVersionMigration, left: int, total: int, error: Exception | None
     ) -> None:
-        """Reports the progress and the final result. A transient ``error`` is raised instead, so that the key
-        is retried.
+        """Reports the progress and the final result. If ``error`` is transient, raises it instead, so that
+        the migration is retried.
         """
         progress = _IS_RUNNING
         if total:
@@ -141,8 +141,8 @@ class StorageVersionMigratorController:
             await self._write_condition(migration, FAILED, _FAILED_REASON, why)
 
     def _resolve_resource(self, migration: StorageVersionMigration) -> Resource:
-        """Returns the resource to migrate. If the resource is not served, raises NotYetError until the
-        timeout and MigrationError afterwards.
+        """Returns the resource to migrate. If the resource is not served, raises NotYetError, or
+        MigrationError once the timeout has passed.
         """
         wanted, created = migration.spec.resource, migration.metadata.creation_timestamp
         rows = (row for row in self._client.resources if row.group == wanted.group)
@@ -216,8 +216,8 @@ class StorageVersionMigratorController:
     async def _update_crd_status(
         self, migration: StorageVersionMigration, status: str, reason: str, message: str
     ) -> None:
-        """Records the migration's state in the CRD's status. On success, storedVersions is reduced to the
-        storage version, unless the CRD changed in the meantime.
+        """Records the migration's state in the CRD's status. After a successful migration, storedVersions is
+        set to just the storage version. That step is skipped if the CRD changed during the migration.
         """
         of = migration.spec.resource
         try:

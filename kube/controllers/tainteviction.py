@@ -1,6 +1,6 @@
-"""Evicts pods that do not tolerate their node's NoExecute taints. tolerationSeconds counts from when this
-process first saw the pod with the taint. Modelled on pkg/controller/tainteviction, KEP-3902 and the "Taints
-and Tolerations" documentation.
+"""Evicts pods that do not tolerate their node's NoExecute taints. The tolerationSeconds countdown starts when
+this process first sees the pod on the tainted node. Modelled on pkg/controller/tainteviction, KEP-3902 and
+the "Taints and Tolerations" documentation.
 """
 
 from collections.abc import Iterable, Sequence
@@ -22,7 +22,7 @@ def no_execute_taints(node: Node | None) -> tuple[Taint, ...]:
 
 
 def min_toleration_seconds(taints: Sequence[Taint], tolerations: Sequence[Toleration]) -> float | None:
-    """Returns the seconds for which all taints are tolerated, or None if they are tolerated forever."""
+    """Returns how many seconds the pod tolerates the taints, or None if it tolerates them forever."""
     times = []
     for taint in taints:
         used = next((each for each in tolerations if tolerates(each, taint)), None)
@@ -45,8 +45,8 @@ class TaintEvictionController:
         self._nodes = environment.listers.lister(Node)
         self._pods = environment.listers.lister(Pod)
         self._scheduled: dict[str, tuple[str, float]] = {}
-        """Maps the key of each pod with a time-limited toleration to its UID and the time when the countdown
-        started.
+        """The pods that tolerate a taint for a limited time, as a map from pod key to (UID, start time of the
+        countdown).
         """
         self._meter = ControllerMetrics(environment.metrics, "taint_eviction_controller")
 

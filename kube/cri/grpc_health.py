@@ -47,7 +47,9 @@ async def check_health(
 
 
 def _parse_health_response(answer: bytes) -> tuple[bool, str]:
-    """Parses the health response. An empty body means that the server lacks the service or the health protocol."""
+    """Parses the health response. The body is empty if the server does not know the service or does not
+    support health checks.
+    """
     if len(answer) < 5:
         return False, "error: health rpc probe failed: the server has no status for this service"
     status = next((int(value) for field, value in protowire.iter_fields(answer[5:]) if field == 1), 0)

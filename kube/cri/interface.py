@@ -90,8 +90,8 @@ class PodSandboxConfig(msgspec.Struct, frozen=True):
     The runtime writes container logs to ``log_directory``, or stores them itself if that is empty. If
     ``dns_config`` is None, containers get the node's ``/etc/resolv.conf``.
 
-    ``container_names`` is not part of CRI. It is set only if the pod has annotations, because some
-    annotations refer to a container by name.
+    ``container_names`` is not part of CRI. It is used to resolve annotations that name a container, so it is
+    set only if the pod has annotations.
     """
 
     name: str
@@ -166,8 +166,8 @@ class MountPropagation(Enum):
 
 
 class Mount(msgspec.Struct, frozen=True):
-    """Mounts a host file or directory into a container, or the directory ``image_sub_path`` of an image.
-    Image mounts are always read-only.
+    """Mounts a host file or directory into a container. For an image volume, it mounts the image's directory
+    ``image_sub_path`` instead, always read-only.
     """
 
     container_path: str
@@ -281,7 +281,7 @@ class EventType(Enum):
 
 
 class ContainerEvent(msgspec.Struct, frozen=True):
-    """Reports that a container changed state, either by itself or because an earlier request completed."""
+    """Reports that a container changed state, for example because it exited or finished starting."""
 
     type: EventType
     container_id: str
@@ -334,8 +334,8 @@ class RuntimeService(Protocol):
         """
 
     def set_pod_cidr(self, pod_cidr: str) -> None:
-        """Sets the pod CIDR (CRI's UpdateRuntimeConfig). Only new sandboxes use the CIDR, so a client of an
-        external runtime may send it later.
+        """Sets the pod CIDR (CRI's UpdateRuntimeConfig). The CIDR affects only new sandboxes, so an
+        implementation may delay sending it to the runtime.
         """
 
     async def status(self) -> str:

@@ -41,9 +41,7 @@ class UserNamespace(msgspec.Struct, frozen=True):
 class NamespaceOption(msgspec.Struct, frozen=True):
     network: NamespaceMode = NamespaceMode.POD
     pid: NamespaceMode = NamespaceMode.CONTAINER
-    """The PID namespace mode. CRI's default is POD rather than CONTAINER, so a CRI client must always send
-    this field.
-    """
+    """The PID namespace mode. Always send this field, because CRI would otherwise default to POD."""
     ipc: NamespaceMode = NamespaceMode.POD
     target_id: str = ""
     userns_options: UserNamespace = UserNamespace()

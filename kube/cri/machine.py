@@ -60,9 +60,9 @@ if mountpoint -q /sys/fs/cgroup/unified; then
     mount -t tmpfs hidden /sys/fs/cgroup/unified
 fi
 """
-"""A script that mounts a tmpfs over the empty cgroup v2 hierarchy of a cgroup v1 host. That hierarchy would
-prevent crun from starting containers. containerd still writes to the path, and the tmpfs keeps those files
-off the host.
+"""A script for cgroup v1 hosts that also have an empty cgroup v2 hierarchy. crun can't start containers while
+that hierarchy is visible, so the script hides it under a tmpfs. The tmpfs also absorbs the files that
+containerd writes there.
 """
 _HIDE_CGROUPS: Final = """
 cd /sys/fs/cgroup
@@ -73,9 +73,9 @@ if [ ! -e cgroup.controllers ]; then
 fi
 mount -o remount,bind,ro /sys/fs/cgroup
 """
-"""A script that prepares /sys/fs/cgroup for rootless containers, which get no cgroups. runc needs the
-directory to be read-only. On cgroup v1 hosts, crun requires that no cgroups appear to be mounted. On cgroup
-v2 hosts, runc requires the real mount.
+"""A script that prepares /sys/fs/cgroup for rootless containers, which get no cgroups. The directory must be
+read-only for runc. On cgroup v1 it must also show no cgroups, for crun. On cgroup v2 it must remain the real
+mount, for runc.
 """
 _BOILERPLATE_PREFIXES: Final = ("Command failed", "dmesg(1) may")
 """Prefixes of the boilerplate lines that ``ip -batch`` and ``mount`` print after the real error."""
@@ -86,14 +86,14 @@ class MachineError(RuntimeServiceError):
 
 
 class NodeLinuxNamespaces:
-    """The Linux namespaces of one node. ``folder`` is the node's private directory. If a machine that uses
-    this directory is still running, it is reused.
+    """The Linux namespaces of one node, also called its machine. ``folder`` is the node's private directory.
+    If a machine is still running in that directory, it is reused.
 
     If ``lasting`` is true, containers keep running after this process exits, until a later process calls
     ``close``. Otherwise the machine stops when this process exits or is killed.
 
-    In rootless mode, a user namespace provides the privileges. Network devices can't move between user
-    namespaces, so connected machines share the user namespace of the machine ``within``.
+    In rootless mode, each node runs in a user namespace. Pass another node as ``within`` to share its user
+    namespace. Connected nodes must do so, because network devices can't move between user namespaces.
     """
 
     def __init__(
@@ -211,9 +211,9 @@ class NodeLinuxNamespaces:
         return Path(f"/proc/{self.pid}/root")
 
     def to_host_path(self, inside: Path | str) -> Path:
-        """Translates an absolute path inside the machine to a path that this process can open. Files under
-        the machine's ``/run`` disappear when it stops. Raises OSError if the machine has stopped, because the
-        translated path contains a PID that may have been reused.
+        """Translates an absolute path inside the machine to a path that this process can open. The result
+        contains the PID of the machine's init process, so it is valid only while the machine runs. Raises
+        OSError if the machine has stopped.
         """
         if not self.is_running:
             raise OSError(errno.ESRCH, MACHINE_STOPPED_MESSAGE)
@@ -238,7 +238,7 @@ class NodeLinuxNamespaces:
             raise MachineError(MACHINE_STOPPED_MESSAGE)
         if "env" not in options:
             options["env"] = {**os.environ, "PATH": get_executable_search_path()}
-        if cwd != "/":  # nsenter has --wdns only since util-linux 2.38
+        if cwd != "/":  # use `cd`, as nsenter lacks --wdns before util-linux 2.38
             command = ("sh", "-c", 'cd "$0" && exec "$@"', str(cwd), *command)
         # List the namespaces instead of passing --all to nsenter, because unprivileged users can't enter a
         # cgroup namespace.
@@ -297,7 +297,7 @@ class NodeLinuxNamespaces:
         try:
             return await asyncio.shield(opening)
         except asyncio.CancelledError:
-            # The thread can't be cancelled, so close its socket later.
+            # The thread can't be cancelled, so close the socket once the thread has opened it.
             opening.add_done_callback(_close_socket_from_future)
             raise
 
@@ -309,7 +309,7 @@ class NodeLinuxNamespaces:
         if not files:
             raise MachineError(answer.decode() or "the node's init process has exited")
         given = socket.socket(fileno=files[0])
-        given.set_inheritable(False)  # a child process would otherwise keep the address in use
+        given.set_inheritable(False)  # don't leak the socket to child processes
         given.setblocking(False)
         return given
 

@@ -1,10 +1,11 @@
 """The init process of a machine (``kube.cri.machine``). It keeps the namespaces alive and opens sockets in
 them for clients.
 
-Clients connect to its Unix socket and receive READY. A request names a socket's family, type, protocol and
-network namespace, and the response carries the open socket. The process exits on SIGTERM, on the END message
-or, unless it is ``lasting``, when the last client disconnects. Before exiting, it kills the other processes
-and removes the cgroups.
+Clients connect to this process's Unix socket and receive READY. They can then request an open socket by
+giving its family, type, protocol and network namespace.
+
+The process exits on SIGTERM or on the END message. Unless it is ``lasting``, it also exits when the last
+client disconnects. Before exiting, it kills the node's other processes and removes the cgroups.
 
 Arguments: the node name, the Unix socket path, the node's cgroup, and ``lasting`` or an empty string.
 """
@@ -37,7 +38,7 @@ def main() -> None:
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
     signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     os.umask(0o077)
-    remove_cgroups(cgroup)  # left over if a previous machine was killed
+    remove_cgroups(cgroup)  # a previous run that was killed may have left them
     with suppress(PermissionError):
         socket.sethostname(name)
     place = Path(path)
@@ -54,7 +55,7 @@ def main() -> None:
     try:
         _serve_control_connections(listener, connections, is_lasting=bool(lasting))
     finally:
-        # Keep the sockets open during cleanup, so that clients see EOF only after everything is removed.
+        # The sockets stay open during this cleanup, so clients see EOF only once it is complete.
         _stop_nested_machines()
         _kill_all_processes()
         remove_cgroups(cgroup)
@@ -125,8 +126,7 @@ def _stop_nested_machines() -> None:
             if int(process.name) != os.getpid() and script in (process / "cmdline").read_bytes():
                 os.kill(int(process.name), signal.SIGTERM)
                 inner.append(process)
-    # Poll until all nested init processes have exited. A machine that contains other machines waits for them
-    # first.
+    # Poll until all nested init processes have exited.
     for _ in range(_ATTEMPTS):
         if not any(process.exists() for process in inner):
             break

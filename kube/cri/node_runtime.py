@@ -57,7 +57,7 @@ class NodeRuntimeOptions(msgspec.Struct, frozen=True, kw_only=True):
     programs: "HostProgramRunner | None" = None
     """The host programs that pods may run, if the user has configured any."""
     host_images: "tuple[HostImageRule, ...]" = ()
-    """Rules that select the images that are not pulled, but use the host's files. Only the ``oci`` and
+    """Rules for images that are replaced by the host's files instead of being pulled. Only the ``oci`` and
     ``process`` runtimes support this.
     """
     endpoint: str = ""

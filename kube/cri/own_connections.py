@@ -21,8 +21,8 @@ def is_own_connection(client: tuple[str, int], server: tuple[str, int]) -> bool:
     """Returns whether this process has a socket that connects ``client`` to ``server``, which are (IPv4
     address, port) pairs.
     """
-    # Query the descriptors through ctypes. Wrapping them in Python sockets would take ownership of them, but
-    # other code may close them at any time.
+    # Use ctypes instead of Python socket objects. A socket object would own its file descriptor, but these
+    # descriptors belong to other code.
     library = ctypes.CDLL(None)
     ends = (library.getsockname, _pack_address(client)), (library.getpeername, _pack_address(server))
 

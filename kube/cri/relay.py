@@ -30,8 +30,8 @@ class _RelayTarget(NamedTuple):
 
 
 class PodPortRelay:
-    """Listens on a 127.0.0.1 port for each requested pod port, and forwards connections from this process.
-    Connections from other processes are closed, because they are not authenticated.
+    """Forwards local ports on 127.0.0.1 to pod ports. Only this process may connect, because the relay has no
+    authentication.
 
     A listener is closed by ``forget_pod``, or after ``idle_seconds`` without a request. Established
     connections stay open.
@@ -73,8 +73,8 @@ class PodPortRelay:
         return host, number
 
     def forget_pod(self, pod_ip: str) -> None:
-        """Closes the listeners of a terminated pod, whose IP may be reused. ``pod_ip`` is the ``pod`` key
-        given to ``get_local_address``.
+        """Closes the listeners of a terminated pod, because its IP may be reused. Pass the same value as for
+        the ``pod`` argument of ``get_local_address``.
         """
         for target in [each for each in self._servers if each.pod == pod_ip]:
             self._stop_listening(target)
@@ -94,7 +94,7 @@ class PodPortRelay:
         client, server = writer.get_extra_info("peername"), writer.get_extra_info("sockname")
 
         async def dial_pod_if_own_client() -> Streams:
-            # Check in a thread, because the process may have thousands of descriptors.
+            # Run the check in a thread, because it scans all of this process's file descriptors.
             if client is None or not await asyncio.to_thread(is_own_connection, client, server):
                 raise PermissionError("the client is another process")
             return await self._dial(target.ip, target.port)
@@ -146,7 +146,7 @@ async def _proxy_connection(client: Streams, dial: Callable[[], Awaitable[Stream
     finally:
         writers = [client[1]] if server is None else [client[1], server[1]]
         for writer in writers:
-            writer.close()  # close every writer before the first await, which may be cancelled
+            writer.close()  # close all writers first, as the awaits below may be cancelled
         for writer in writers:
             await _close_writer(writer)
 

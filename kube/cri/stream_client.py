@@ -1,8 +1,8 @@
 """A client for ``exec``, ``attach`` and ``port-forward``, used with the streaming servers of container
 runtimes and remote kubelets.
 
-Follows k8s.io/cri-streaming/pkg/streaming. The client uses SPDY instead of WebSocket, because over a
-WebSocket these servers can't be told that stdin has ended.
+Follows k8s.io/cri-streaming/pkg/streaming. The client uses SPDY, because the runtimes' WebSocket protocol has
+no way to signal the end of stdin.
 """
 
 import asyncio
@@ -118,7 +118,7 @@ async def run_remote_command(channels: SpdyChannels, terminal: Terminal) -> int:
         if terminal.is_tty:
             sizes = await channels.open_channel({"streamtype": "resize"})
             tasks.start(_copy_to_channel(lambda: _next_resize_message(terminal), sizes), name="resize")
-        if typed is not None:  # start stdin last, or large input would block the other channels
+        if typed is not None:  # copy stdin last, as large input could block the channel setup
             tasks.start(_copy_to_channel(terminal.read, typed), name="stdin")
         status = await read_all(error)
         for output in outputs:

@@ -20,8 +20,8 @@ from kube.base.offload import run_in_thread_if_slow
 from kube.client.typed import TypedClient
 
 SECRETS: Final = "/secrets"
-"""The path at which the dashboard serves its own table of Secrets. The API server's table is not used,
-because it includes annotations, which may contain copies of a Secret's data.
+"""The path of the dashboard's own table of Secrets. The API server's table includes annotations, which could
+leak a Secret's data.
 """
 HIDDEN: Final = "(hidden)"
 MAX_DEPENDENTS: Final = 200

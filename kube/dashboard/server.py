@@ -1,9 +1,11 @@
 """Serves the dashboard on localhost: the page, the API paths that it reads, object details and explanations.
 
-Each request needs a token, so that other pages in the same browser can't use the server. The token is in the
-URL fragment of the link that ``kube up`` prints. Browsers never send a fragment to a server, and the page
-stores the token for its own tab only. A cookie is not used, because it would be sent to local servers on all
-ports. The token grants only read access to what the page shows.
+Each request needs a token, so that other web pages can't use the server. The token grants only read access to
+the data that the dashboard shows.
+
+``kube up`` prints a link with the token in the URL fragment, which browsers never send to a server. The page
+stores the token per browser tab. A cookie would be unsafe, because browsers send it to every port of
+localhost.
 """
 
 import hmac

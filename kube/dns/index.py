@@ -53,8 +53,8 @@ class ClusterDNSIndex:
         yield from self._slices.get(service, {}).values()
 
     def reverse_lookup(self, ip: str) -> list[str]:
-        """Returns the DNS names of an IP, without the ``svc.DOMAIN`` suffix. They name the Service with that
-        cluster IP, or else the endpoints with that IP.
+        """Returns the DNS names of an IP, without the ``svc.DOMAIN`` suffix. A cluster IP gives its Service's
+        name, and any other IP gives the names of its endpoints.
         """
         if ip in self._cluster_ips:
             namespace, name = self._cluster_ips[ip]

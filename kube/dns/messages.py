@@ -85,8 +85,8 @@ def add_answer_records(message: Message, answer: Answer, size: int, chance: rand
 def encode_within_size_limit(message: Message, size: int, chance: random.Random) -> bytes:
     """Encodes a message in at most ``size`` bytes.
 
-    If the response is too large, a random subset of its records is kept. An empty truncated response would
-    not do, because some clients, such as old versions of musl, never retry over TCP.
+    If the response is too large, a random subset of its records is kept. Dropping all records would break
+    clients that never retry over TCP, such as old versions of musl.
     """
     while True:
         try:
@@ -104,7 +104,9 @@ def encode_within_size_limit(message: Message, size: int, chance: random.Random)
 
 
 def build_format_error_response(wire: bytes) -> bytes:
-    """Returns a FORMERR response to an unparsable query, or b"" if the data is a response or is too short."""
+    """Returns a FORMERR response to a query that can't be parsed. Returns b"" if the packet is too short or
+    is itself a response.
+    """
     if len(wire) < _HEADER or wire[2] & _RESPONSE:
         return b""
     return wire[:2] + bytes((_RESPONSE | wire[2] & _ECHOED, dns.rcode.FORMERR)) + bytes(8)

@@ -61,7 +61,7 @@ class DnsServer:
 
     async def start(self, listen: Listen) -> None:
         """Starts serving on TCP and UDP. Raises OSError."""
-        # Bind TCP first, as a free TCP port is likely free for UDP too.
+        # Bind TCP first. With port 0, UDP then reuses the port that was chosen for TCP.
         for opened in await listen(socket.SOCK_STREAM):
             self._acceptor.serve(opened)
         for opened in await listen(socket.SOCK_DGRAM):

@@ -29,7 +29,9 @@ class PerKeyBackoff:
         return entry[0] if entry is not None else 0.0
 
     def next(self, key: str, event_time: float, now: float) -> None:
-        """Increases the delay when an operation that failed at ``event_time`` is retried."""
+        """Doubles the delay, up to the maximum. Call this when retrying an operation that failed at
+        ``event_time``.
+        """
         entry = self._entries.get(key)
         if entry is None or self._has_expired(event_time, entry[1]):
             self._entries[key] = (self._initial, now)

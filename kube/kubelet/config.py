@@ -33,8 +33,8 @@ DEFAULT_EVICTION_HARD: Final[Mapping[str, str]] = {
 }
 
 EVICTION_ON_SHARED_DISKS: Final[Mapping[str, str]] = {"nodefs.available": "1Gi", "imagefs.available": "1Gi"}
-"""Eviction thresholds for nodes that share a disk with the host. They are absolute amounts, because
-percentages would evict pods whenever the host's own files nearly fill the disk.
+"""Eviction thresholds for nodes that share a disk with the host. They are absolute amounts. With percentages,
+pods would be evicted from a mostly full disk that still has plenty of space.
 """
 
 
@@ -66,7 +66,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     runtime: str = ""
     """The container runtime: a name from ``kube.cri.runtimes``, or an empty string for the cluster's default."""
     pod_cidr: str = ""
-    """The pod CIDR to set on a Node that has none. If this is empty, the control plane allocates one."""
+    """The pod CIDR to set on the Node if it has none yet. If empty, the control plane allocates a CIDR."""
     capacity: Mapping[str, str] = EMPTY_MAP
     """Resource amounts that add to or override DEFAULT_CAPACITY."""
     reserved: Mapping[str, str] = EMPTY_MAP
@@ -106,7 +106,7 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
     node_lease_duration_seconds: int = 40
     """The duration of the node's heartbeat Lease, in seconds."""
     node_status_update_frequency: float = 10.0
-    """The seconds between computations of the Node status, which is written if it has changed."""
+    """How often the Node status is computed, in seconds. The status is written if it has changed."""
     node_status_report_frequency: float = 300.0
     """The seconds after which the Node status is written even if it has not changed."""
     node_status_max_images: int = 50
@@ -169,10 +169,11 @@ class KubeletConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 class NeverFailingNodeConfig(KubeletConfig, frozen=True, kw_only=True):
     """The configuration of a simulated node that never fails. The node sends a heartbeat only when its status
-    changes. A cluster that is created with such configurations in ``nodes`` does not monitor the heartbeats.
+    changes. If you pass this configuration in a cluster's ``nodes``, the cluster does not monitor that node's
+    heartbeats.
 
-    This is a subclass instead of a field, so that only Python code can disable the monitoring, and not a
-    file, snapshot or API object.
+    This is a subclass, not a config field, so that files, snapshots and API objects can't turn off heartbeat
+    monitoring.
     """
 
 

@@ -7,7 +7,9 @@ from kube.api.types.core_v1 import Container, PodSpec
 from kube.api.types.core_v1 import ContainerStatus as ApiContainerStatus
 
 RESTARTING_ALL_CONTAINERS: Final = "RestartingAllContainers"
-"""The reason in the status of a container that was removed because all containers restart (KEP-5532)."""
+"""The status reason of a container that was removed in order to restart all of the pod's containers
+(KEP-5532).
+"""
 RECURSIVE: Final = ("Enabled", "IfPossible")
 """The values of ``recursiveReadOnly`` that ask for a recursive read-only mount."""
 

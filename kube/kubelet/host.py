@@ -41,8 +41,8 @@ class PodWorkerHost(Host, Protocol):
         """Returns the node's pods, each with its latest status."""
 
     def evict(self, pod: Pod, reason: str, message: str, disruption: str) -> None:
-        """Evicts a pod. ``disruption`` is the message for its DisruptionTarget condition, or an empty string
-        if the pod exceeded its own limits.
+        """Evicts a pod. ``disruption`` is the message for its DisruptionTarget condition. Pass an empty
+        string if the pod is evicted for exceeding its own limits.
         """
 
     def remove_worker(self, uid: str) -> None:

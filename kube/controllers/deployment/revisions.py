@@ -171,8 +171,8 @@ def build_replica_set(deployment: Deployment, revision: int, size: int) -> Repli
 
 
 def find_replica_sets_to_delete(deployment: Deployment, old: Sequence[ReplicaSet]) -> list[ReplicaSet]:
-    """Returns the old ReplicaSets beyond the history limit. A ReplicaSet is kept if it has pods or if its
-    controller has not observed its latest generation.
+    """Returns the old ReplicaSets that exceed the history limit. ReplicaSets that still have pods or an
+    outdated observedGeneration are kept.
     """
     limit = deployment.spec.revision_history_limit
     if limit is None or limit == UNLIMITED:

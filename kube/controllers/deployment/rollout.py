@@ -56,10 +56,11 @@ def is_new_replica_set_complete(deployment: Deployment, new: ReplicaSet | None) 
 def plan_scaling(
     deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]
 ) -> list[ReplicaSetScaleAction]:
-    """Returns the steps that scale the active ReplicaSets, proportionally if there are several, to the
-    Deployment's size. A ReplicaSet whose size stays the same also gets a step, which refreshes its replica
-    annotations. Stale annotations would look like a new scaling event on every reconcile and stall the
-    rollout.
+    """Returns the steps that scale the active ReplicaSets to the Deployment's size. If there are several,
+    they are scaled proportionally.
+
+    Every ReplicaSet gets a step, even if its size is unchanged, so that its replica annotations are updated.
+    With stale annotations, every reconcile would detect scaling, and the rollout would stall.
     """
     single = _find_active_or_latest(new, old)
     wanted = spec_replicas(deployment)
@@ -85,8 +86,8 @@ def _find_active_or_latest(new: ReplicaSet | None, old: Sequence[ReplicaSet]) ->
 
 
 def _plan_proportional_scaling(deployment: Deployment, sets: list[ReplicaSet]) -> list[ReplicaSetScaleAction]:
-    """Scales the ReplicaSets proportionally, giving the remainder to the largest. On a tie, newer ReplicaSets
-    grow first and older ones shrink first.
+    """Scales the ReplicaSets proportionally. The largest one gets any replicas left over from rounding. Among
+    ReplicaSets of equal size, newer ones grow first and older ones shrink first.
     """
     allowed = max_total_replicas(deployment) if spec_replicas(deployment) > 0 else 0
     to_add = allowed - sum_spec_replicas(sets)

@@ -105,8 +105,8 @@ class DeviceTaintEvictionController:
         return [key for claim in claims for key in self._pod_keys_using_claim(claim)]
 
     def _keys_for_rule(self, old: DeviceTaintRule | None, new: DeviceTaintRule | None) -> Iterable[str]:
-        """Enqueues the DeviceTaintRule and the affected pods. The rule comes first, so that its status shows
-        the evictions while they are still pending.
+        """Enqueues the DeviceTaintRule and the affected pods. The rule goes first, so that its status can
+        report the pods before they are evicted.
         """
         if old is not None and new is not None and old.spec == new.spec:
             return ()

@@ -14,7 +14,9 @@ IN_PROGRESS = "EvictionInProgress"
 
 class EvictionCounts(Struct, frozen=True):
     pending: Sequence[Pod]
-    """The pods that must be evicted, or that would be if the rule's effect were NoExecute."""
+    """The pods that the rule will evict. If its effect is not NoExecute, these are the pods that it would
+    evict with that effect.
+    """
     evicted: int
     published: int = 0
     allocated: int = 0

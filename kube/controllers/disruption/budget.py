@@ -20,9 +20,9 @@ DISRUPTION_ALLOWED: Final = "DisruptionAllowed"
 
 
 class DisruptedPods(Struct, frozen=True):
-    """The pods whose eviction was granted but that still exist. ``pods`` maps them to their eviction times.
-    ``late`` holds the pods that were not deleted within the timeout, and ``wait`` is the seconds until the
-    next timeout.
+    """The pods whose eviction was granted but that still exist. ``pods`` maps each pod name to its eviction
+    time. ``late`` holds the pods that were not deleted within the timeout. ``wait`` is the number of seconds
+    until the next pod times out.
     """
 
     pods: Mapping[str, Time | None]

@@ -118,7 +118,7 @@ class DisruptionController:
         except ApiError as error:
             if not is_conflict(error):
                 await self._update_status(budget, build_fail_safe_status(budget, error, self._now()))
-            raise  # retry with backoff, unlike upstream, which waits for a change or a resync
+            raise  # retry with backoff; upstream instead waits for a change or a resync
 
     async def _sync_pdb(self, budget: PodDisruptionBudget) -> float | None:
         """Updates the status, and returns the seconds until the next requeue. Raises ApiError, NoScaleError,
@@ -138,7 +138,7 @@ class DisruptionController:
             expected = await self._get_expected_pod_count(budget, pods)
         evicted = find_disrupted_pods(budget, pods, now)
         for pod in evicted.late:
-            namespace = budget.metadata.namespace  # upstream's message repeats the namespace
+            namespace = budget.metadata.namespace  # upstream's message has the namespace in place of the name
             message = f"Pod was expected by PDB {namespace}/{namespace} to be deleted but it wasn't"
             say(pod, WARNING, "NotDeleted", message)
         await self._update_status(budget, calculate_status(budget, pods, expected, evicted.pods, now))

@@ -68,7 +68,7 @@ class _ServiceState(Struct):
     service: Service | None = None
     made: dict[str, _PodEndpoints] = field(default_factory=dict)
     written: dict[str, str] = field(default_factory=dict)
-    """Maps each slice name to the resource version of this controller's write that has not reached the cache yet."""
+    """The writes that the cache has not seen yet, as a map from slice name to resource version."""
 
     def endpoints_by_pod(self) -> dict[str, tuple[Any, ...]]:
         return {name: (made.ports, made.endpoints) for name, made in self.made.items()}
@@ -189,7 +189,7 @@ class EndpointSliceController:
         """Updates the per-pod endpoint cache ``state.made``. Endpoints are rebuilt only for new and changed
         pods.
 
-        Returns whether a pod was skipped because its node is unknown.
+        Returns whether any pod was skipped because its Node is not in the cache.
         """
         known = state.made if state.service is service else {}
         families = get_service_ip_families(service)

@@ -29,7 +29,9 @@ def _index_pod_by_labels(pod: Pod) -> Iterable[str]:
 
 
 def _index_service_by_selector(service: Service) -> Iterable[str]:
-    """Indexes a Service by one key-value pair of its selector, which every matching pod must have."""
+    """Indexes a Service by just one label of its selector. That is enough, because a matching pod has all of
+    the labels.
+    """
     selector = service.spec.selector
     if not selector:
         return ()
@@ -113,9 +115,9 @@ def endpoint_hostname(pod: Pod, service: Service) -> str:
 
 
 class TriggerTimeTracker:
-    """Computes the ``endpoints.kubernetes.io/last-change-trigger-time`` annotation, which is the time of the
-    earliest change in a sync. A change stays pending until ``mark_trigger_time_written`` is called. Modelled
-    on TriggerTimeTracker in staging/src/k8s.io/endpointslice/util.
+    """Computes the ``endpoints.kubernetes.io/last-change-trigger-time`` annotation. Its value is the time of
+    the earliest change since ``mark_trigger_time_written`` was last called. Modelled on TriggerTimeTracker in
+    staging/src/k8s.io/endpointslice/util.
     """
 
     def __init__(self) -> None:

@@ -151,8 +151,8 @@ class _SlicePacker:
             endpoints.append(rest.pop())
 
     def _pick_slice_to_fill(self, count: int) -> list[Endpoint]:
-        """Returns the endpoint list to add ``count`` endpoints to. It belongs to the fullest unchanged slice
-        that has enough room, or else to a new slice.
+        """Returns the endpoint list to add ``count`` endpoints to. Picks the fullest unchanged slice that has
+        enough room, or else creates a new slice.
         """
         fitting = [s for s in self._unchanged.values() if len(s.endpoints) + count <= self._max_endpoints]
         if fitting:
@@ -217,8 +217,8 @@ def _matches_placeholder_slice(slice_: EndpointSlice, placeholder: EndpointSlice
 def _reuse_deleted_slices(
     service: Service, create: list[EndpointSlice], update: list[EndpointSlice], delete: list[EndpointSlice]
 ) -> SlicePlan:
-    """Saves writes by updating a slice that would be deleted, instead of creating a new slice. No slices are
-    created for a Service that is being deleted.
+    """Turns a slice deletion plus a slice creation into a single update. No slices are created for a Service
+    that is being deleted.
     """
     kept = []
     for slice_ in delete:

@@ -15,8 +15,8 @@ _BY_SELECTOR: Final = "selector"
 
 
 def _index_by_required_label(owner: Any) -> tuple[str]:
-    """Indexes an owner by one label that its selector requires, as ``namespace/key=value``, or as
-    ``namespace/`` if it requires none.
+    """Indexes an owner by one label that its selector requires, as ``namespace/key=value``. If the selector
+    requires no label, the index key is ``namespace/``.
     """
     selector = owner.spec.selector
     for key, value in getattr(selector, "match_labels", selector or {}).items():
@@ -37,7 +37,9 @@ class OwnerKeyMapper(Generic[T]):
     def __init__(
         self, kind: str, group: str, lister: Lister[T], selector: Callable[[T], Selector] | None
     ) -> None:
-        """``selector`` is None for a kind that never adopts orphans. Otherwise, the lister needs ``OWNER_INDEXES``."""
+        """``selector`` returns an owner's label selector, or is None if this kind never adopts orphans. If it
+        is given, ``lister`` must have the indexes in ``OWNER_INDEXES``.
+        """
         self._kind = kind
         self._group = group
         self._lister = lister

@@ -44,9 +44,11 @@ def decode_template(revision: ControllerRevision) -> PodTemplateSpec:
 
 
 def matches_owner_template(revision: ControllerRevision, owner: Any, patch: bytes) -> bool:
-    """Returns whether the revision holds the owner's current template. ``patch`` is the owner's
-    ``build_template_restore_patch``. Comparing bytes is not enough, because another release may have written
-    the revision with a different encoding or fewer defaults.
+    """Returns whether the revision holds the owner's current template. ``patch`` is the result of
+    ``build_template_restore_patch(owner)``.
+
+    If the bytes differ, the decoded templates are compared. Another release may have encoded the same
+    template differently.
     """
     if bytes(revision.data) == patch:
         return True
@@ -59,7 +61,7 @@ def matches_owner_template(revision: ControllerRevision, owner: Any, patch: byte
 
 def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_LABEL) -> ControllerRevision:
     spec, collisions = owner.spec, owner.status.collision_count
-    if owner.kind == "StatefulSet":  # the hash must not change when the status turns None into 0
+    if owner.kind == "StatefulSet":  # None and 0 must give the same hash
         collisions = collisions or 0
     name = template_hash(spec.template, collisions)
     return ControllerRevision(
@@ -92,8 +94,8 @@ def find_revisions_to_delete(
 
 
 def make_revision_key_func(observe: OwnerKeyMapper[Any]) -> Keys[ControllerRevision]:
-    """Returns a ``Watch.keys`` function that requeues the owner when a revision is deleted or orphaned, but
-    not when an owned revision is added.
+    """Returns a ``Watch.keys`` function for ControllerRevisions. It requeues the owner only when a revision
+    is deleted or orphaned.
     """
 
     def keys_for_revision(old: ControllerRevision | None, new: ControllerRevision | None) -> Iterable[str]:

@@ -1,6 +1,6 @@
-"""The controller interface. A controller watches kinds, maps changes to keys, and reconciles each key. It
-reads caches through listers, gets the time from its environment, decides in pure functions, and writes
-through the client it is given. ``kube.actors.controller_manager`` runs it with a work queue.
+"""The controller interface. A controller watches kinds, maps changes to keys, and reconciles each key. Its
+environment provides the listers, the clock and the API client. ``kube.actors.controller_manager`` runs it
+with a work queue.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
@@ -37,21 +37,20 @@ T = TypeVar("T", bound=HasMetadata)
 R = TypeVar("R")
 
 NOT_CACHED: Final = Result(5.0)
-"""The result that requeues a key whose object exists on the server but is not in the cache yet. A watch event
-may never arrive, because an informer that relists does not see objects that were created and deleted while it
-was disconnected.
+"""The result that requeues a key whose object is on the server but not in the cache yet. Waiting for a watch
+event is not enough: if the object is deleted while the informer is disconnected, no event ever arrives.
 """
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
 """Maps a change (old, new) to the keys to reconcile. It must be fast, because it runs for every change."""
 
 Now = Callable[[], float]
-"""Returns seconds since the epoch (``Environment.now``) or monotonic seconds (``Environment.monotonic``)."""
+"""A clock that returns seconds: either ``Environment.now`` (wall time) or ``Environment.monotonic``."""
 
 
 class Gather(Protocol):
-    """Runs calls concurrently, spread over several event loop iterations if necessary. Returns each call's
-    result or exception, in order.
+    """Runs calls concurrently, and returns each call's result or exception, in order. Large batches are
+    spread over several event loop iterations.
     """
 
     async def __call__(self, calls: Sequence[Callable[[], Awaitable[R]]], /) -> list[R | Exception]:
@@ -66,7 +65,9 @@ class Watch(Struct, Generic[T], frozen=True):
     keys: Keys[T] | None = None
     """Maps each change to the keys to reconcile. Omit it if the controller only uses the lister."""
     indexes: Mapping[str, IndexFunction[T]] = field(default_factory=dict)
-    """Indexes to add to the cache. The cache is shared, so start their names with the controller's name."""
+    """Indexes to add to the cache. Prefix their names with the controller's name, because all controllers
+    share the cache.
+    """
 
     def __post_init__(self) -> None:
         require_non_async_function("the function keys of a Watch", self.keys)
@@ -106,7 +107,9 @@ class Environment(Struct, frozen=True, kw_only=True):
     enqueue_after: Callable[[str, float], None]
     """``enqueue_after(key, seconds)`` adds a key to the controller's queue after a delay."""
     rest: Callable[[], Awaitable[None]]
-    """Yields to other tasks if the controllers' time slice is used up. Await it between steps of long work."""
+    """Yields to other tasks if controllers have run for too long without a pause. Await it regularly during
+    long work.
+    """
     metrics: Metrics
     """The registry for the controller's Prometheus metrics."""
     unhurried: Callable[[Callable[[], Any]], Awaitable[Any]]
@@ -117,11 +120,12 @@ class Controller(Protocol):
     """A controller that a ``ControllerManager`` runs. It never reconciles the same key concurrently. If
     ``reconcile`` raises, the key is requeued with backoff. A new instance is created after every restart.
 
-    A stateful controller may define ``differences() -> Iterable[str]``, which lists how its state differs
-    from that of a new instance. A controller that watches all kinds defines ``watch_of(row) -> Watch |
-    None``, which is called for each new custom resource. If it stores the resource, it also defines
-    ``forget_kind(row)``, which is called when the kind stops being served. A controller that manages state
-    outside the API defines ``startup_reconcile_keys()``, which returns the keys to reconcile at startup.
+    These methods are optional:
+
+    - ``differences()`` describes how the controller's state differs from that of a new instance.
+    - ``watch_of(resource)`` returns a Watch, or None, for each new custom resource.
+    - ``forget_kind(resource)`` is called when a custom resource stops being served.
+    - ``startup_reconcile_keys()`` returns extra keys to reconcile at startup.
     """
 
     name: str
@@ -144,8 +148,8 @@ async def delete(client: TypedClient, obj: HasMetadata, **options: Any) -> None:
 
 
 def describe_keys_missing_from_cache(keys: Iterable[str], lister: Lister[Any]) -> list[str]:
-    """Returns a message for each key whose object is missing from the cache. Controllers use this in
-    ``differences`` to report leaked state.
+    """Returns a message for each key whose object is no longer in the cache. Controllers use this to detect
+    state that they forgot to clean up.
     """
     return [f"{key} was deleted but is still tracked" for key in keys if lister.get_by_key(key) is None]
 

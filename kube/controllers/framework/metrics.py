@@ -154,8 +154,8 @@ METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
 def make_stale_sync_counter(
     metrics: Metrics, controller: str, resources: Iterable[Resource]
 ) -> Callable[[str], None]:
-    """Returns a function that counts the syncs that were delayed by a stale cache. The function takes the
-    storage prefix of the stale resource. As in Kubernetes, only four controllers have this metric.
+    """Returns a function that counts a sync that was delayed by a stale cache. Its argument is the storage
+    prefix of the stale resource. As in Kubernetes, only four controllers have this metric.
     """
     if controller not in ("daemonset", "job", "replicaset", "statefulset"):
         return lambda _: None
@@ -174,7 +174,9 @@ def make_stale_sync_counter(
 
 
 class ControllerMetrics:
-    """The counters and histograms of one controller. Metrics without labels are exported from the start."""
+    """The counters and histograms of one controller. Metrics without labels are exported even before their
+    first update.
+    """
 
     def __init__(self, metrics: Metrics, controller: str) -> None:
         self._families: dict[str, MetricFamily[Any]] = {}

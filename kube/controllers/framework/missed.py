@@ -15,9 +15,9 @@ number and the object's key.
 
 
 class FailedChangeRetrier:
-    """Wraps a controller to retry the changes for which ``Watch.keys`` raised. Each such change is queued
-    under a special key, so that it is logged and retried with backoff. On retry, ``Watch.keys`` sees the
-    object as added or deleted.
+    """Wraps a controller to retry the changes for which ``Watch.keys`` raised an exception. Each such change
+    is queued under a special key, and retried with backoff. The retry presents the object as newly added or
+    deleted.
     """
 
     def __init__(
@@ -45,9 +45,7 @@ class FailedChangeRetrier:
         return number
 
     def remove_watch(self, row: Resource) -> None:
-        """Drops the watch of a kind that is no longer served. The watch would otherwise keep the kind's
-        schema in memory.
-        """
+        """Drops the watch for a kind that is no longer served, so that the kind's schema can be freed."""
         self.watches = {number: watch for number, watch in self.watches.items() if watch.kind != row.gvr}
         if (forget_kind := getattr(self._controller, "forget_kind", None)) is not None:
             forget_kind(row)

@@ -44,8 +44,8 @@ INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {
     BY_CONTROLLER: _index_by_controller_uid,
     ORPHANS: _index_orphan_by_namespace,
 }
-"""The ``controller`` index holds objects by their controller's UID, and the ``orphans`` index holds ownerless
-objects by namespace.
+"""The ``controller`` index finds objects by the UID of their controller. The ``orphans`` index finds
+ownerless objects by namespace.
 """
 
 
@@ -66,10 +66,11 @@ def plan_ownership(
     is_member: Callable[[T], bool] | None = None,
     may_change: Callable[[T], bool] = lambda _: True,
 ) -> OwnershipPlan[T]:
-    """Classifies objects as already owned, to be adopted or to be released. An owner that is being deleted
-    adopts and releases nothing, and an object that is being deleted is not adopted. To be owned, an object
-    must satisfy both the selector and ``is_member``. Only objects that satisfy ``may_change`` are adopted or
-    released.
+    """Classifies objects as already owned, to be adopted or to be released.
+
+    An object belongs to the owner if it satisfies both the selector and ``is_member``. It is adopted or
+    released only if it satisfies ``may_change``. An owner that is being deleted adopts and releases nothing.
+    An object that is being deleted is not adopted.
     """
     matches = selector.matches
     checked, fits = None, False
@@ -78,7 +79,7 @@ def plan_ownership(
     release: list[T] = []
     for obj in controlled:
         labels = obj.metadata.labels
-        if labels is not checked:  # objects from one template share a labels dict, so match it once
+        if labels is not checked:  # skip the match if this is the same labels dict as last time
             checked, fits = labels, matches(labels)
         if fits and (is_member is None or is_member(obj)):
             owned.append(obj)
@@ -204,9 +205,9 @@ def parse_owner_selector(owner: Any) -> Selector:
 
 
 def validate_owner_selector(owner: Any, selector: Selector, *, may_be_empty: bool = False) -> None:
-    """Raises InvalidObjectError for an unusable selector. One that does not match the owner's template would
-    make the owner create and release pods forever, and an empty one would adopt every orphan in the
-    namespace.
+    """Raises InvalidObjectError if the selector is empty or does not match the owner's pod template. An empty
+    selector would adopt every orphan in the namespace. A mismatched one would make the owner create pods
+    forever.
     """
     template = owner.spec.template
     if template is None or not selector.matches(template.metadata.labels):

@@ -37,8 +37,8 @@ class ReconcileThrottle:
         self._delays[key] = (self._monotonic() + seconds, version)
 
     def delay_by_scanned_pod_count(self, key: str, version: int, count: int, *, more: bool = False) -> None:
-        """Delays the key's next reconcile in proportion to the ``count`` pods that were scanned. There is no
-        delay if ``more`` is true, which means that pods remain to be created or deleted.
+        """Delays the key's next reconcile in proportion to ``count``, the number of pods scanned. Pass
+        ``more=True`` to skip the delay when pods still have to be created or deleted.
         """
         if count >= MIN_PODS_TO_THROTTLE and not more:
             self.set_reconcile_delay(key, version, min(count * self._pace, self._longest))

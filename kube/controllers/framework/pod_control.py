@@ -19,7 +19,9 @@ BURST: Final = 500
 
 
 def pod_name_prefix(owner_name: str) -> str:
-    """Returns the generateName for an owner's pods, which is ``NAME-``, or ``NAME`` if that would be invalid."""
+    """Returns the generateName for an owner's pods. This is ``NAME-``, or just ``NAME`` if the dash would
+    make it invalid.
+    """
     prefix = f"{owner_name}-"
     return owner_name if name_is_dns_subdomain(prefix, prefix=True) else prefix
 

@@ -51,8 +51,8 @@ def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
 
 
 def deletion_age_ratios(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
-    """For each ready pod that is about to be deleted (``doomed``), returns its age divided by the age of the
-    youngest ready pod.
+    """``doomed`` are the pods to be deleted. For each of them that is ready, returns its age divided by the
+    age of the youngest ready pod.
     """
 
     def pod_age_seconds(pod: Pod) -> float:

@@ -2,8 +2,8 @@
 immediately, the replacement may fail in the same way. Without backoff, controllers would create and delete
 pods in a tight loop.
 
-Upstream has this backoff only for DaemonSets. Its other controllers are slowed down by client-side rate
-limits, which this project does not have.
+Upstream has this backoff only for DaemonSets, because client-side rate limits slow down its other
+controllers. This project has no such rate limits, so it needs the backoff there too.
 """
 
 from collections.abc import Iterable, Iterator
@@ -46,9 +46,9 @@ def shortest_delay(*waits: float | None) -> float | None:
 
 
 class ReplacementBackoff:
-    """Tracks how often and how recently pods were replaced, for each work queue key and ``place``.
+    """Tracks how often and how recently pods were replaced, in order to delay repeated replacements.
 
-    A ``place`` identifies the pod that keeps being replaced, either by its node's name or by its own name.
+    A ``place`` is the slot that a replacement pod fills: either a node name or a pod name.
     """
 
     def __init__(self, monotonic: Now, backoff: Backoff = REJECTED_BACKOFF) -> None:

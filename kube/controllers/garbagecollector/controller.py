@@ -1,6 +1,7 @@
-"""Deletes objects whose owners were deleted. Caches may be stale, so every write is guarded by the UID, and
-later events correct wrong decisions. Modelled on pkg/controller/garbagecollector and the "Garbage Collection"
-documentation.
+"""Deletes objects whose owners were deleted. Modelled on pkg/controller/garbagecollector and the "Garbage
+Collection" documentation.
+
+The caches may be stale, so every write has a UID precondition.
 """
 
 from collections.abc import AsyncIterator, Callable, Iterable, Sequence
@@ -31,7 +32,7 @@ from kube.controllers.garbagecollector.graph import (
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
 """The resources that the garbage collector ignores, because Events have no owners and no dependents."""
 VIRTUAL_RETRY: Final = 1.0
-"""The seconds to wait before rechecking an owner that exists on the server but that no watch has reported yet."""
+"""The seconds between checks of an owner that exists on the server but has not appeared in a watch yet."""
 
 
 class UnknownOwnerError(NotYetError):
@@ -139,7 +140,7 @@ class GarbageCollector:
             except Exception:
                 graph.reset_to_virtual_node(obj.metadata.uid)  # treat the next event as an addition
                 raise
-            if keys:  # without keys, there are no invalid owner references to report
+            if keys:
                 self._report_invalid_owner_refs()
             return keys
 
@@ -334,8 +335,8 @@ class GarbageCollector:
         return None
 
     async def _patch_object(self, identity: ObjectIdentity, patch: dict[str, Any]) -> None:
-        """Patches the object, ignoring NotFound errors. The UID in the patch protects a recreated object of
-        the same name.
+        """Patches the object, ignoring NotFound errors. The patch includes the UID, so it never applies to a
+        new object with the same name.
         """
         row = self._resources.by_api_version(identity.api_version, identity.kind)
         kind = "merge" if row is not None and row.is_custom else "strategic"

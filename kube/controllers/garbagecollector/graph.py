@@ -1,7 +1,8 @@
-"""The graph of owners and dependents, built from watch events. A graph node is *virtual* while its object is
-known only from owner references. A virtual node takes its kind and name from such a reference, until a watch
-reports the object or the server reports that it is missing. Modelled on GraphBuilder in
+"""The graph of owners and dependents, built from watch events. Modelled on GraphBuilder in
 pkg/controller/garbagecollector.
+
+A graph node is *virtual* if its object has only been seen in owner references, and not yet in a watch. Its
+kind and name then come from one of those references.
 """
 
 from bisect import bisect_left, bisect_right
@@ -50,9 +51,7 @@ class ObjectIdentity(Struct, frozen=True, order=True, gc=False):
 
 
 class GraphNode(Struct, eq=False, kw_only=True):
-    """An object in the ownership graph. If ``deleting_dependents`` or ``orphaning`` is set, its deletion
-    waits for its dependents.
-    """
+    """An object in the ownership graph."""
 
     identity: ObjectIdentity
     virtual: bool
@@ -75,7 +74,9 @@ class GraphNode(Struct, eq=False, kw_only=True):
         return any(map(identity.matches_reference, self.references_to(identity.uid)))
 
     def is_up_to_date(self, metadata: ObjectMeta) -> bool:
-        """Returns whether the node already reflects this metadata and the object is not being deleted."""
+        """Returns whether this graph node already matches the metadata. Always False for an object that is
+        being deleted.
+        """
         return (
             metadata.deletion_timestamp is None
             and not self.being_deleted
@@ -99,7 +100,9 @@ class OwnershipGraph:
         self._is_namespaced = is_namespaced
         self.nodes: dict[str, GraphNode] = {}
         self.absent: LruCache[ObjectIdentity, None] = LruCache(ABSENT_OWNER_CACHE_SIZE)
-        """Owners that the server recently reported missing, cached to avoid one request per dependent."""
+        """A cache of owners that the server recently reported as missing. It avoids looking up the same owner
+        for each of its dependents.
+        """
         self._invalid: list[tuple[ObjectIdentity, ObjectIdentity]] = []
         self._unlinked: dict[str, list[OwnerReference]] = {}
         """Maps an object's UID to its owner references that have not been linked into the graph yet."""
@@ -120,7 +123,7 @@ class OwnershipGraph:
     def observe_object(self, api_version: str, kind: str, metadata: ObjectMeta) -> Sequence[str]:
         node = self.nodes.get(metadata.uid)
         if node is not None and node.is_up_to_date(metadata):
-            return ()  # the common case for updates
+            return ()
         attempts: dict[str, None] = {}
         if node is None or node.virtual:
             identity = ObjectIdentity(api_version, kind, metadata.namespace, metadata.name, metadata.uid)
@@ -149,9 +152,7 @@ class OwnershipGraph:
         return [] if node is None else self._remove_node(node)
 
     def reset_to_virtual_node(self, uid: str) -> None:
-        """Turns an object's graph node back into a placeholder (virtual node), as if no watch had ever
-        reported the object.
-        """
+        """Turns an object's graph node back into a placeholder, as if the object had never been observed."""
         for each in self.nodes.values():
             each.dependents.pop(uid, None)
         self._unlinked.pop(uid, None)
@@ -180,8 +181,8 @@ class OwnershipGraph:
         }
 
     def _mark_observed(self, node: GraphNode, identity: ObjectIdentity, attempts: dict[str, None]) -> None:
-        """Records that a watch has reported an object that was known only from owner references. Requeues the
-        dependents that refer to its UID with a different kind, name or namespace.
+        """Records that a watch has reported an object that was previously known only from owner references.
+        Requeues any dependent whose reference has the right UID but the wrong kind, name or namespace.
         """
         node.virtual = False
         if identity == node.identity:
@@ -312,8 +313,8 @@ class OwnershipGraph:
     def _find_alternate_identity(
         self, dependents: Iterable[GraphNode], denied: ObjectIdentity
     ) -> ObjectIdentity | None:
-        """Dependents may refer to one UID by different kinds or names. Returns the identity to try after
-        ``denied``, in sorted order, or None.
+        """Returns the next identity to look up after ``denied`` was not found, or None. There can be several,
+        because dependents may refer to the same UID by different kinds or names.
         """
         claims = {
             self.resolve_reference(owner, dependent.identity.namespace)

@@ -7,13 +7,15 @@ from kube.apimachinery.time import time_from_unix_seconds
 SUSPENDED: Final = "Suspended"
 SUCCESS_CRITERIA_MET: Final = "SuccessCriteriaMet"
 SUCCESS_POLICY: Final = "SuccessPolicy"
-"""The ``reason`` value that the SuccessCriteriaMet condition has when the Job's success policy was met."""
+"""The reason of the SuccessCriteriaMet condition when the Job's success policy is met."""
 FAILURE_TARGET: Final = "FailureTarget"
 COMPLETE: Final = "Complete"
 FAILED: Final = "Failed"
 
 FINAL: Final = {SUCCESS_CRITERIA_MET: COMPLETE, FAILURE_TARGET: FAILED}
-"""Maps each interim condition to the final condition that follows once all pods have terminated and been counted."""
+"""Maps each interim Job condition to its final condition. The final one is added once all pods have
+terminated and been counted.
+"""
 
 Conditions = tuple[JobCondition, ...]
 
@@ -45,8 +47,8 @@ def is_finished(job: Job) -> bool:
 
 
 def ensure_condition(conditions: Conditions, new: JobCondition) -> Conditions:
-    """Returns the conditions with ``new`` replacing the condition of the same type. If there is no such
-    condition, ``new`` is added only if its status is not False.
+    """Returns the conditions with ``new`` replacing the condition of the same type. If there is none, ``new``
+    is appended, unless its status is False.
     """
     old = find_condition(conditions, new.type)
     if old is None:

@@ -50,14 +50,14 @@ from kube.controllers.job.tracking import (
 )
 
 ORPHAN_KEY_PREFIX: Final = "~"
-"""The work queue key prefix for pods that have the tracking finalizer but no Job that would remove it."""
+"""The work queue key prefix for orphaned pods that still have the Job tracking finalizer."""
 
 REMOVE_FINALIZER_PATCH: Final = {"$deleteFromPrimitiveList/finalizers": [FINALIZER]}
 ADD_FINALIZER_PATCH: Final = {"finalizers": [FINALIZER]}
 
 DELAY_PER_POD: Final = 1e-3
-"""The reconcile delay per pod, in seconds. A Job's pods finish one by one, so a shorter delay would batch few
-changes.
+"""The reconcile delay per pod, in seconds. It is fairly long, so that one reconcile can handle several
+finished pods.
 """
 MAX_SYNC_DELAY: Final = 1.0
 """The maximum reconcile delay, which matches upstream's SyncJobBatchPeriod."""
@@ -146,8 +146,9 @@ class JobController:
         except Exception as error:
             sync.failed = True
             if _is_invalid_status_error(error):
-                # The Job's status cannot be updated, so its pods will never be counted. Remove the finalizers
-                # of deleted pods anyway, because they would block namespace deletion forever.
+                # The API server rejects the Job's status, so the pods can never be counted in it. Remove the
+                # tracking finalizer from terminating pods anyway. Otherwise, their namespace could never be
+                # deleted.
                 pods = filter(has_tracking_finalizer, self._pods.by_index(BY_CONTROLLER, job.metadata.uid))
                 await self._patch_pods(
                     [pod for pod in pods if pod.metadata.deletion_timestamp], REMOVE_FINALIZER_PATCH
@@ -189,7 +190,7 @@ class JobController:
         """If the success policy is met, writes the SuccessCriteriaMet condition before the remaining pods are
         deleted.
 
-        Without the stored condition, a later reconcile could count the deleted pods as failed.
+        Otherwise, a later reconcile would not know why the pods were deleted, and could count them as failed.
         """
         if seen.verdict is None or seen.verdict.reason != SUCCESS_POLICY:
             return job
@@ -343,7 +344,7 @@ class JobController:
 
 
 def _is_invalid_status_error(error: Exception) -> bool:
-    """Returns whether validation rejected the status, which happens for a Job restored from a dump with an
-    invalid status.
+    """Returns whether the API server rejected the Job's status as invalid. This can happen if the Job was
+    restored from a dump.
     """
     return isinstance(error, ApiError) and any(cause.field.startswith("status.") for cause in error.causes)

@@ -35,8 +35,10 @@ from kube.controllers.job.policies import match_pod_failure_policy
 
 class PodActions(Struct, frozen=True):
     """The next actions for a Job. At most one of ``create`` and ``delete`` is non-empty. ``wait`` is the
-    seconds until the Job is requeued. ``track`` holds pods whose tracking finalizer must be restored: it was
-    removed for a deletion that then failed, and the Job needs these pods again.
+    number of seconds until the Job is requeued.
+
+    ``track`` holds pods that need their tracking finalizer back. The finalizer was removed in order to delete
+    them, but the deletion failed.
     """
 
     create: tuple[Pod, ...] = ()
@@ -138,7 +140,7 @@ def _select_pods_to_remove(seen: ObservedJobState, at_least: int, now: float) ->
     followed by surplus pods.
     """
     if not at_least and not _has_invalid_or_duplicate_pod_index(seen):
-        return []  # the common case needs no ranking
+        return []  # avoid sorting when there is nothing to delete
     removed: list[Pod] = []
     left: Sequence[Pod] = sorted(seen.active, key=lambda pod: deletion_rank(pod, 0, now))
     if is_indexed_job(seen.job):

@@ -45,9 +45,7 @@ def has_tracking_finalizer(pod: Pod) -> bool:
 
 
 def waits_for_pod_termination(job: Job) -> bool:
-    """Returns whether pods are replaced only once they have terminated, rather than as soon as deletion
-    starts (KEP-3939).
-    """
+    """Returns whether the Job waits for a deleted pod to terminate before replacing it (KEP-3939)."""
     return job.spec.pod_replacement_policy == "Failed" or job.spec.pod_failure_policy is not None
 
 
@@ -58,8 +56,8 @@ def is_success_policy_met(job: Job) -> bool:
 
 
 def is_pod_failed(job: Job, pod: Pod) -> bool:
-    """Returns whether the pod counts as failed. A terminating pod can count as failed, unless it is being
-    deleted because the success policy was met (KEP-3998).
+    """Returns whether the pod counts as failed. A terminating pod may count as failed too, but not once the
+    Job has met its success policy (KEP-3998).
     """
     if pod.metadata.deletion_timestamp is not None and is_success_policy_met(job):
         return False
@@ -71,8 +69,8 @@ def is_pod_failed(job: Job, pod: Pod) -> bool:
 
 
 class ObservedJobState(Struct, frozen=True, kw_only=True):
-    """A summary of a Job and its pods. The status of ``job`` has its start time and uncounted pod list
-    initialized.
+    """A summary of a Job and its pods. In ``job``, the status fields startTime and uncountedTerminatedPods
+    are always initialized.
 
     ``succeeded`` and ``failed`` include pods that the status has not counted yet. ``verdict`` is the
     SuccessCriteriaMet or FailureTarget condition, once the outcome is decided. ``failed_indexes`` is None
@@ -168,7 +166,7 @@ def _is_pod_uncounted(job: Job, pod: Pod) -> bool:
 
 
 def _compute_index_sets(job: Job, pods: Sequence[Pod]) -> tuple[IndexSet, IndexSet, IndexSet | None]:
-    """Returns the succeeded indexes recorded in the status, all succeeded indexes, and the failed indexes."""
+    """Returns three sets of indexes: (succeeded according to the Job's status, all succeeded, failed)."""
     if not is_indexed_job(job):
         return IndexSet(), IndexSet(), None
     completions = job.spec.completions or 0
@@ -197,8 +195,8 @@ def _is_index_failed(job: Job, pod: Pod) -> bool:
 def _last_failed_pod_per_index(
     job: Job, failed: Sequence[Pod], active: Sequence[Pod], over: IndexSet
 ) -> dict[int, Pod]:
-    """Returns the last failed pod of each completion index that needs a retry. Such a pod is kept until its
-    replacement exists, because its annotations hold the index's failure count.
+    """Returns the last failed pod of each completion index that needs a retry. These pods hold the index's
+    failure count in an annotation, so they must be kept until their replacements exist.
     """
     busy = over.with_indexes(get_completion_indexes(active))
     last: dict[int, Pod] = {}

@@ -28,9 +28,11 @@ MAX_UNCOUNTED: Final = 500
 
 
 class FinishedPodAccountingPlan(Struct, frozen=True):
-    """A plan for counting finished pods. ``status`` must be written before the pods in ``remove`` lose their
-    tracking finalizer. ``finalizers`` holds the UIDs of all pods that have this finalizer. ``complete`` is
-    False if some finished pods are left for the next reconcile.
+    """A plan for counting a Job's finished pods.
+
+    Write ``status`` first, and then remove the tracking finalizer from the pods in ``remove``. ``finalizers``
+    holds the UIDs of all pods that have the tracking finalizer. ``complete`` is False if some finished pods
+    are left for the next reconcile.
     """
 
     status: JobStatus
@@ -42,8 +44,8 @@ class FinishedPodAccountingPlan(Struct, frozen=True):
 def plan_finished_pod_accounting(
     seen: ObservedJobState, status: JobStatus, verdict: JobCondition | None
 ) -> FinishedPodAccountingPlan:
-    """Plans the counting of finished pods. ``status`` already has the new number of active pods. ``verdict``
-    is the SuccessCriteriaMet or FailureTarget condition, if the outcome is decided.
+    """Plans how to count the finished pods. ``status`` must already contain the new number of active pods.
+    ``verdict`` is the Job's SuccessCriteriaMet or FailureTarget condition, or None if it has neither.
     """
     job = seen.job
     tracked = [pod for pod in seen.pods if has_tracking_finalizer(pod)]
@@ -96,7 +98,9 @@ def _index_sort_key(index: int | None) -> int:
 
 
 def _can_remove_finalizer(seen: ObservedJobState, pod: Pod, verdict: JobCondition | None) -> bool:
-    """Returns whether the pod's finalizer can be removed, because the pod or the Job has finished."""
+    """Returns whether the pod's tracking finalizer can be removed. It can once the pod or the Job has
+    finished.
+    """
     job = seen.job
     if (
         job.metadata.deletion_timestamp is not None
@@ -122,8 +126,8 @@ def _with_completed_and_failed_indexes(
 
 
 def move_uncounted_pods_to_counters(status: JobStatus, finalizers: Collection[str]) -> JobStatus:
-    """Returns the status with each pod that has lost its finalizer removed from ``uncountedTerminatedPods``
-    and added to the succeeded or failed count.
+    """Moves the pods that no longer have the tracking finalizer from ``uncountedTerminatedPods`` to the
+    succeeded or failed count. Returns the new status.
     """
     uncounted = status.uncounted_terminated_pods or UncountedTerminatedPods()
     succeeded = tuple(uid for uid in uncounted.succeeded if uid in finalizers)

@@ -82,10 +82,10 @@ class SimulatedMachines(Protocol):
         """Serves the kubelet API, such as pod logs, for a node that is driven by Stages instead of a kubelet."""
 
     async def stop_machine(self, name: str) -> None:
-        """Stops the machine of a node that was deleted or is now managed by another program."""
+        """Stops a node's simulated machine, after the node was deleted or taken over by another program."""
 
     def node_names(self) -> Iterable[str]:
-        """Returns the names of the nodes that have machines. Machines outlive this controller."""
+        """Returns the names of the nodes that have a simulated machine."""
 
     def set_usage_source(self, usage: Callable[[Pod, Node, str], Mapping[str, float]]) -> None:
         """Sets the function that returns a container's usage per resource, in CPU cores and bytes."""
@@ -153,9 +153,8 @@ class KwokController:
         ]
 
     def startup_reconcile_keys(self) -> Iterable[str]:
-        """Returns the keys of all nodes that have simulated machines. They need a reconcile at startup,
-        because no watch reports that a node was deleted or lost its KWOK annotation while the controller was
-        down.
+        """Returns the keys of all nodes that have simulated machines. These nodes may have been deleted while
+        the controller was down, and no watch event would report that.
         """
         return [
             f"{_key_prefix(_NODES)}{name}"
@@ -228,8 +227,8 @@ class KwokController:
         )
 
     async def _start_simulating_node(self, node: Node) -> bool:
-        """Starts a simulated kubelet for the node, or starts renewing its Lease if Stages simulate it
-        instead. Returns whether Stages simulate the node.
+        """Starts simulating the node. If Stages drive the node, starts renewing its Lease and returns True.
+        Otherwise, starts a simulated kubelet and returns False.
         """
         name, machines = node.metadata.name, self._machines
         if not self._is_simulated_node(node):
@@ -255,7 +254,7 @@ class KwokController:
         return _NODES in self._lifecycles or _PODS in self._lifecycles
 
     async def _has_unloaded_stages(self) -> bool:
-        """Returns whether Stages exist but have not been loaded yet. Loading them requeues all nodes."""
+        """Returns whether there are Stages that have not been loaded yet."""
         if not self._has_read_stages:
             is_defined = self._resources.get(*RESOURCE) is not None
             found = (await self._client.list(RESOURCE, limit=1)).items if is_defined else ()
@@ -298,7 +297,7 @@ class KwokController:
                 self._environment.recorder.event(obj, WARNING, "InvalidStage", f"there is no kind {kind}")
             else:
                 found[row.gvr].append(Stage(obj.metadata.name, spec))
-        # Use a dict, because the order of a set would differ between processes.
+        # Use a dict as an ordered set, to keep the order deterministic.
         affected = dict.fromkeys((*found, *self._lifecycles, _NODES))
         self._lifecycles = {gvr: StageLifecycle(stages, self._conditions) for gvr, stages in found.items()}
         self._plans.clear()
@@ -323,8 +322,8 @@ class KwokController:
         return Result()
 
     def _get_lister(self, gvr: tuple[str, str, str]) -> Lister[Any]:
-        """Returns the lister for a resource. If the resource's CRD was deleted, returns an empty lister,
-        because deletion events for its objects may still arrive.
+        """Returns the lister for a resource. Returns an empty lister if the resource's CRD was deleted,
+        because late events for its objects must still be handled.
         """
         if self._environment.client.resources.get(*gvr) is None:
             return Indexer()
@@ -348,7 +347,7 @@ class KwokController:
     ) -> None:
         """Disables the Stages whose jq expressions take too long for this object."""
         if self._lifecycles.get(gvr) is not lifecycle:
-            return  # the slow Stages were already disabled for another object
+            return  # a concurrent reconcile has already replaced the Stages
         none = self._lifecycles[gvr] = StageLifecycle((), self._conditions)
         good = []
         for stage in lifecycle.stages:
@@ -412,8 +411,8 @@ def _is_registered_by_kubelet(node: Node) -> bool:
     """Returns whether a kubelet created the Node. Such a Node is not simulated, because simulated heartbeats
     would hide a failure of the real kubelet.
 
-    The creator is the field manager that owns the annotations map as a whole. Entries in managedFields that
-    are older than the Node were copied from another Node, and are ignored.
+    The creator is the field manager that owns the ``metadata.annotations`` map itself. Entries in
+    managedFields that are older than the Node are ignored, because they were copied from another Node.
     """
     return any(
         entry.manager == "kubelet"

@@ -54,8 +54,8 @@ class StageSelector(Struct, frozen=True, rename="camel"):
 
 
 class StageDelay(Struct, frozen=True, rename="camel"):
-    """The delay before a Stage runs, chosen at random between the duration and the jitter duration. If the
-    jitter duration is the shorter of the two, it is used as is.
+    """The delay before a Stage runs. It is a random value between the duration and the jitter duration. If
+    the jitter duration is shorter than the duration, the delay equals the jitter duration.
     """
 
     duration_milliseconds: int | None = None

@@ -67,9 +67,12 @@ class NodeLifecycleConfig(Struct, frozen=True, kw_only=True):
 
 
 class NodeLifecycleController:
-    """Monitors and taints nodes. The work queue key ``monitor`` checks all nodes, and ``taint`` applies
-    pending NoExecute taints. ``node/NAME`` syncs a node's other taints, and ``pod/NAMESPACE/NAME`` checks a
-    newly bound pod.
+    """Monitors and taints nodes. The work queue keys are:
+
+    - ``monitor`` checks all nodes.
+    - ``taint`` applies pending NoExecute taints.
+    - ``node/NAME`` syncs a node's other taints.
+    - ``pod/NAMESPACE/NAME`` checks a newly bound pod.
     """
 
     name = "nodelifecycle"
@@ -179,11 +182,10 @@ class NodeLifecycleController:
         return Result(self._seconds_until_next_pass())
 
     def _seconds_until_next_pass(self) -> float | None:
-        """Returns the seconds until the next check of all nodes could find anything to do, assuming that no
-        node changes.
+        """Returns the seconds until all nodes must be checked again, or None if no check is needed.
 
-        Checks run at multiples of the monitor period, so the time at which a node is marked Unknown does not
-        depend on other nodes.
+        Checks are aligned to multiples of the monitor period. This keeps the time at which a node is marked
+        Unknown independent of other nodes.
         """
         config, now = self._config, self._environment.monotonic()
         due = now
@@ -258,8 +260,8 @@ class NodeLifecycleController:
         ]
 
     async def _has_newer_lease_on_server(self, known: ObservedNode) -> bool:
-        """Returns whether the server has a newer Lease than the cache, and records it as a heartbeat if so.
-        Raises ApiError.
+        """Fetches the node's Lease from the server. If it is newer than the cached Lease, records a heartbeat
+        and returns True. Raises ApiError.
         """
         before = known.health
         # In older clusters, RBAC may forbid this controller to get Leases. The cached Lease is used in that
@@ -292,8 +294,8 @@ class NodeLifecycleController:
             self._to_mark[name] = None
 
     def _queue_taint_or_needs_change_now(self, known: ObservedNode) -> bool:
-        """Returns whether the node's NoExecute taint must be removed or replaced immediately. If the node
-        needs its first such taint, it is added to its zone's rate-limited queue instead.
+        """Returns True if the node's NoExecute taint must be removed or replaced now. If the node needs a
+        NoExecute taint and has none yet, queues the node in its zone and returns False.
         """
         name, zone = known.node.metadata.name, self._get_or_create_zone(known.zone)
         add, remove = compute_readiness_taint_changes(known.node)
@@ -382,8 +384,8 @@ class NodeLifecycleController:
 
 
 def _condition_statuses(node: Node) -> list[tuple[str, str]]:
-    """Returns the type and status of each node condition. Only these fields affect the node's taints, and the
-    others change with every kubelet status update.
+    """Returns the type and status of each node condition. No other condition fields affect the node's
+    taints.
     """
     return [(condition.type, condition.status) for condition in node.status.conditions]
 

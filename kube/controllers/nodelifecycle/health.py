@@ -1,6 +1,8 @@
-"""Tracks node heartbeats. The timestamp inside a heartbeat is not trusted. Instead, a heartbeat counts from
-the moment when this process received it, on a clock that stops while the process is stalled. Modelled on
-tryUpdateNodeHealth in pkg/controller/nodelifecycle and KEP-589 (node leases).
+"""Tracks node heartbeats. Modelled on tryUpdateNodeHealth in pkg/controller/nodelifecycle and KEP-589 (node
+leases).
+
+A heartbeat's age is measured from when this process received it, not from its timestamp. Time during which
+this process was stalled does not count.
 """
 
 from typing import Final

@@ -26,8 +26,8 @@ INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {BY_NODE: _index_by
 async def patch_pod_status(
     client: TypedClient, pod: Pod, condition: Mapping[str, Any], **status: Any
 ) -> bool:
-    """Patches a condition and other status fields of the pod. Returns False if the pod was deleted. The UID
-    in the patch protects a recreated pod of the same name.
+    """Patches a condition and other status fields of the pod. Returns False if the pod was deleted. The patch
+    includes the UID, so it never applies to a new pod with the same name.
     """
     metadata = pod.metadata
     if condition:

@@ -1,7 +1,7 @@
 """The controller's last observed state of each node.
 
-Few nodes change within a monitor period, so the controller checks only the changed nodes, and updates the
-node counts per zone incrementally.
+Few nodes change between two checks, so the controller examines only the changed nodes. The node counts per
+zone are updated incrementally.
 """
 
 from collections import Counter
@@ -44,8 +44,8 @@ class ObservedNode(Struct):
 
     @property
     def zone_count_key(self) -> tuple[str, bool, bool]:
-        """The node's zone, whether it counts towards the zone's state, and whether it is ready. Nodes are
-        counted by this key.
+        """The key by which nodes are counted: (zone, whether the node affects the zone's state, whether the
+        node is ready).
         """
         return self.zone, self.is_counted, self.is_ready
 
@@ -81,9 +81,7 @@ class NodeTracker:
             del self.shares[share]
 
     def iter_changed_nodes(self, nodes: tuple[Node, ...]) -> Iterator[Node]:
-        """Yields the nodes that were added or changed since the previous call. A call that is not iterated to
-        the end does not count.
-        """
+        """Yields the nodes that were added or changed since the last complete iteration."""
         yield from _iter_replaced_elements(nodes, self._listed)
         self._listed = nodes
 
@@ -100,7 +98,7 @@ class NodeTracker:
             known.health.renew_time, known.health.probe = renewed, now
 
     def oldest_heartbeat(self) -> float | None:
-        """Returns the time of the least recent heartbeat, or None if no node is monitored."""
+        """Returns the oldest of the nodes' latest heartbeat times, or None if no node is monitored."""
         return min(map(_PROBE, self._monitored.values()), default=None)
 
     def find_nodes_silent_since(self, moment: float) -> list[ObservedNode]:

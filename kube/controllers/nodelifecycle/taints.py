@@ -66,14 +66,16 @@ def compute_readiness_taint_changes(node: Node) -> Changes:
 
 
 def plan_no_execute_removal(node: Node) -> Changes:
-    """Returns the changes that remove the NoExecute taints, regardless of the node's readiness."""
+    """Returns the changes that remove the node's NoExecute taints, even if the node is not ready."""
     return (), plan_no_execute_taints(node, "True")[1]
 
 
 def compute_immediate_taint_changes(node: Node) -> Changes:
-    """Returns the taint changes that are not rate-limited: all NoSchedule changes, and the removal of
-    NoExecute taints from a ready node. Both are applied together, because pods scheduled in between would be
-    evicted.
+    """Returns the taint changes that are not rate-limited. These are all NoSchedule changes, plus the removal
+    of NoExecute taints if the node is ready.
+
+    They must be applied in one write. Otherwise, a pod could be scheduled to the node while a NoExecute taint
+    is still there.
     """
     add, remove = plan_no_schedule_taints(node)
     return add, (*remove, *plan_no_execute_removal(node)[1]) if nodes.is_node_ready(node) else remove

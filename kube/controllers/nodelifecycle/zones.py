@@ -1,7 +1,6 @@
-"""Rate-limits the tainting of unhealthy nodes per zone. If all nodes of a zone fail together, the cause is
-probably a network partition, and their pods should not be evicted. Modelled on handleDisruption and
-RateLimitedTimedQueue in pkg/controller/nodelifecycle, and on the eviction rate limits in the "Nodes"
-documentation.
+"""Rate-limits the tainting of unhealthy nodes per zone. This protects pods during a network partition, in
+which many nodes seem to fail together. Modelled on handleDisruption and RateLimitedTimedQueue in
+pkg/controller/nodelifecycle, and on the eviction rate limits in the "Nodes" documentation.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -14,12 +13,12 @@ NORMAL: Final = "Normal"
 PARTIAL: Final = "PartialDisruption"
 FULL: Final = "FullDisruption"
 MAX_TOLERATED_UNHEALTHY: Final = 2
-"""A zone with at most this many unhealthy nodes is never partially disrupted."""
+"""A zone can be partially disrupted only if it has more than this many unhealthy nodes."""
 
 
 class EvictionRates(Struct, frozen=True):
-    """Eviction rates in nodes per second. A partially disrupted zone uses the secondary rate, or 0 if the
-    zone is small.
+    """Eviction rates in nodes per second. A partially disrupted zone uses the secondary rate if it is large,
+    and stops evicting if it is small.
     """
 
     normal: float = 0.1
@@ -88,8 +87,8 @@ class ZoneHealthTracker:
         return iter((*self._waiting, *self._done))
 
     def enqueue_node(self, node: str) -> bool:
-        """Queues a node for tainting, unless it is already queued or tainted. ``remove_node`` allows it to be
-        queued again.
+        """Queues a node for tainting. Does nothing if the node is already queued or tainted, until
+        ``remove_node`` is called for it.
         """
         if node in self._waiting or node in self._done:
             return False

@@ -52,8 +52,8 @@ ACTIVE: Final = "ScalingActive"
 LIMITED: Final = "ScalingLimited"
 DISABLED: Final = "ScalingDisabled"
 SCALED_TO_ZERO: Final = "ScaledToZero"
-"""The condition type that shows that the autoscaler scaled its target to zero. A target at zero without this
-condition was scaled down by a user, and is not autoscaled.
+"""The condition type that marks a target as scaled to zero by the autoscaler. If a user scales a target to
+zero, it lacks this condition and autoscaling stops.
 """
 _BELOW_MINIMUM: Final = "Current number of replicas below Spec.MinReplicas"
 
@@ -285,7 +285,7 @@ class HorizontalPodAutoscalerController:
             return None
         known = autoscaler.status.current_metrics
         for number, failure in failures.items():
-            if number >= len(known) or known[number].type:  # this metric did not already fail last time
+            if number >= len(known) or known[number].type:  # report only new failures
                 self._recorder.event(autoscaler, WARNING, failure.reason, failure.cause)
         message = f"the HPA was able to successfully calculate a replica count from {best.name}"
         look.update_condition(ACTIVE, True, "ValidMetricFound", message)
@@ -345,7 +345,9 @@ class HorizontalPodAutoscalerController:
 
 
 def _can_scale_from_zero(autoscaler: HorizontalPodAutoscaler, least: int) -> bool:
-    """Returns whether the autoscaler itself scaled the target to zero, and can scale up again without pod metrics."""
+    """Returns whether the autoscaler may scale its target up from zero. It must have scaled the target to
+    zero itself. It also needs a minimum above zero, or a metric that works without pods.
+    """
     return has_condition(autoscaler.status.conditions, SCALED_TO_ZERO) and (
         least > 0 or any(metric.type in ("Object", "External") for metric in autoscaler.spec.metrics)
     )

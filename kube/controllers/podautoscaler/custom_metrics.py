@@ -102,9 +102,7 @@ async def _list_metric_values(
 
 
 def _is_api_not_served(error: ApiError) -> bool:
-    """Returns whether the API group version is not served at all. A server that only lacks the metric returns
-    a different message.
-    """
+    """Returns whether the error means that the whole metrics API is missing, and not just one metric."""
     return is_not_found(error) and error.message.startswith(NO_RESOURCE)
 
 

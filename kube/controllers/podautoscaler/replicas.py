@@ -29,9 +29,9 @@ _NO_PODS: Final = "no pods returned by selector while calculating replica count"
 
 
 class MetricTargetWithTolerance(Struct, frozen=True):
-    """A metric target, given as either ``utilization`` in percent of requests or an ``average`` per pod.
-    ``resource`` is empty for non-resource metrics. ``down`` and ``up`` are the relative deviations from the
-    target that cause no scaling.
+    """A metric target. It is either ``utilization``, in percent of requests, or an ``average`` per pod.
+    ``resource`` is empty for non-resource metrics. ``down`` and ``up`` are the tolerances for scaling in each
+    direction, as fractions of the target.
     """
 
     resource: str = ""
@@ -119,8 +119,8 @@ def propose_replicas(
     target: MetricTargetWithTolerance,
     now: float,
 ) -> ReplicaProposal:
-    """Computes the replica count from per-pod usage. For pods without metrics, a usage is assumed that makes
-    the scaling step smaller. Raises MetricError.
+    """Computes the replica count from per-pod usage. Pods without metrics get a conservative assumed usage,
+    which dampens the scaling. Raises MetricError.
     """
     if not pods:
         raise MetricError(_NO_PODS)
@@ -134,7 +134,7 @@ def propose_replicas(
     )
 
     def compute_usage_ratio(used: Mapping[str, int]) -> tuple[float, int, int | None]:
-        """Returns the usage ratio relative to the target, the average usage and the utilization."""
+        """Returns (ratio of usage to target, average usage, utilization in percent)."""
         total = sum(used.values())
         average = total // len(used)
         if target.utilization is None:

@@ -105,8 +105,8 @@ def apply_scaling_limits(
 def _compute_scale_limit(
     history: ScalingHistory, current: int, rules: HPAScalingRules | None, now: float, sign: int
 ) -> int:
-    """Returns the highest replica count that the scaling policies allow now if ``sign`` is 1, or the lowest
-    if it is -1.
+    """Returns the replica limit that the scaling policies currently impose. This is the upper limit if
+    ``sign`` is 1, and the lower limit if it is -1.
     """
     if rules is None or rules.select_policy == "Disabled":
         return current

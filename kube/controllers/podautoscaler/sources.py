@@ -187,7 +187,7 @@ _TYPES: Final[
     "Object": ("object", "object", _evaluate_object_metric),
     "External": ("external", "{0.metric.name} external", _evaluate_external_metric),
 }
-"""Maps each metric type to its MetricSpec field, its name format for messages, and its evaluation function."""
+"""Maps each metric type to (MetricSpec field, name format for messages, evaluation function)."""
 
 
 async def compute_replicas_for_metric(

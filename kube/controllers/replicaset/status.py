@@ -32,7 +32,7 @@ def calculate_status(
     wait: float | None = None
     for pod in active:
         labels = pod.metadata.labels
-        if labels is not checked:  # pods from one template share a labels dict, so match it once
+        if labels is not checked:  # skip the match if this is the same labels dict as last time
             checked, fits = labels, wanted <= labels.items()
         labelled += fits
         for condition in pod.status.conditions:  # faster than `find_condition` with thousands of pods
@@ -68,7 +68,7 @@ def calculate_status(
 def _update_replica_failure_condition(
     kind: ReplicaOwnerKind, owner: Any, active: int, error: Exception | None, now: float
 ) -> Any:
-    """Adds or removes the ReplicaFailure condition, which keeps its first message for as long as the failure lasts."""
+    """Adds or removes the ReplicaFailure condition. An existing condition keeps its original message."""
     conditions = owner.status.conditions
     failure = find_condition(conditions, REPLICA_FAILURE)
     if error is None:

@@ -59,7 +59,9 @@ from kube.controllers.statefulset.retention import (
 
 REVISION_HASH: Final = "controller.kubernetes.io/hash"
 DELAY_PER_POD: Final = 1e-4
-"""The reconcile delay per pod, in seconds. Checking a pod takes longer here than in other controllers."""
+"""The reconcile delay per pod, in seconds. It is higher than the default, because a StatefulSet's pods take
+longer to check.
+"""
 
 
 class PVCTerminatingError(NotYetError):
@@ -84,8 +86,8 @@ class StatefulSetController:
         self._pacing = ReconcileThrottle(environment.monotonic, pace=DELAY_PER_POD)
         self._replacements = ReplacementBackoff(environment.monotonic)
         self._evicted: dict[str, set[str]] = {}
-        """Maps each StatefulSet key to its pods that were evicted before they ran. They are recorded here
-        because they may be deleted before the next reconcile.
+        """The pods that were evicted before they ran, by StatefulSet key. They are remembered here, because
+        they may be gone from the cache by the next reconcile.
         """
 
     def watches(self) -> Sequence[Watch[Any]]:
@@ -100,8 +102,8 @@ class StatefulSetController:
     def _set_keys_for_pod_change(
         self, observe: OwnerKeyMapper[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
-        """Enqueues a pod's StatefulSet. When a pod without an owner is deleted, enqueues the StatefulSet that
-        may be waiting to create a pod with the same name.
+        """Enqueues the StatefulSet that owns the pod. If a deleted pod has no owner, enqueues the StatefulSet
+        that may need its name.
         """
         found = tuple(observe(old, new))
         if old is None or new is not None:
@@ -179,8 +181,8 @@ class StatefulSetController:
         return shortest_delay(wait, seconds_until_available(view))
 
     def _apply_replacement_backoff(self, key: str, step: StatefulSetPlan) -> float | None:
-        """Removes from the plan the replacements of rejected pods whose backoff has not expired. Returns the
-        seconds until the earliest backoff expires.
+        """Delays the replacement of pods that a kubelet rejected, by removing them from the plan during their
+        backoff. Returns the seconds until the earliest backoff expires.
         """
         created = {f"{key.rpartition('/')[2]}-{ordinal}": ordinal for ordinal in step.create}
         evicted = self._evicted.get(key, set())
@@ -250,7 +252,7 @@ class StatefulSetController:
         if deletes_pvcs_on_scale_down(stateful_set):
             held = self._get_pod_pvcs(stateful_set, pod)
             if any(each is not None and is_owned_by_previous_pod(each, pod) for each in held):
-                return  # the StatefulSet is requeued once the PVC is deleted
+                return  # wait until the previous pod's PVC is deleted
         try:
             await self._create_missing_pvcs(stateful_set, pod, ordinal)
             pod = await self._client.create(pod)
@@ -271,7 +273,9 @@ class StatefulSetController:
         self._record_event("Delete", stateful_set, f"Pod {pod.metadata.name}", None)
 
     def _pod_needs_repair(self, stateful_set: StatefulSet, pod: Pod) -> bool:
-        """Returns whether the pod lacks an identity label or a PVC, or a PVC has the wrong owners."""
+        """Returns whether the pod lacks an identity label, lacks a PVC, or has a PVC with the wrong
+        owners.
+        """
         if not has_identity_label(pod):
             return True
         is_pending = pod.status.phase == "Pending"

@@ -68,7 +68,9 @@ class StatefulSetSnapshot(Struct, frozen=True):
 
 
 def plan_next_pod_actions(view: StatefulSetSnapshot) -> StatefulSetPlan:
-    """Plans the next actions. Unless the policy is Parallel, each pod must be available before the next is touched."""
+    """Plans the next actions. Unless the pod management policy is Parallel, pods are handled one at a time,
+    waiting for each to become available.
+    """
     found = StatefulSetPlan()
     if view.stateful_set.metadata.deletion_timestamp is None:
         in_order = view.stateful_set.spec.pod_management_policy != PARALLEL
@@ -136,8 +138,8 @@ def _plan_rolling_update(view: StatefulSetSnapshot, found: StatefulSetPlan) -> N
     allowed = max(1, resolve_int_or_percent(rolling.max_unavailable, len(wanted), round_up=False))
     allowed -= sum(not view.is_available(pod) for pod in pods)
     old = [pod for pod in candidates if pod is not None and _is_outdated(view, pod)]
-    # Unavailable pods can all be replaced now, because that does not reduce availability. This code sees such
-    # pods only with the Parallel policy.
+    # Replace all unavailable pods at once, because that does not reduce availability. Such pods get here only
+    # with the Parallel policy.
     found.revise.extend(pod for pod in old if not view.is_available(pod))
     found.revise.extend([pod for pod in old if view.is_available(pod)][: max(0, allowed)])
 

@@ -54,8 +54,8 @@ OF_NODE: Final = "attachdetach/node"
 Users = Mapping[str, Sequence[Pod]]
 """The pods that use a volume, by node."""
 Waits = dict[tuple[str, bool], float]
-"""Maps (node name, whether a pod there uses the volume) to the time when the controller began to wait. It
-waits for the kubelet to unmount an unused volume, and for the external-attacher to attach a used one.
+"""Maps (node name, in use) to the time when a wait began. If a pod on the node uses the volume, the wait is
+for the attach. Otherwise, it is for the unmount.
 """
 
 
@@ -81,7 +81,7 @@ class AttachDetachController:
         self._drivers: Lister[CSIDriver] = lister(CSIDriver)
         self._attachments: Lister[VolumeAttachment] = lister(VolumeAttachment)
         self._since: dict[str, Waits] = {}
-        """For each volume, the times at which the controller began to wait for it to be attached or unmounted."""
+        """For each volume, when the controller began to wait for an attach or an unmount."""
         self._mounted = NodeMountedVolumeTracker(self._nodes)
         self._warned: dict[str, dict[str, str]] = {}
         """The last warning for each volume and node."""
@@ -117,8 +117,8 @@ class AttachDetachController:
         return (*claimed, *inline_volumes_by_name(pod))
 
     def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Enqueues the volumes that may now be detached from the node. If the node has just delegated
-        attaching to this controller, enqueues the volumes of all its pods.
+        """Enqueues the volumes that may now be detached from the node. If this controller has just become
+        responsible for the node's volumes, enqueues all of them.
         """
         if old is not None and new is None:
             self._mounted.record_deleted_node(old)
@@ -193,8 +193,8 @@ class AttachDetachController:
         return users
 
     def _should_track_node_pods(self, name: str) -> bool:
-        """Returns whether volumes must stay attached for the pods on this node. That also holds for a deleted
-        node, until its pods are deleted.
+        """Returns whether the pods on this node count as users of their volumes. The pods of a deleted node
+        still count.
         """
         node = self._nodes.get("", name)
         return (
@@ -211,8 +211,8 @@ class AttachDetachController:
         attachments: Mapping[str, VolumeAttachment],
         leaving: Container[str],
     ) -> list[VolumeAttachment]:
-        """Returns the VolumeAttachments that no pod needs and no node has mounted. Also records since when
-        the controller has been waiting for each node.
+        """Returns the VolumeAttachments that no pod needs and no node has mounted. Also records when the wait
+        for each node began.
         """
         unused: list[VolumeAttachment] = []
         waits: Waits = {}
@@ -247,7 +247,7 @@ class AttachDetachController:
         self, volume: PersistentVolume, pods: Sequence[Pod], since: float
     ) -> float:
         """Records a warning event on the pods if the external-attacher has not responded in time. Returns the
-        time from which the next timeout counts.
+        start time for the next timeout.
         """
         if self._now() < since + MAX_WAIT_FOR_ATTACHER or volume.spec.csi is None:
             return since
@@ -266,8 +266,8 @@ class AttachDetachController:
     ) -> str:
         """Takes the next step towards attaching the volume to the node. Returns the latest warning, or "".
 
-        A new attachment is added to ``attachments``, so that an exclusive volume is not also attached to
-        another node.
+        If this creates a VolumeAttachment, it also adds it to ``attachments``. That keeps the caller from
+        attaching a single-node volume to a second node.
         """
         attachment = attachments.get(node)
         if attachment is None and attachments and not allows_multi_attach(volume):
@@ -335,9 +335,7 @@ class AttachDetachController:
         return True
 
     def differences(self) -> Iterable[str]:
-        """Describes the state that is still held for deleted PersistentVolumes. Inline volumes are not
-        checked, because their state is removed with their VolumeAttachments.
-        """
+        """Describes any leftover state for deleted PersistentVolumes. Inline volumes are not checked."""
         for known in (self._since, self._warned):
             yield from describe_keys_missing_from_cache(
                 {key: known[key] for key in known if "^" not in key}, self._volumes

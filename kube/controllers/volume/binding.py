@@ -44,12 +44,14 @@ DELETABLE: Final = "/tmp"  # noqa: S108  # the same path as upstream
 directory.
 """
 PRE_RESIZE_CAPACITY: Final = "volume.alpha.kubernetes.io/pre-resize-capacity"
-"""The annotation that holds a volume's old size after an expansion, until a node has resized the file system."""
+"""The annotation that holds a volume's size from before an expansion. It stays until a node has resized the
+file system.
+"""
 
 
 class PVCBindingAction(Struct, frozen=True, kw_only=True):
-    """The next step for a PVC, which is to bind it to ``volume``, assign a ``storage_class``, request a
-    volume from a ``provisioner``, or set its ``phase``.
+    """The next step for a PVC. It is one of: bind to ``volume``, assign ``storage_class``, request a volume
+    from ``provisioner``, or set ``phase``.
     """
 
     volume: PersistentVolume | None = None
@@ -62,10 +64,11 @@ class PVCBindingAction(Struct, frozen=True, kw_only=True):
 def find_best_volume(
     claim: PersistentVolumeClaim, volumes: Iterable[PersistentVolume], *, delayed: bool
 ) -> PersistentVolume | None:
-    """Returns the matching volume with the fewest access modes. Ties go to a volume pre-bound to this PVC,
-    and then to the smallest.
+    """Returns the best matching volume. Volumes with fewer access modes are preferred. Among those, a volume
+    that is pre-bound to this PVC wins, and otherwise the smallest one.
 
-    If binding is ``delayed`` until a pod uses the PVC, unbound volumes are left for the scheduler to choose.
+    ``delayed`` means that the PVC's binding mode is WaitForFirstConsumer. Unbound volumes are then skipped,
+    because the scheduler chooses among them.
     """
     wanted = set(claim.spec.access_modes)
     found = [
@@ -184,11 +187,11 @@ def _next_action_for_bound_pvc(
 
 
 def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
-    """Returns the volume's next phase. ``claim`` is the PVC that matches its claimRef UID, or None if that
-    PVC was deleted.
+    """Returns the volume's next phase. ``claim`` is the PVC that the volume's claimRef refers to, or None if
+    that PVC was deleted.
 
-    Pending means that the volume will be bound when its PVC is reconciled. If the PVC is bound to a different
-    volume, this volume becomes Available.
+    The result is Pending if the volume will be bound when its PVC is reconciled. It is Available if the PVC
+    is already bound to a different volume.
     """
     reference = volume.spec.claim_ref
     if reference is None or not reference.uid:
@@ -204,8 +207,8 @@ def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | N
 
 
 def get_deletion_error(volume: PersistentVolume) -> str | None:
-    """Returns the reason why this controller cannot delete the volume, or "" if it can. Returns None if the
-    volume's driver or provisioner is responsible.
+    """Returns "" if this controller can delete the volume, or an error message if it can't. Returns None if
+    deletion is up to a CSI driver or an external provisioner.
     """
     provisioner = volume.metadata.annotations.get(PROVISIONED_BY, "")
     if volume.spec.csi is not None or (provisioner and not provisioner.startswith(IN_TREE)):

@@ -19,7 +19,7 @@ from kube.controllers.volume.pods import BY_CLAIM, INDEX
 
 
 class EphemeralPVCError(NotYetError):
-    """The server rejected the PVC, or an unrelated PVC already has its name."""
+    """A pod's ephemeral PVC can't be created, because the server rejected it or its name is taken."""
 
 
 def _keys_for_pod(old: Pod | None, new: Pod | None) -> Iterable[str]:

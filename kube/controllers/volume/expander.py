@@ -1,7 +1,7 @@
 """Hands PVC expansion requests over to the volume's driver.
 
-A CSI driver's external-resizer does the resizing, or ``local_path_provisioner`` for the default StorageClass.
-Modelled on pkg/controller/volume/expand.
+The resizing itself is done by a CSI driver's external-resizer. For the default StorageClass, it is done by
+``local_path_provisioner``. Modelled on pkg/controller/volume/expand.
 """
 
 from collections.abc import Iterable, Sequence

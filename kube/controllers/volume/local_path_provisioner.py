@@ -45,7 +45,7 @@ from kube.controllers.framework.interface import Environment, Result, Watch, del
 
 PROVISIONER: Final = "rancher.io/local-path"
 PROVISIONERS: Final = (PROVISIONER, "k8s.io/minikube-hostpath", "microk8s.io/hostpath", "docker.io/hostpath")
-"""The provisioner names of common local clusters, which many manifests refer to."""
+"""The provisioner names that common local clusters use. Many manifests refer to them."""
 
 STANDARD: Final = StorageClass(
     metadata=ObjectMeta(name="standard", annotations={DEFAULT_STORAGE_CLASS[0]: "true"}),
@@ -150,7 +150,7 @@ class LocalPathProvisioner:
         return Result()
 
     async def _create_default_storage_class(self) -> None:
-        """Creates the default StorageClass, unless the cluster already has one or more classes."""
+        """Creates the default StorageClass if the cluster has no StorageClass yet."""
         if not any(True for _ in self._classes):
             with ignoring_errors(is_already_exists):
                 await self._client.create(STANDARD)
@@ -216,15 +216,15 @@ def _keys_for_released_volume(_: PersistentVolume | None, volume: PersistentVolu
 
 
 def _keys_for_default_namespace(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
-    """Triggers the installation of the default StorageClass at startup, when the ``default`` namespace is
-    first seen.
+    """Returns the work queue key that installs the default StorageClass. This happens at startup, when the
+    ``default`` namespace first appears.
     """
     return ("",) if old is None and new is not None and new.metadata.name == "default" else ()
 
 
 def _node_selector_term(node: Node) -> NodeSelectorTerm:
-    """Returns a term that selects only this node. It matches by name if the node lacks the hostname label, as
-    user-created nodes may.
+    """Returns a node selector term that selects only this node. It uses the hostname label if the node has
+    one, and the node's name otherwise.
     """
     hostname = node.metadata.labels.get(HOSTNAME_LABEL)
     if hostname is None:

@@ -45,7 +45,9 @@ from kube.controllers.volume.migration import (
 from kube.controllers.volume.pods import BY_CLAIM, INDEX, find_pods_using_claim, is_pod_terminated
 
 UNBOUND = "unbound"
-"""An index of unbound PVCs by their requested volume name, or else by their StorageClass."""
+"""An index of unbound PVCs. The index key is the requested volume name if there is one, and otherwise the
+StorageClass.
+"""
 OF_CLAIM = "claim"
 """An index of volumes by the key of their PVC."""
 FREE = "free"
@@ -162,7 +164,7 @@ class PersistentVolumeController:
             self._recorder.event(claim, *step.event)
 
     async def _assign_default_class(self, claim: PersistentVolumeClaim, name: str) -> None:
-        """Retroactively assigns the default StorageClass to a PVC that was created before that class."""
+        """Assigns the default StorageClass to a PVC that was created when there was no default yet."""
         self._meter.inc("total")
         try:
             await self._client.update(replace(claim, spec=replace(claim.spec, storage_class_name=name)))
@@ -196,8 +198,8 @@ class PersistentVolumeController:
             await self._set_phase(volume, phase)
 
     async def _find_bound_claim(self, volume: PersistentVolume) -> PersistentVolumeClaim | None:
-        """Returns the PVC that matches the volume's claimRef UID. If the cache lacks the PVC, asks the
-        server, because a volume without a PVC gets released.
+        """Returns the PVC that matches the volume's claimRef UID. A cache miss is confirmed with the server,
+        because a missing PVC causes the volume to be released.
         """
         reference = volume.spec.claim_ref
         if reference is None or not reference.uid:
@@ -261,8 +263,8 @@ class PersistentVolumeController:
         await self._unbind(volume)
 
     def _find_leftover_pods(self, volume: PersistentVolume) -> list[str]:
-        """Returns the pods that still use the volume after its PVC was deleted. Pods that use a new PVC of
-        the same name are ignored.
+        """Returns the pods that still use the volume after its PVC was deleted. Pods that use a newer PVC
+        with the same name don't count.
         """
         (key,) = _claim_key(volume)
         if self._claims.get_by_key(key) is not None:

@@ -1,5 +1,5 @@
 """Blocks the deletion of PVCs, PersistentVolumes and VolumeAttributesClasses that are in use. Also maintains
-the ``Unused`` condition of bound PVCs, which shows since when no pod has used a PVC.
+the ``Unused`` condition of bound PVCs, which records when a PVC stopped being used by pods.
 
 Before removing a finalizer, the controllers ask the server whether the object is in use, because the caches
 may lack new pods, PVCs or volumes.
@@ -43,8 +43,8 @@ _UNUSED: Final = PersistentVolumeClaimCondition(
 
 
 def _make_finalizer_key_func(finalizer: str) -> Any:
-    """Returns a ``Watch.keys`` function for objects that need the finalizer added, or that are being deleted
-    and still have it.
+    """Returns a ``Watch.keys`` function that enqueues an object if the finalizer may have to be added or
+    removed.
     """
 
     def keys_for_change(old: HasMetadata | None, new: HasMetadata | None) -> Iterable[str]:
@@ -57,7 +57,9 @@ def _make_finalizer_key_func(finalizer: str) -> Any:
 
 
 def _with_desired_finalizer(obj: Any, finalizer: str) -> Any:
-    """Returns the object with the finalizer added, or with it removed if the object is being deleted."""
+    """Returns a copy of the object that has the finalizer. If the object is being deleted, the copy lacks the
+    finalizer instead.
+    """
     metadata = obj.metadata
     finalizers = tuple(each for each in metadata.finalizers if each != finalizer)
     if metadata.deletion_timestamp is None:
@@ -110,8 +112,8 @@ class ClaimProtection:
         return Result()
 
     async def _update_unused_condition(self, key: str, claim: PersistentVolumeClaim) -> None:
-        """Updates the PVC's Unused condition. Unbound PVCs are skipped, because the update would conflict
-        with those of the PersistentVolume controller.
+        """Updates the PVC's Unused condition. Unbound PVCs are skipped, to avoid write conflicts with the
+        PersistentVolume controller.
         """
         if claim.metadata.deletion_timestamp is not None or claim.status.phase != BOUND:
             return
@@ -138,8 +140,8 @@ def _pod_needs_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
 
 
 def _pod_may_mount_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Returns whether a kubelet may have the PVC's volume mounted for the pod. That includes a terminated pod
-    that has not been deleted yet, unless the pod owns the PVC.
+    """Returns whether a kubelet may have the PVC's volume mounted for the pod. Terminated pods count until
+    they are deleted. The exception is a terminated pod that owns the PVC.
     """
     return bool(pod.spec.node_name) and any(
         name == claim.metadata.name

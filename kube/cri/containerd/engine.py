@@ -1,8 +1,8 @@
 """Runs a dedicated containerd for one node, inside the node's Linux namespaces (``kube.cri.machine``).
 
-containerd uses its default paths there, so ``nsenter --target PID --all ctr --namespace k8s.io containers
-ls`` needs no further options. CNI plugins give each pod a link to the node, an IP from the node's CIDR, and
-host ports.
+Inside those namespaces, containerd uses its default paths. To inspect it, run ``nsenter --target PID --all
+ctr --namespace k8s.io containers ls``. CNI plugins give each pod a link to the node, an IP from the node's
+CIDR, and host ports.
 """
 
 import asyncio
@@ -46,8 +46,8 @@ file=$(readlink -m /etc/resolv.conf)
 case $file in /run/*) mkdir -p "${file%/*}"; touch "$file" ;; esac
 [ ! -e "$file" ] || [ "$file" -ef /run/resolv.conf ] || mount --bind /run/resolv.conf "$file"
 """
-"""A script that installs the node's resolv.conf. With systemd-resolved, that file is a symlink into /run,
-which is private to the node.
+"""A script that installs the node's resolv.conf. With systemd-resolved, /etc/resolv.conf is a symlink into
+/run. The node has its own /run, so the script creates the symlink's target there.
 """
 
 _RUN: Final = f"""

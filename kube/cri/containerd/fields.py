@@ -1,7 +1,7 @@
 """The protobuf field numbers of CRI messages (``api.proto`` in k8s.io/cri-api, package ``runtime.v1``).
 
-Each Python type is named after its CRI message. If this module lists no numbers for a type, its fields are
-numbered 1, 2, 3, … in the order of their declaration.
+Each Python type is named after its CRI message. Types that are not listed here number their fields 1, 2, 3, …
+in declaration order.
 
 The notation ``uid=1.2`` means that ``uid`` is field 2 of the nested message in field 1. A list can be
 collected from several protobuf fields, as in ``ips=5.1,5.2.1``. Fields without a number are not sent.
@@ -103,4 +103,6 @@ NAMES: Final[Mapping[str, tuple[str, ...]]] = {
         "SIGRTMAX",
     ),
 }
-"""The enum fields that are strings in ``kube.cri``, each with its values in the order of their CRI numbers."""
+"""The CRI enum fields that ``kube.cri`` represents as strings. Each maps to its values, ordered by CRI
+number.
+"""

@@ -23,7 +23,7 @@ class LoopbackRegistryForwarder:
     def __init__(self, machine: NodeLinuxNamespaces) -> None:
         self._machine = machine
         self._servers: dict[tuple[str, int], asyncio.Server] = {}
-        # Errors are ignored, because containerd reports a failed connection.
+        # Ignore forwarding errors here. containerd sees the connection fail and reports that itself.
         self._tasks = TaskOwner("registries", on_error=lambda *_: None)
 
     async def forward_port(self, url: str) -> None:
@@ -37,7 +37,7 @@ class LoopbackRegistryForwarder:
         listening.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
             listening.bind(address)
-        except OSError:  # a server on the node already uses the port, and containerd will connect to it
+        except OSError:  # the port is in use on the node, so leave it to that server
             listening.close()
             return
 

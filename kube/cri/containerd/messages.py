@@ -1,8 +1,8 @@
 """Encodes and decodes CRI's protobuf messages.
 
-A field's Python type determines its encoding, and the ``fields`` module provides its number. Times are in
-seconds in Python and in nanoseconds in CRI. Enum members are declared in the order of their CRI numbers.
-``int | None`` maps to CRI's wrapper messages, which distinguish 0 from unset.
+A field's Python type determines its encoding. Its field number comes from the ``fields`` module. Times are
+seconds in Python and nanoseconds in CRI. Enum members are declared in the order of their CRI numbers. ``int |
+None`` is encoded as a CRI wrapper message such as ``Int64Value``.
 """
 
 from collections.abc import Iterator, Mapping
@@ -79,7 +79,7 @@ def encode(message: msgspec.Struct) -> bytes:
 def _encode_field(number: int, value: Any) -> bytes:
     """Encodes one field, repeating it for lists and maps. A pair is encoded as a message with two fields."""
     match value:
-        case str():  # replace invalid UTF-8, as containerd passes environment variables in JSON
+        case str():  # containerd can't pass on invalid UTF-8, so replace it
             return encode_string_field(
                 number, value.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
             )
@@ -117,8 +117,8 @@ def decode(kind: type[M], data: bytes) -> M:
 
 @cache
 def _field_names_by_path(kind: Any) -> Mapping[Path, str]:
-    """Maps each path of protobuf field numbers to the name of the Struct field. A path that leads to a nested
-    message maps to "".
+    """Maps each path of protobuf field numbers to the name of a Struct field. Intermediate paths, which
+    denote nested messages, map to "".
     """
     plan: dict[Path, str] = {}
     for name, _, paths in _field_specs(kind):

@@ -37,9 +37,7 @@ class ContainerdNode:
         self._lasting = options.lasting
         self._engine: ContainerdDaemon | None = None
         self.machine = NodeLinuxNamespaces(options.name, options.root, lasting=options.lasting)
-        """The node's Linux namespaces, which are created only if the node runs its own containerd. An
-        external runtime cannot yet see volumes that need a mount.
-        """
+        """The node's Linux namespaces. They are created only if the node runs its own containerd."""
         self.cgroup_root = self.node_ip = ""
         self._network = options.network
         self.build_resolv_conf = options.network.resolv_conf

@@ -1,6 +1,6 @@
 """The pause image, which only sleeps and thereby keeps a pod's namespaces alive.
 
-It is built from the host's busybox, so that a node can start without a registry.
+The image is built from the host's busybox, so that a node can start without a registry.
 """
 
 import json
@@ -18,8 +18,8 @@ _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
 def has_static_busybox() -> bool:
-    """Returns whether the host's busybox is statically linked, which is required because the pause image has
-    no libraries. A dynamically linked binary is recognized by the loader path that follows its ELF headers.
+    """Returns whether the host's busybox is statically linked. It must be, because the pause image has no
+    libraries. The check looks for a dynamic loader path after the ELF headers.
     """
     path = shutil.which("busybox")
     return path is not None and b"/ld-" not in Path(path).read_bytes()[:_HEADERS]

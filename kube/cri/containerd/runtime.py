@@ -69,8 +69,8 @@ class CRIRuntime:
         self.name = ""
         self.version = ""
         self.handlers: tuple[RuntimeHandler, ...] = ()
-        """The runtime handlers that the runtime reports. containerd 1.x reports no handlers, and ignores
-        requests for recursive read-only mounts and user namespaces.
+        """The runtime handlers that the runtime reports. This is empty for containerd 1.x, which supports
+        neither recursive read-only mounts nor user namespaces.
         """
         self._pod_cidr = ""
         """A pod CIDR that has not been sent to the runtime yet."""
@@ -266,8 +266,8 @@ def _with_pod_labels(config: PodSandboxConfig) -> PodSandboxConfig:
 
 @contextmanager
 def _strip_grpc_status_from_errors() -> Iterator[None]:
-    """Strips the gRPC status code from errors raised in the block. For container errors, the kubelet shows
-    only the runtime's own message.
+    """Strips the gRPC status code from errors raised in the block, so that a container's status shows only
+    the runtime's message.
     """
     try:
         yield

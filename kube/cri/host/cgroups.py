@@ -14,8 +14,8 @@ _MOVE_PROCESSES: Final = (
     "(cd /sys/fs/cgroup && mkdir -p init && for p in $(cat cgroup.procs); do echo $p 2>/dev/null >init/cgroup.procs; done;"
     " echo +cpu +memory >cgroup.subtree_control)"
 )
-"""A shell command that moves all processes into a child cgroup. Once a cgroup delegates controllers, ``docker
-exec`` stops adding processes to it.
+"""A shell command that moves all processes into a child cgroup, and then enables the cpu and memory
+controllers for child cgroups.
 """
 
 
@@ -27,9 +27,9 @@ def is_cgroup_v2() -> bool:
 def require_cgroup_controllers() -> None:
     """Raises UnsupportedHostError if cgroups can't limit CPU and memory.
 
-    This check only reads files, and does not try to start a container. If this process itself runs in a
-    container, a failed start would make that container's cgroup threaded, and memory could never be limited
-    in it again.
+    This check only reads files, because starting a test container is risky when this process itself runs in a
+    container. A failed start would switch the outer container's cgroup to threaded mode, which permanently
+    disables memory limits there.
     """
     if is_cgroup_v2():
         folders = dict.fromkeys(_read_cgroup_file_words("cgroup.controllers"), ROOT)

@@ -69,8 +69,8 @@ class Archive:
             raise ImageError(f"the archive has more than {_MAX_METADATA >> 20} MiB of headers and manifests")
 
     def list_images(self) -> tuple[ArchivedImage, ...]:
-        """Returns the archive's images. Prefers Docker's format, because ``docker save`` writes both formats
-        but omits image names from the OCI index.
+        """Returns the archive's images. ``docker save`` writes both a Docker manifest and an OCI index. The
+        Docker manifest is preferred, because only it has the image names.
         """
         if "manifest.json" in self._members:
             entries = self._read_json("manifest.json", tuple[dict[str, Any], ...])
@@ -132,7 +132,7 @@ class Archive:
 
     def _open_file(self, name: str) -> IO[bytes]:
         try:
-            # extractfile follows links, which the archives of old Docker versions contain.
+            # Archives from old Docker versions contain links, which extractfile follows.
             file = self._archive.extractfile(self._get_tar_member(name))
         except (KeyError, RecursionError):
             file = None
@@ -166,7 +166,8 @@ def qualify_image_name(name: str, given: str = "") -> str:
     """Returns the fully qualified image name. A name ``given`` by the user takes precedence over the ``name``
     in the archive. Raises ImageError.
     """
-    if not given and ":" not in name and "/" not in name:  # some tools write only a tag
+    # Some tools record only the tag, without the image name.
+    if not given and ":" not in name and "/" not in name:
         raise ImageError("the archive does not name its image, so a name has to be given (--name)")
     parsed = parse_image_name(given or name)
     if parsed is None or not parsed.tag:

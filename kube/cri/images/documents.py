@@ -170,8 +170,8 @@ def select_platform_manifest(index: ImageIndex, machine: str = "") -> Descriptor
 
 
 def _rank_platform_match(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
-    """Returns the platform's index in ``runs``, the host's supported platforms in order of preference.
-    Returns None if the platform is unsupported. An unspecified platform ranks last.
+    """Returns the platform's rank, or None if the host can't run it. The rank is the index in ``runs``, which
+    lists the host's platforms in order of preference. An unspecified platform ranks last.
     """
     if found is None:
         return len(runs)

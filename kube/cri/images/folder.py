@@ -75,8 +75,8 @@ class ImageDirectory:
         return self._records
 
     def add(self, record: ImageRecord) -> ImageRecord:
-        """Stores an image, or adds the record's names to the image if it already exists. Other images lose
-        the tags that this image now has. Returns the stored record.
+        """Stores an image and returns the stored record. If the image already exists, the new names are added
+        to it. Its tags are removed from any other image.
         """
         with self._lock_directory():
             records = dict(self.load_records())
@@ -110,7 +110,8 @@ class ImageDirectory:
             record = self.load_records().get(image_id)
             if record is not None:
                 (self.root / "holds").mkdir(exist_ok=True)
-                # No fsync is needed, because the container would not survive a power failure either.
+                # Skip fsync. This file protects a container's layers, and is not needed after a power
+                # failure, which also ends the container.
                 hold = self.root / "holds" / quote(name, safe="")
                 _write_atomically(hold, msgspec.json.encode(record.layers), is_synchronized=False)
             return record
@@ -178,8 +179,9 @@ class ImageDirectory:
 
     @contextmanager
     def reserve_download_path(self, digest: str, workspace: Path) -> Iterator[Path]:
-        """Yields the path to download a compressed layer to. This is normally a shared file, so that
-        downloads can be resumed. If another process has locked that file, it is a private file instead.
+        """Yields the path to download a compressed layer to. The path is normally shared, so that another
+        process can resume the download. If another process is using it right now, a private path is yielded
+        instead.
         """
         path = self.root / "downloads" / layer_name_from_diff_id(digest)
         try:
@@ -191,20 +193,20 @@ class ImageDirectory:
             yield path
 
     def disk_usage(self) -> tuple[int, int]:
-        """Returns the bytes and inodes that all layers use. Also creates the image directory if it is
-        missing, because callers then query its file system.
+        """Returns the bytes and inodes that all layers use. Also creates the image directory if needed, so
+        that callers can query its file system.
         """
         self.root.mkdir(parents=True, exist_ok=True)
         size = inodes = 0
         for path in (self.root / "layers").glob(f"*/{UNPACKED}"):
             with suppress(FileNotFoundError):
-                found = json.loads(path.read_bytes())  # msgspec rejects file names that are not UTF-8
+                found = json.loads(path.read_bytes())  # not msgspec, which would reject non-UTF-8 file names
                 size, inodes = size + found["size"], inodes + found["inodes"]
         return size, inodes
 
     def _evict_unused_layers(self, records: Iterable[ImageRecord]) -> list[Path]:
-        """Moves the layers that nothing refers to into work directories, and returns these directories. The
-        caller deletes them after releasing the lock, because deletion is slow.
+        """Moves unused layers into temporary directories, and returns those directories. Deleting them is
+        slow, so the caller does it after releasing the lock.
         """
         needed = {layer for record in records for layer in record.layers}
         needed = needed.union(

@@ -57,7 +57,7 @@ class ImageGCError(Exception):
 
 
 class _ImageUsage(msgspec.Struct):
-    """When an image was first seen, and when a container was last seen to use it (0 for never).
+    """Records when an image was first seen and when it was last used (0 for never).
 
     ``kept`` is true if a container currently uses the image or the image is pinned.
     """

@@ -30,7 +30,7 @@ class ImageConfig(msgspec.Struct, frozen=True):
     def user_name(self) -> int | str | None:
         """The user without the group, as an int if it is numeric, or None if the image does not set a user."""
         user = self.user.partition(":")[0]
-        is_number = user.isascii() and user.isdigit() and len(user) < 19  # as in Go, anything else is a name
+        is_number = user.isascii() and user.isdigit() and len(user) < 19  # longer numbers may overflow int64
         return int(user) if is_number else user or None
 
 
@@ -57,8 +57,8 @@ class ImageRoot(msgspec.Struct, frozen=True):
     """An image's root file system. ``layers`` are the overlayfs lower directories, top layer first. The list
     may be empty and has no duplicates. The directories must never be modified.
 
-    A rootless runtime must mount the layers with the option ``userxattr``, in a user namespace with the same
-    ID mapping as when they were unpacked (``unshare --map-root-user --map-auto``).
+    A rootless runtime must mount the layers with the ``userxattr`` option. Its user namespace must have the
+    ID mapping that was used for unpacking (``unshare --map-root-user --map-auto``).
     """
 
     config: ImageConfig
@@ -74,9 +74,11 @@ class RootFileSystems(Protocol):
 
     async def acquire_rootfs(self, image_id: str, holder: str = "") -> ImageRoot:
         """Returns an image's root file system. If ``holder`` (usually a container ID) is given, the layers
-        stay on disk until ``release_rootfs_for_holder(holder)``, even if the image is removed or the process
-        exits. A container's additional images use the holders ``ID/1``, ``ID/2`` and so on, which are
-        released with ``ID``.
+        stay on disk until ``release_rootfs_for_holder(holder)`` is called. This is true even if the image is
+        removed or the process exits.
+
+        A container's additional images use the holders ``ID/1``, ``ID/2`` and so on. Releasing ``ID`` also
+        releases those.
 
         Raises NotFoundError if the node lacks the image.
         """

@@ -1,12 +1,16 @@
 """A program that restores directory attributes from lower layers: ``python inherit.py TARGET LAYER...``.
 
-Some tools write layers that contain ``tmp/a`` but no entry for ``tmp``. overlayfs uses the owner, mode and
-extended attributes of the topmost directory, so ``/tmp`` would lose the attributes from the base image. This
-program builds an extra top layer in TARGET with only the directories that need fixing, and prints their
-count.
+Some tools write layers that contain ``tmp/a`` but no entry for ``tmp``. overlayfs takes a directory's owner
+and mode from the topmost layer, so ``/tmp`` would lose the values from the base image. The same goes for
+extended attributes.
 
-The layers are listed top layer first. containerd instead fixes the attributes while it unpacks a layer, but
-such a layer can't be shared by images with different lower layers.
+This script restores them by building an extra top layer in TARGET. It prints the number of directories that
+it fixed.
+
+The layers are listed top layer first.
+
+containerd fixes the attributes in the layer itself while unpacking it. Doing that here would prevent images
+with different lower layers from sharing the layer.
 """
 
 import json
@@ -30,8 +34,8 @@ class UnpackedImageLayer:
         self.implied = frozenset(json.loads((path / "unpacked.json").read_bytes())["implied"])
 
     def has_directory(self, path: str) -> bool | None:
-        """Returns whether this layer has the directory. Returns None if this layer hides the directory of the
-        lower layers, as a whiteout does.
+        """Returns whether this layer has a directory at ``path``. Returns None if a whiteout or other file is
+        in the way, which also hides the directory in lower layers.
         """
         place = str(self._files)
         for part in path.strip("/").split("/"):
@@ -59,8 +63,8 @@ class UnpackedImageLayer:
 def get_actual_and_correct_attrs(
     layers: list[UnpackedImageLayer], path: str
 ) -> tuple[Attributes, Attributes] | None:
-    """Returns the attributes that overlayfs shows for a directory and the attributes that it should show, or
-    None if the directory is hidden.
+    """Returns a directory's (actual, correct) attributes, where the actual ones are what overlayfs shows.
+    Returns None if the directory is hidden.
     """
     found = []
     for layer in layers:

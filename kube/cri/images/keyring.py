@@ -50,8 +50,8 @@ def credentials_from_config_file(content: bytes, repository: str, source: str = 
 
 
 def find_credential_helper(content: bytes, repository: str, source: str = "") -> tuple[str, str]:
-    """Returns the credential helper that a ``config.json`` configures for an image (or an empty string), and
-    the server name to query.
+    """Returns (credential helper, server name) for an image, according to a ``config.json``. The helper is an
+    empty string if none is configured.
 
     Raises KeyringError.
     """

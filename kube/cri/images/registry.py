@@ -39,8 +39,8 @@ class Repository:
         self._sender = sender
         *self._mirrors, self._registry = endpoints
         self._unreachable: dict[RegistryRepositoryEndpoint, ImageError] = {}
-        """The mirrors that could not be reached, with their errors. The rest of the pull skips them, because
-        each attempt could wait for a timeout.
+        """The mirrors that could not be reached, with their errors. They are skipped for the rest of the
+        pull, to avoid repeated timeouts.
         """
 
     async def resolve(self, reference: str) -> Descriptor:
@@ -92,8 +92,8 @@ class Repository:
         async with await endpoint.request("HEAD", path, headers) as head:
             digest, size = head.headers.get("Docker-Content-Digest", ""), head.content_length
             media_type = head.content_type
-            # For 403, 405 and 429, retry with GET below. Some registries don't support HEAD, and a HEAD
-            # response has no body that explains a rejection.
+            # Fall through to a GET for 403, 405 and 429. The registry may not support HEAD, and only a GET
+            # response has an error message.
             if head.status not in {403, 405, 429}:
                 await self._raise_for_status(head, "not found")
         if head.status >= 300 or not digest or not size:

@@ -85,8 +85,8 @@ class RegistryHTTPClient:
         """Sends a request with retries and returns the final response, whatever its status. Raises
         ImageError.
 
-        ``logins`` maps each origin to its ``Authorization`` header, so that a redirect never leaks the header
-        to another origin.
+        ``logins`` maps each origin to its ``Authorization`` header. After a redirect, only the new origin's
+        header is sent.
         """
         last, patience = 0, _MAX_RETRY_WAIT
         for attempt in range(_RETRIES if retry else 0):
@@ -174,8 +174,8 @@ class RegistryHTTPClient:
             raise _classify_error(error)(f"{failed}: {text}{_tls_error_hint(text)}") from None
 
     async def _get_tls_context(self, *, is_local: bool) -> ssl.SSLContext:
-        """Returns the TLS context. As in containerd, the certificate of a loopback registry is not verified,
-        because such a registry may even use plain HTTP.
+        """Returns the TLS context. As in containerd, certificates are not verified for loopback
+        registries.
         """
         if is_local not in self._contexts:
             # Use a thread, because loading the system's CA certificates is slow.
@@ -188,7 +188,9 @@ def get_url_origin(url: URL) -> Origin:
 
 
 def parse_url_verbatim(address: str) -> URL:
-    """Parses a URL from a server and preserves its escapes, because a signature may cover them. Raises ImageError."""
+    """Parses a URL from a server without normalizing its percent-escapes, which would break signed URLs.
+    Raises ImageError.
+    """
     try:
         url = URL(quote(address, safe=string.punctuation, errors="surrogateescape"), encoded=True)
         get_url_origin(url)  # raises if the host or port is invalid
@@ -228,7 +230,7 @@ async def _read_error_message(response: aiohttp.ClientResponse) -> str:
 
 def _classify_error(error: Exception) -> type[ImageError]:
     if isinstance(error, ValueError) or isinstance(error.__cause__, ssl.SSLCertVerificationError):
-        return ImageError  # an unusable proxy, host or certificate
+        return ImageError  # the proxy, host or certificate is invalid
     if isinstance(
         error, aiohttp.ClientConnectorError | aiohttp.ClientHttpProxyError | TimeoutError | SocksError
     ):

@@ -170,8 +170,8 @@ class ImageStore:
     ) -> tuple[ImageRecord, ...]:
         """Adds the images of an archive that ``docker save`` or an OCI tool has written.
 
-        An open file must be seekable. ``name`` is allowed only if the archive has exactly one image. Raises
-        RuntimeServiceError.
+        If the archive is passed as an open file, it must be seekable. ``name`` is allowed only if the archive
+        has exactly one image. Raises RuntimeServiceError.
         """
         with _as_runtime_service_error(
             f"failed to import {path if isinstance(path, str | Path) else 'the archive'}"

@@ -4,9 +4,9 @@
 overlayfs lower directory, with owners, modes, times, extended attributes, hard links and devices preserved.
 The program prints an ``UnpackedLayerInfo`` as JSON, or an error on stderr.
 
-Unpacking in a separate process keeps the event loop free. It also allows a chroot into the target directory,
-so that no path or link in the layer can escape from there. The program imports few modules, because it starts
-once per layer.
+Unpacking runs in a separate process, so that it doesn't block the event loop. The process chroots into the
+target directory, so that paths and links in the layer can't escape. Keep imports few, because a new process
+starts for each layer.
 
 Follows the OCI image specification ("Image Layer Filesystem Changeset"), containerd's pkg/archive, and the
 kernel's overlayfs documentation.
@@ -69,7 +69,7 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
     """Rejects oversized extended headers, like Go's archive/tar, before ``tarfile`` reads them into memory."""
 
     def _proc_member(self, archive: tarfile.TarFile) -> Any:
-        """A hook that ``tarfile`` provides for subclasses and calls after the first block of each header."""
+        """Overrides a ``tarfile`` hook that runs after the first block of each tar header is read."""
         state = vars(archive)
         state["chained"] = state.get("chained", 0) + 1 if self.type in _EXTENDED_HEADERS else 0
         if state["chained"] and (state["chained"] > _CHAINED_MAX or not 0 <= self.size <= _HEADER_MAX):
@@ -86,8 +86,8 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
 
 
 class _SizeLimitedTarHeaderStream:
-    """A stream that limits the bytes read for one tar entry's headers and sparse file map. The limit can't be
-    checked in advance, because no header declares the size of that map.
+    """A stream that limits how many bytes are read for one tar entry's headers and sparse file map. The bytes
+    are counted while reading, because the map's size is not declared in advance.
     """
 
     def __init__(self, source: IO[bytes]) -> None:
@@ -210,7 +210,7 @@ class LayerExtractor:
         """Returns the directory that a path resolves to, and creates it if it is missing from this layer."""
         if os.path.isdir(path):  # noqa: PTH112  # faster than pathlib
             return path
-        path = os.path.realpath(path)  # a symlink may point to a directory in a lower layer
+        path = os.path.realpath(path)  # resolve symlinks, whose targets may be missing from this layer
         parts = path.split("/")
         for end in range(2, len(parts) + 1):
             each = "/".join(parts[:end])
@@ -336,7 +336,7 @@ def _set_xattr(path: str, name: str, value: bytes) -> None:
     try:
         os.setxattr(path, name, value, follow_symlinks=False)
     except PermissionError:
-        if not name.startswith("user."):  # only regular files and directories support user.* attributes
+        if not name.startswith("user."):  # expected for user.* attributes on symlinks and devices
             raise
     except OSError as error:
         if error.errno != 95:  # EOPNOTSUPP: the file system lacks extended attributes
@@ -368,7 +368,8 @@ def unpack_layer_stream(source: IO[bytes], algorithm: str, *, is_root: bool) -> 
     with tarfile.TarFile(fileobj=stream, tarinfo=SizeLimitedTarInfo, errorlevel=1) as archive:
         while entry := archive.next():
             layer.apply(entry, cast("IO[bytes]", archive.extractfile(entry)) if entry.issparse() else stream)
-            vars(archive).update(members=[], pax_headers={})  # saves memory: a layer may have a million files
+            # Tarfile would otherwise keep every entry in memory.
+            vars(archive).update(members=[], pax_headers={})
     layer.finish()
     return {
         "diff_id": stream.finish(),

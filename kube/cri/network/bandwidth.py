@@ -24,8 +24,8 @@ def build_tc_command(annotations: Mapping[str, str], annotation: str, interface:
     """Returns the ``tc`` arguments that limit the interface's outgoing traffic, or an empty string if the
     annotation is not set.
 
-    Only outgoing traffic can be limited, so the pod's ingress limit applies at the node's end of the veth
-    pair, and its egress limit at the pod's end. Raises RuntimeServiceError.
+    ``tc`` can limit only outgoing traffic. A pod's ingress limit is therefore set on the node's end of the
+    veth pair. Its egress limit is set on the pod's end. Raises RuntimeServiceError.
     """
     if annotation not in annotations:
         return ""

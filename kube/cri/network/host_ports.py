@@ -28,8 +28,8 @@ _CHAINS: Final = {
     "host-ports": Chain(_ROUTES),
     "prerouting": Chain(("jump host-ports",), "type nat hook prerouting priority -100;"),
     "output": Chain(("jump host-ports",), "type nat hook output priority -100;"),
-    # Masquerade traffic from the pod itself or from localhost, or the replies would not return through the
-    # node.
+    # Masquerade connections from a pod to its own host port, and from localhost. Otherwise, the replies would
+    # bypass the node.
     "postrouting": Chain(
         (
             *(f"{family} saddr . {family} daddr @itself-{family} masquerade" for family in _TYPES),
@@ -37,8 +37,8 @@ _CHAINS: Final = {
         ),
         "type nat hook postrouting priority 100;",
     ),
-    # route_localnet is enabled for host ports, so block other hosts from using it to reach the node's
-    # localhost.
+    # Host ports need the route_localnet sysctl. That would also let other hosts reach the node's 127.0.0.1,
+    # so drop such packets.
     "input": Chain(
         ('iifname != "lo" ip daddr 127.0.0.0/8 ct state new,invalid drop',),
         "type filter hook input priority 0;",

@@ -1,8 +1,10 @@
 """Builds the commands for veth links between a network namespace and its router. Does no I/O.
 
-A link is a veth pair with ``eth0`` inside the namespace and a uniquely named interface at the router. Links
-connect a pod to its node, and a node to its host's router. Nothing is bridged, so kube-proxy and
-NetworkPolicy rules see all traffic, and addresses and routes are deleted with their interface.
+A link is a veth pair that connects a pod to its node, or a node to its host's router. The inner end is
+``eth0``, and the outer end has a unique name.
+
+Traffic is routed instead of bridged, so kube-proxy and NetworkPolicy rules see all of it. Deleting an
+interface also deletes its addresses and routes.
 """
 
 import json

@@ -28,8 +28,8 @@ class Chain(msgspec.Struct, frozen=True):
 
 
 class Table(msgspec.Struct, frozen=True):
-    """An nftables table with its named sets and chains. The type of an existing set and the hook of an
-    existing chain never change.
+    """An nftables table with its named sets and chains. Updates must not change the type of an existing set
+    or the hook of an existing chain.
     """
 
     sets: Mapping[str, NftablesSet] = EMPTY_MAP

@@ -1,9 +1,8 @@
 """Connects this process's nodes to each other and to the process itself. ``vxlan`` connects them to nodes on
 other hosts.
 
-Each node has a veth link to a dedicated network namespace, called the router, so the host's network is not
-modified. The routes to a node and its pods use the node's link, so the kernel deletes them with the link,
-even if the node is killed.
+Each node has a veth link to a dedicated network namespace, called the router. The host's network is not
+modified. If a node is killed, the kernel removes its link and all routes that use it.
 """
 
 import asyncio
@@ -34,9 +33,11 @@ _LOG: Final = get_logger(__name__)
 class NodeNetwork:
     """The network between nodes. ``cidrs`` has one node CIDR per IP family, and ``other_cidrs`` has the pod
     and Service CIDRs. Traffic to these ranges never leaves the cluster. ``node_ips`` overrides the addresses
-    when there is a single node. ``folder`` and ``lasting`` are passed to the router's Machine.
+    when there is a single node. ``folder`` and ``lasting`` are passed to the router's
+    ``NodeLinuxNamespaces``.
 
-    In rootless mode, each node's Machine must be created with ``within`` set to the router.
+    In rootless mode, create each node's ``NodeLinuxNamespaces`` with ``within`` set to the router's
+    namespaces.
     """
 
     def __init__(
@@ -98,9 +99,8 @@ class NodeNetwork:
         """Creates a node's ``eth0`` and returns the node's IPs. A node that is already connected keeps its
         IPs.
 
-        The IPs are derived from the node's ``number`` instead of being allocated from a pool. Several
-        processes can host nodes of one cluster, and they do not know which IPs the others use. Raises
-        RuntimeServiceError.
+        The IPs are derived from the node's ``number``. A pool would not work, because the nodes of one
+        cluster may run in separate processes. Raises RuntimeServiceError.
         """
         self._nodes = [*[each for each in self._nodes if each.is_running], machine]
         with suppress(MachineError):
@@ -124,9 +124,9 @@ class NodeNetwork:
         return link.ips
 
     def resolv_conf(self) -> str:
-        """Returns the host's ``/etc/resolv.conf``, adapted for nodes and pods. Nodes and pods can't reach a
-        name server on the host's loopback interface, such as systemd-resolved. Its address is replaced with
-        that of this process, which forwards DNS queries.
+        """Returns the host's ``/etc/resolv.conf``, adapted for nodes and pods. They can't reach loopback name
+        servers such as systemd-resolved. Those entries are therefore pointed at this process, which forwards
+        the queries.
         """
         try:
             text = _RESOLV_CONF.read_text(errors="replace")
@@ -138,8 +138,9 @@ class NodeNetwork:
         """Connects to a node, which may belong to another process. Returns None if the address can't be a
         node's.
 
-        The connection is opened from one of this process's nodes, not from the router. The routers of all
-        processes have the same address, so replies would go to the wrong one. Raises OSError or MachineError.
+        The connection starts from one of this process's nodes. It can't start from the router, because every
+        process's router has the same address and replies would reach the wrong one. Raises OSError or
+        MachineError.
         """
         node = next((each for each in self._nodes if each.is_running), None)
         try:

@@ -1,7 +1,7 @@
 """Lets pods and nodes open TCP connections to addresses outside of the cluster.
 
-The network namespace that routes between nodes (the router) is not connected to the host's network, so that
-the host needs no changes. Instead, the router redirects outbound connections to this process, which proxies
+A network namespace, the router, routes traffic between nodes. It is not connected to the host's network, so
+the host needs no configuration. The router redirects outbound connections to this process, which proxies
 them. Servers therefore see the host as the client.
 """
 
@@ -24,8 +24,8 @@ table inet outbound {{
     }}
 }}
 """
-"""The rules that redirect a TCP connection to the outbound proxy if only the router's default route matches
-its destination.
+"""The nftables rules that redirect TCP connections to the outbound proxy if their destination is outside of
+the cluster.
 """
 
 CONNECT_SECONDS: Final = 30.0

@@ -1,7 +1,7 @@
 """Lets pods and nodes exchange UDP packets with servers outside of the cluster, and ping them.
 
-The router's default route leads to this process, which opens a host socket for each client and relays the
-replies. As with TCP, servers see the host as the client.
+The router is the network namespace that connects the nodes. Its default route leads to this process, which
+resends each packet from a host socket and relays the replies. Servers therefore see the host as the client.
 """
 
 import asyncio
@@ -35,9 +35,11 @@ route add default dev {DEVICE}
 route add ::/0 dev {DEVICE}
 END
 """
-"""A shell script that points the router's default route at a veth pair, from whose other end this process
-reads the packets. ARP is off, so each packet is addressed to the sender's own MAC address, and the kernel
-does not process it again at the other end.
+"""A shell script that sends the router's default route into a veth pair. This process reads the packets from
+the other end of the pair.
+
+With ARP off, packets carry the sender's MAC address as their destination. The kernel therefore ignores them
+at the other end, instead of routing them again.
 """
 PACKET_SOCKET: Final = 17
 """``socket.AF_PACKET``, which exists only on Linux."""
@@ -102,7 +104,7 @@ class OutboundPacketRelay:
     def __init__(self) -> None:
         self._links: list[socket.socket] = []
         self._flows: dict[Packet, _PacketFlow] = {}
-        """The open flows, keyed by the packet without its payload, least recently used first."""
+        """The open flows, in least recently used order. Each key is a packet with its payload removed."""
         self._count = 0
 
     def start_relaying(self, links: Iterable[socket.socket]) -> None:

@@ -70,8 +70,8 @@ class PodNetwork:
         *,
         make_namespace: Callable[[], Awaitable[None]] | None = None,
     ) -> tuple[str, ...]:
-        """Connects a sandbox to the pod network, and returns the pod's IPs. The network namespace
-        ``/run/netns/SANDBOX_ID`` is created on the node, by ``make_namespace`` if that is given.
+        """Connects a sandbox to the pod network, and returns the pod's IPs. Creates the network namespace
+        ``/run/netns/SANDBOX_ID`` on the node, using ``make_namespace`` if given.
 
         On failure, cleans up and raises RuntimeServiceError.
         """
@@ -152,8 +152,8 @@ class PodNetwork:
                 await self._machine.run("ip", "-force", "-batch", "-", stdin="\n".join(commands).encode())
 
     async def _ensure_initialized(self) -> None:
-        """On first use, recovers the network state of the pods that a previous process created, and removes
-        what it left half set up.
+        """On first use, recovers the network state of the pods that a previous process created. Incomplete
+        setups are removed.
         """
         async with self._lock:
             if self._is_ready or not self._cidrs:

@@ -30,11 +30,11 @@ Key = tuple[str, str]
 """An object's namespace and name."""
 
 _SIDES: Final[Mapping[Direction, tuple[str, int]]] = {"egress": ("saddr", -1), "ingress": ("daddr", 0)}
-"""Maps each direction to the address field that identifies the local pod and to the priority of its base
-chain.
+"""Maps each direction to a pair: the packet's address field that holds the local pod's IP, and the priority
+of the nftables base chain.
 
-In nftables, ``accept`` ends only the current base chain, so a packet must be accepted by both the egress and
-the ingress chain.
+In nftables, ``accept`` applies only to the current base chain. A packet must therefore pass both the egress
+chain and the ingress chain.
 """
 _LONGEST_NAME: Final = 200
 """The maximum length of a generated chain name, which is safely below the nftables limit of 255 characters."""
@@ -44,8 +44,7 @@ class NetworkPolicyTableBuilder:
     """Tracks changes to pods, namespaces and policies incrementally. ``build_table`` returns the resulting
     nftables rules.
 
-    A change recomputes only the address sets and the namespace that it affects. No pod is isolated until a
-    policy exists.
+    A change recomputes only the affected address sets and namespace.
     """
 
     def __init__(self, node_name: str, families: tuple[Family, ...] = ("ip",)) -> None:
@@ -53,7 +52,9 @@ class NetworkPolicyTableBuilder:
         self._families = families
         self._pods: dict[Key, NetworkPolicyPodInfo] = {}
         self._local: dict[Key, tuple[str, tuple[str, ...]]] = {}
-        """Maps each pod on this node to its UID and the sandbox IPs passed to ``set_sandbox_ips``, if any."""
+        """Maps each pod on this node to (UID, sandbox IPs). The IPs are empty until ``set_sandbox_ips`` is
+        called.
+        """
         self._namespaces: dict[str, Mapping[str, str]] = {}
         self._policies: dict[str, dict[str, CompiledPolicy]] = {}
         self._members: dict[AddressSet, dict[Key, tuple[str, ...]]] = {}
@@ -79,9 +80,10 @@ class NetworkPolicyTableBuilder:
         self._upsert_or_remove_pod(key, to_policy_pod(pod, ips))
 
     def set_sandbox_ips(self, pod: Pod, ips: tuple[str, ...]) -> None:
-        """Adds a local pod with the IPs of its new sandbox, before they appear in the pod's status.
+        """Registers a local pod and the IPs of its new sandbox. This is called before the IPs appear in the
+        pod's status.
 
-        This puts the pod's rules in place before its first container starts.
+        Registering the pod early puts its rules in place before its first container starts.
         """
         self._local[pod.metadata.namespace, pod.metadata.name] = pod.metadata.uid, ips
         self.set_pod(pod)

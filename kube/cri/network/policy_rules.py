@@ -1,7 +1,7 @@
 """Compiles a NetworkPolicy to nftables rules and the address sets that they refer to. Does no I/O.
 
-Rules refer to peer pods through sets of IPs. A new pod therefore changes only the sets, and only a policy
-change affects the rules.
+Rules refer to peer pods through sets of IPs. When pods change, only the sets are updated. The rules change
+only when a policy does.
 """
 
 import ipaddress
@@ -75,7 +75,9 @@ class PeerIPSet(msgspec.Struct, frozen=True):
         return ADDRESS_TYPES[self.family]
 
     def elements(self, pod: NetworkPolicyPodInfo, namespace: Mapping[str, str]) -> Iterator[str]:
-        """Yields the pod's IPs if the peer selects it. ``namespace`` holds the labels of the pod's namespace."""
+        """Yields the pod's IPs if this NetworkPolicy peer selects the pod. ``namespace`` holds the labels of
+        the pod's namespace.
+        """
         if self.namespace not in {"", pod.namespace}:
             return
         if self.namespaces.matches(namespace) and self.pods.matches(pod.labels):
@@ -128,10 +130,10 @@ class CompiledPolicy(msgspec.Struct, frozen=True):
 
 
 def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) -> CompiledPolicy:
-    """Compiles a policy to accept rules for the cluster's IP ``families``.
+    """Compiles a policy into nftables ``accept`` rules for the given IP families.
 
-    An invalid peer or port is skipped, and so allows no traffic. If it were passed on, nftables would reject
-    the whole table, including the rules of other policies.
+    Invalid peers and ports are skipped, so they allow no traffic. Passing them to nftables would make it
+    reject the whole table, including other policies' rules.
     """
     spec, namespace = policy.spec, policy.metadata.namespace
     allowed: dict[Direction, list[tuple[tuple[NetworkPolicyPeer, ...], tuple[NetworkPolicyPort, ...]]]] = {}

@@ -33,13 +33,13 @@ link set port master switch up
 link set switch up
 link set {device} up
 """
-"""Commands that put a bridge in front of the VXLAN interface. The kernel delivers packets for another process
-on the same host directly, without UDP. Such packets keep the sender's cached route, and passing through the
-bridge forces a new route lookup.
+"""Commands that put a bridge in front of the VXLAN interface. This is needed for packets between two
+processes on the same host. The kernel delivers those with the sender's cached route, and the bridge forces a
+new route lookup.
 """
 _METRIC: Final = 2000
-"""The metric of tunnel routes. It is high so that direct routes to local nodes take precedence, because after
-a restart the Node objects of local nodes briefly still name the old tunnel endpoint.
+"""The metric of tunnel routes. It is high so that direct routes win. This matters after a restart, when the
+Node objects of local nodes briefly still have the old tunnel endpoint.
 """
 _MTU: Final = 1500
 """The MTU of pod and node links."""
@@ -110,7 +110,7 @@ class VxlanTunnels:
             f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_METRIC} onlink"
             for cidr, host in routes.items()
         ]
-        changes += map(unreachable_route_command, routes)  # these routes remain after the nodes are deleted
+        changes += map(unreachable_route_command, routes)  # fallbacks for when a node is deleted
         await self._run_batch("ip", changes)
         with suppress(MachineError):  # some entries may already be deleted
             await self._run_batch(

@@ -45,8 +45,8 @@ class BundleWriter:
         image: ImageRoot,
         target_pid: int = 0,
     ) -> ContainerRecord:
-        """Writes a container's OCI bundle. The container's root file system must already be mounted. If the
-        container joins another container's PID namespace, ``target_pid`` is that container's init process.
+        """Writes a container's OCI bundle. The container's root file system must already be mounted. To join
+        another container's PID namespace, pass the PID of its init process as ``target_pid``.
 
         Raises RuntimeServiceError if the image has no such user or no command.
         """

@@ -58,7 +58,8 @@ class Conmon:
     async def exec(self, container_id: str, folder: Path, talk: Callable[[socket], Awaitable[None]]) -> int:
         """Runs the process defined in ``folder/process.json`` with a terminal, and returns its exit code.
 
-        ``talk`` relays terminal data over a connection to conmon until the process exits.
+        ``talk`` is called with a connection to conmon. It must relay the terminal's data until the process
+        exits.
         """
         command = (
             *self._build_command(container_id, folder, "none"),
@@ -96,8 +97,8 @@ class Conmon:
 
     async def _spawn_and_read_stderr(self, command: Sequence[str], pipes: Mapping[str, int]) -> bytes:
         """Starts conmon, which daemonizes, and returns its stderr. Closes this process's copies of ``pipes``."""
-        # Capture stderr in a file instead of a pipe. uvloop would leak an extra descriptor of the pipe to
-        # conmon, which never closes it, so reading would never finish.
+        # Capture stderr in a file. With a pipe, reading would never finish, because uvloop leaks a copy of
+        # the write end to conmon.
         with TemporaryFile() as errors:
             try:
                 process = await self._machine.spawn(
@@ -119,8 +120,8 @@ class Conmon:
 class ConmonExitWatcher:
     """Calls ``ended`` once, on the event loop, when a bundle's conmon process exits.
 
-    The exit is detected through conmon's control FIFO, which conmon keeps open for reading. This class opens
-    the write end, and the kernel signals an error there once conmon is gone, even if it was killed.
+    The exit is detected through conmon's control FIFO. conmon holds the read end, and this class opens the
+    write end. The write end reports an error as soon as conmon exits or is killed.
     """
 
     def __init__(self, bundle: Path, ended: Callable[[], None]) -> None:

@@ -90,8 +90,8 @@ class Container:
         return True
 
     async def _handle_lost_conmon(self) -> None:
-        """Kills a container whose conmon process has died, because nothing would record the container's log
-        and exit code. containerd does the same when a shim dies.
+        """Kills a container whose conmon process has died. Without conmon, its log and exit code would be
+        lost. containerd does the same when a shim dies.
         """
         await self.kill()
         if not self.exited.is_set():
@@ -118,9 +118,7 @@ class Container:
         return True
 
     async def kill(self) -> None:
-        """Sends SIGKILL to every process in the container's cgroup. If the container has its own PID
-        namespace, killing its init process is enough.
-        """
+        """Kills all of the container's processes with SIGKILL."""
         everything = bool(self.record.cgroup) and self._shares_pid_namespace
         await self.engine.kill(self.id, "KILL", everything=everything)
 
@@ -139,8 +137,8 @@ class Container:
         self._on_exit(self.record)
 
     def save(self) -> None:
-        """Saves the record. If the disk is full, the container keeps running, but a restart recovers only the
-        last saved state.
+        """Saves the container's record. If the disk is full, the record is not saved, and the container keeps
+        running.
         """
         try:
             records.save_record(self.bundle, self.record)

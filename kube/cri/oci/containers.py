@@ -81,8 +81,8 @@ class ContainerManager:
         self._tasks = TaskOwner("containers")
 
     async def start(self, *, is_new: bool) -> None:
-        """Recovers the containers that a previous process created. ``is_new`` means that the node's
-        namespaces were just created, so all those containers have exited.
+        """Recovers the containers that a previous process created. Pass ``is_new=True`` if the node's
+        namespaces were just created, in which case none of these containers is still running.
         """
         self.folder.mkdir(mode=0o700, exist_ok=True)
         for container_id, record in records.load_records(self.folder, ContainerRecord):
@@ -90,7 +90,7 @@ class ContainerManager:
                 await self._delete_container(container_id, self._engines[""])
                 continue
             container = self._add_container(record)
-            # Old versions saved the process spec here, so save the record again without it.
+            # Records from older releases contain the process spec. Saving the record again removes it.
             if record.process:
                 container.save()
             record.process = specifications.load_process_spec(self._machine, container.bundle)

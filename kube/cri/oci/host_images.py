@@ -35,8 +35,8 @@ class MountableImageService(ImageService, RootFileSystems, Protocol):
 
 
 class HostImageService:
-    """Implements MountableImageService. An image that matches ``rules`` consists of the host's files, unless
-    ``has_program`` returns true for it. All other images come from the service ``others``.
+    """Implements MountableImageService. An image that matches ``rules`` is replaced by the host's files,
+    unless ``has_program(image)`` is true. All other images come from the image service ``others``.
     """
 
     def __init__(
@@ -88,15 +88,15 @@ class HostImageService:
 
 
 def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment variables for a host image. An activated virtual environment takes precedence
-    over this process's own, because ``kube`` may have been installed with pipx.
+    """Returns the environment variables for a host image. If a virtual environment is activated, it is
+    preferred over the one that ``kube`` runs in, which may be pipx's.
     """
     variables = {name: host[name] for name in INHERITED if name in host}
     path = variables.get("PATH", os.defpath).split(os.pathsep)
     if virtual := host.get("VIRTUAL_ENV") or (sys.prefix if sys.prefix != sys.base_prefix else ""):
         variables["VIRTUAL_ENV"] = virtual
     elif site.ENABLE_USER_SITE:
-        # The default depends on HOME, which is overridden below.
+        # Set this explicitly, because its default depends on HOME, which is overridden below.
         variables["PYTHONUSERBASE"] = site.getuserbase()
     programs = f"{virtual}/bin" if virtual else str(Path(sys.executable).parent)
     variables["PATH"] = os.pathsep.join(dict.fromkeys((programs, *path)))
@@ -108,7 +108,7 @@ def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
 async def mount_host_rootfs(
     machine: NodeLinuxNamespaces, bundle: Path, config: ContainerConfig, image: ImageConfig
 ) -> None:
-    """Mounts the host's files at ``acquire_rootfs`` in the bundle. Raises RuntimeServiceError."""
+    """Mounts the host's files at the bundle's ``rootfs`` directory. Raises RuntimeServiceError."""
     if not (config.command or config.args or image.entrypoint):
         raise RuntimeServiceError(
             "no command specified: give the container a command, or give its host image an entry point "

@@ -3,10 +3,13 @@
 This module runs as a script in the node's namespaces, with the container's bundle as working directory. It
 reads a ``MountPlan`` as JSON from stdin.
 
-A single overlay on ``/`` does not work in a user namespace, for two reasons. First, the kernel rejects an
-overlay on a directory that contains a host mount, so such directories are rebuilt entry by entry. Second, it
-rejects writes to directories that the host's root user owns, so the parents of the container's mount points
-are created in the upper layer in advance.
+The container's root can't be a single overlay of ``/`` in a user namespace, because of two kernel
+restrictions.
+
+A directory that contains a mount can't be overlaid. Such directories are rebuilt entry by entry.
+
+Directories owned by the host's root user can't be written to. The parent directories of the container's mount
+points are therefore created in the upper layer in advance.
 """
 
 import ctypes
@@ -36,7 +39,9 @@ class MountPlan(TypedDict):
     disks: list[str]
     """The mount points of the file systems to expose in addition to the root file system."""
     code: list[str]
-    """Paths that every container user must be able to access, even under a private home directory or on a tmpfs."""
+    """Host paths to make accessible to every user in the container. They may be inside a private home
+    directory or on a tmpfs.
+    """
     targets: dict[str, str]
     """Maps the container path of each mount to its source."""
     options: str
@@ -74,7 +79,7 @@ class _RootfsBuilder:
         if self._plan["readonly"]:  # crun and runc make only the root mount read-only, not nested mounts
             for place in self._overlays:
                 _remount_read_only(place)
-        _call_libc("umount2", os.fsencode(self._scratch), _DETACH)  # the overlays keep the tmpfs alive
+        _call_libc("umount2", os.fsencode(self._scratch), _DETACH)  # existing overlays still work after this
 
     def _path_in_rootfs(self, path: Path) -> Path:
         return self._root / path.relative_to(_ROOT)
@@ -82,7 +87,7 @@ class _RootfsBuilder:
     def _mirror_host_path(self, path: Path) -> None:
         """Recreates a host file, symlink or directory in the container's tmpfs root."""
         place = self._path_in_rootfs(path)
-        # The entry may be deleted concurrently. An unreadable entry is left empty or omitted.
+        # The host path may disappear at any time. If it is unreadable, its copy is left empty or omitted.
         with suppress(FileNotFoundError, PermissionError):
             mode = path.lstat().st_mode
             if stat.S_ISLNK(mode):
@@ -100,7 +105,7 @@ class _RootfsBuilder:
         try:
             self._mount_overlay(path)
         except OSError:
-            if not inner:  # overlayfs does not support this file system
+            if not inner:  # no nested mounts, so the file system type must be unsupported
                 _bind_read_only(path, self._path_in_rootfs(path))
                 return
             for entry in path.iterdir():
@@ -140,7 +145,7 @@ class _RootfsBuilder:
     def _create_if_missing(self, path: Path, mode: int | None) -> None:
         """Creates a missing path: a directory with ``mode``, or an empty file if ``mode`` is None."""
         place = self._path_in_rootfs(path)
-        # Skip symlinks, which could point to the host's real files.
+        # Skip paths that contain a symlink, because following it could create files on the host.
         if place == place.resolve() and not place.exists():
             place.parent.mkdir(parents=True, exist_ok=True)
             if mode is None:

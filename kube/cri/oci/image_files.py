@@ -2,8 +2,8 @@
 that root.
 
 This module is also a script that populates the volumes that an image declares: ``python image_files.py ROOT
-[PATH TARGET]...``. The script runs in the node's namespaces, because only there can an unprivileged user read
-files owned by the image's users.
+[PATH TARGET]...``. It must run in the node's namespaces. Outside of them, an unprivileged user can't read the
+files of the image's users.
 """
 
 import errno
@@ -47,8 +47,8 @@ def read_text(root: Path, path: str) -> str:
 
 
 def populate_volume(root: Path, path: str, target: Path) -> None:
-    """Copies a directory from the image, preserving owners and modes. If the image lacks it, creates an empty
-    volume with the same owner as the image's root directory.
+    """Copies a directory from the image into a volume, preserving owners and modes. If the image has no such
+    directory, the volume is empty and has the same owner as the image's root directory.
     """
     source = resolve_in_root(root, path)
     target.parent.mkdir(exist_ok=True)

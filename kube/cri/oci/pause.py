@@ -1,7 +1,7 @@
 """The init process of a pod whose containers share a PID namespace (``shareProcessNamespace``).
 
-This process only keeps the namespace alive. Its root directory is empty, because a container with ptrace
-permission could otherwise reach the node's files through it.
+This process only keeps the namespace alive. It runs with an empty root directory. Otherwise, a container with
+ptrace permission could use it to reach the node's files.
 
 Argument: the directory on which to mount the empty root.
 """

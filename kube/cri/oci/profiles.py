@@ -40,8 +40,8 @@ def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPAR
     """Returns the name of a container's AppArmor profile, or an empty string for no profile. Raises
     RuntimeServiceError.
 
-    ``known`` is the file in which the kernel lists the loaded AppArmor profiles. This runtime loads no
-    profiles itself. For its default, it borrows the default profile of another container runtime on the host.
+    ``known`` is the kernel's file that lists the loaded AppArmor profiles. This runtime does not load any
+    profiles. As its default, it uses a profile that another container runtime on the host has loaded.
     """
     wanted = context.apparmor
     if wanted is not None and wanted.profile_type is ProfileType.UNCONFINED:

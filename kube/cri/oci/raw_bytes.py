@@ -1,8 +1,9 @@
 """Passes non-UTF-8 environment variables and arguments, such as values from Secrets, to a container process.
 Does no I/O.
 
-The OCI spec is JSON, which can't hold such bytes. So the container's shell decodes them and then execs the
-real command. In Python the bytes are surrogate escapes, as in ``os.environ``.
+The OCI spec is JSON, which can't hold non-UTF-8 bytes. They are therefore encoded, and a shell in the
+container decodes them before it execs the real command. In Python, these bytes are surrogate escapes, as in
+``os.environ``.
 """
 
 import re
@@ -21,8 +22,8 @@ _VARIABLE: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
 def wrap_in_byte_decoding_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Wraps a process spec in a shell that decodes the non-UTF-8 bytes. Returns the spec unchanged if an
-    environment variable has a name such as ``a.b``, because a shell may drop such variables.
+    """Wraps a process spec in a shell command that decodes its non-UTF-8 bytes. A shell may drop environment
+    variables with names such as ``a.b``, so a spec that has one is returned unchanged.
     """
     if not all(_VARIABLE.match(each) for each in process["env"]):
         return process

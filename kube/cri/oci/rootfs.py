@@ -20,8 +20,8 @@ from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files
 
 MOUNT_OVERLAY: Final = "env LIBMOUNT_FORCE_MOUNT2=always mount -t overlay overlay"
-"""The command that mounts an overlay. Without LIBMOUNT_FORCE_MOUNT2, util-linux 2.39 and later use a system
-call that limits each option to 256 bytes, which allows only 53 layers.
+"""The command that mounts an overlay. LIBMOUNT_FORCE_MOUNT2 selects the old mount system call. The new one,
+used since util-linux 2.39, limits each option to 256 bytes, or 53 layers.
 """
 _MOUNT_IMAGE: Final = f"""
 mkdir -p "$0/none" "$0/files"
@@ -30,8 +30,9 @@ cd "$0"
 found=$(readlink -f "files/$2")
 case "$found/" in "$(readlink -f files)"/*) [ -e "$found" ] && echo "$found" ;; esac
 """
-"""A script that mounts an image volume and prints the resolved subpath, unless that path leads out of the
-image. The empty directory ``none`` is added as a layer, because a read-only overlay needs at least two.
+"""A script that mounts an image volume and prints the resolved subpath. Nothing is printed if the subpath
+leads out of the image. A read-only overlay needs at least two layers, so the empty directory ``none`` is
+added.
 """
 
 
@@ -69,19 +70,22 @@ others=../rootfs${PWD%/*/*}
 umount -l "$others"/*/rootfs "$others"/*/upper 2>/dev/null || true
 umount -l "$PWD"
 """
-"""A script that builds a root file system from the host's files. It overlays each top-level directory
-separately, because a user namespace forbids an overlay on a directory that contains mounts. Such a directory
-is bind-mounted instead, so the container can write there wherever the user can. The root file systems of
-other containers are unmounted from the result, or the number of mounts would double with each container.
+"""A script that builds a root file system from the host's files, with one overlay per top-level directory.
+
+In a user namespace, a directory that contains mounts can't be overlaid. It is bind-mounted instead, so the
+container can modify the host's files there, with the user's permissions.
+
+The result would include the root file systems of other containers, doubling the number of mounts with each
+container. The script therefore unmounts them.
 """
 
 
 async def mount_rootfs(machine: NodeLinuxNamespaces, bundle: Path, layers: Sequence[Path]) -> None:
-    """Mounts the root file system at ``acquire_rootfs`` in the bundle. ``layers`` are ordered from top to
+    """Mounts the root file system at the bundle's ``rootfs`` directory. ``layers`` are ordered from top to
     bottom.
 
-    The special layer ``HOST`` gives the container the host's files. Writes are then kept in memory, because
-    overlayfs forbids an upper directory inside a lower layer.
+    The special layer ``HOST`` gives the container the host's files. The container's writes then go to memory,
+    because overlayfs does not allow the upper directory to be inside a lower layer.
     """
     for name in ("upper", "work", "rootfs", "l"):
         (bundle / name).mkdir()
@@ -96,8 +100,8 @@ async def mount_rootfs(machine: NodeLinuxNamespaces, bundle: Path, layers: Seque
 
 
 def overlay_options_suffix(machine: NodeLinuxNamespaces) -> str:
-    """Returns the extra overlay mount option that a user namespace needs. There, layers mark opaque
-    directories with a ``user.*`` extended attribute (see ``kube.cri.images.unpack``).
+    """Returns the extra overlay mount option that is needed in a user namespace. The option makes overlayfs
+    read its opaque-directory markers from ``user.*`` extended attributes (see ``kube.cri.images.unpack``).
     """
     return "" if machine.is_root and not in_user_namespace() else ",userxattr"
 
@@ -105,8 +109,9 @@ def overlay_options_suffix(machine: NodeLinuxNamespaces) -> str:
 async def copy_image_declared_volumes(
     machine: NodeLinuxNamespaces, bundle: Path, volumes: Iterable[str], config: ContainerConfig
 ) -> ContainerConfig:
-    """Copies each of the image's ``volumes`` that no mount overrides, and returns the config with mounts for
-    the copies. The root file system must be mounted. Raises RuntimeServiceError.
+    """Copies the volume directories that the image declares, unless the container already mounts something
+    there. Returns the config with mounts for the copies. The root file system must be mounted. Raises
+    RuntimeServiceError.
     """
     missing = set(map(_to_absolute_path, volumes)) - {
         _to_absolute_path(mount.container_path) for mount in config.mounts
@@ -159,17 +164,16 @@ async def create_missing_mount_sources(machine: NodeLinuxNamespaces, mounts: Ite
 
 
 def _may_be_missing_on_node(machine: NodeLinuxNamespaces, path: str) -> bool:
-    """Returns whether a path may be missing on the node. The node has its own /run, so a path there is looked
-    up through the node's root directory.
+    """Returns whether a path may be missing on the node. Paths under /run are checked inside the node,
+    because it does not share /run with the host.
     """
     place = Path(path).resolve()
     return not (machine.to_host_path(place) if place.is_relative_to("/run") else place).exists()
 
 
 def _symlink_layers(folder: Path, layers: Sequence[Path]) -> str:
-    """Returns the overlay's ``lowerdir`` option. It refers to the layers through short symlinks, which this
-    function creates, because mount options are limited to 4 KB. If there are no layers, an empty directory is
-    used.
+    """Creates a short symlink for each layer, and returns the overlay's ``lowerdir`` option. Full paths could
+    exceed the 4 KB limit on mount options. If there are no layers, an empty directory is used.
     """
     for number, layer in enumerate(layers):
         (folder / str(number)).symlink_to(layer)

@@ -111,8 +111,8 @@ class OciRuntime:
     # Runtime lifecycle
 
     async def start(self, *, is_new: bool) -> None:
-        """Recovers the sandboxes and containers that a previous process created. ``is_new`` means that the
-        node's namespaces were just created, so all those containers have exited.
+        """Recovers the sandboxes and containers that a previous process created. Pass ``is_new=True`` if the
+        node's namespaces were just created, in which case none of these containers is still running.
         """
         self._folder.mkdir(mode=0o700, exist_ok=True)
         self.version = await self._engines[""].version()
@@ -220,7 +220,7 @@ class OciRuntime:
         await asyncio.gather(*[self.stop_container(each, 0) for each in self._list_container_ids(sandbox_id)])
         await self._network.detach(sandbox_id)
         sandbox.status = replace(sandbox.status, state=SandboxState.NOT_READY)
-        with suppress(OSError):  # if the disk is full, the sandbox is stopped again after a restart
+        with suppress(OSError):  # if saving fails, the next start stops the sandbox again
             records.save_record(self._folder / sandbox_id, sandbox)
 
     async def remove_pod_sandbox(self, sandbox_id: str) -> None:

@@ -82,7 +82,7 @@ class SandboxManager:
             (shared / file).touch()
         settings = {} if config.host_network else dict(_DEFAULT_SYSCTLS)
         if not self._machine.is_root or in_user_namespace():
-            # The GID range would include GIDs that the user namespace lacks.
+            # The default for this sysctl covers all GIDs, but the user namespace maps only some.
             settings.pop("net/ipv4/ping_group_range", None)
         settings |= {_sysctl_path(name): value for name, value in config.linux.sysctls.items()}
         await self._machine.run(

@@ -89,8 +89,8 @@ _ENOSYS: Final = 38
 
 
 def default_seccomp_profile(machine: str, capabilities: Collection[str]) -> dict[str, Any]:
-    """Returns the default ``linux.seccomp`` for an OCI spec. ``machine`` is the ``uname -m`` value, such as
-    ``x86_64``.
+    """Returns the default ``linux.seccomp`` for an OCI spec. ``machine`` is the CPU architecture from ``uname
+    -m``, such as ``x86_64``.
     """
     architectures, more = _MACHINES.get(machine, ((), ""))
     names = _ALWAYS.split() + more.split()

@@ -155,9 +155,7 @@ def build_resources_spec(resources: LinuxContainerResources) -> dict[str, Any]:
 def _build_args(config: ContainerConfig, image: ImageConfig) -> list[str]:
     if config.command:
         return [*config.command, *config.args]
-    entrypoint = (
-        () if image.entrypoint == ("",) else image.entrypoint
-    )  # ENTRYPOINT [""] clears the base image's entrypoint
+    entrypoint = () if image.entrypoint == ("",) else image.entrypoint  # ENTRYPOINT [""] means no entrypoint
     arguments = [*entrypoint, *(config.args or image.cmd)]
     if not arguments:
         raise RuntimeServiceError("no command specified")
@@ -187,7 +185,7 @@ def resolve_stop_signal(config: ContainerConfig, image: ImageConfig) -> str:
 
 
 def compute_container_capabilities(config: ContainerConfig, held: Collection[str]) -> list[str]:
-    """Returns the container's capabilities, limited to those that the node itself has (``held``)."""
+    """Returns the container's capabilities. They are limited to ``held``, the capabilities of the node."""
     context = config.linux.security_context
     if context.privileged:
         return list(held)
@@ -237,7 +235,9 @@ def _build_oci_mounts(config: ContainerConfig, place: OciSpecNodeInputs) -> Iter
 
 
 def _root_propagation(mounts: Collection[Mount]) -> str:
-    """Returns the root file system's propagation mode, which must be at least as permissive as that of every mount."""
+    """Returns the mount propagation mode of the root file system. It must be at least as permissive as the
+    mode of any of the container's mounts.
+    """
     kinds = {mount.propagation for mount in mounts}
     for kind in (MountPropagation.BIDIRECTIONAL, MountPropagation.HOST_TO_CONTAINER):
         if kind in kinds:

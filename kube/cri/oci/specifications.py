@@ -24,9 +24,11 @@ _ORIGINAL: Final = "original.json"
 def write_oci_spec(
     machine: NodeLinuxNamespaces, container_id: str, name: str, content: Mapping[str, Any], link: Path
 ) -> Path:
-    """Writes a spec to the tmpfs, and creates the symlink ``link`` to it in the bundle. ``content`` is a full
-    OCI spec if ``name`` is ``CONFIG``, and otherwise a process spec. The container's root file system must be
-    mounted. Returns the file's path as seen from this process. Raises OSError.
+    """Writes a spec to the tmpfs, and creates the symlink ``link`` to it in the bundle. Returns the file's
+    path as seen from this process. Raises OSError.
+
+    If ``name`` is ``CONFIG``, ``content`` is a full OCI spec. Otherwise it is a process spec. The container's
+    root file system must be mounted.
     """
     inside = FOLDER / container_id / name
     file = machine.to_host_path(inside)

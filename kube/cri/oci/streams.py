@@ -55,8 +55,8 @@ class OciStreams:
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         container = self._runtime.containers.get_container(container_id)
         bundle, config = container.bundle, container.record.config
-        # As in containerd, the client detaches when its input ends, unless the container has ``stdin_once``
-        # and no TTY.
+        # As in containerd, detach when the client's input ends. The exception is a container with
+        # ``stdin_once`` and no TTY.
         leaves = terminal.has_stdin and (config.tty or not config.stdin_once)
         try:
             client = connect_unix_socket(bundle / "attach")
@@ -131,8 +131,8 @@ async def _write_input(stream: asyncio.StreamWriter, terminal: Terminal) -> None
 async def _relay_conmon_socket(
     client: socket.socket, folder: Path, terminal: Terminal, *, leaves: bool = False
 ) -> None:
-    """Relays between a client and conmon until the process exits or, if ``leaves`` is true, until the
-    client's input closes. ``folder`` holds conmon's control file.
+    """Relays between a client and conmon until the process exits. If ``leaves`` is true, it also stops when
+    the client's input closes. ``folder`` holds conmon's control file.
     """
     loop = asyncio.get_running_loop()
     client.setblocking(False)
@@ -148,7 +148,7 @@ async def _relay_conmon_socket(
             resize_terminal(folder, *size)
 
     async with TaskOwner("attach", on_error=lambda *_: None) as tasks:
-        if terminal.has_stdin:  # a client without stdin must not close it for other clients
+        if terminal.has_stdin:  # otherwise write_input would close the container's stdin
             tasks.start(write_input(), name="input")
         if terminal.is_tty:
             tasks.start(forward_resizes(), name="size")

@@ -64,8 +64,8 @@ def format_id_maps(users: UserNamespace) -> tuple[str, ...]:
 
 
 def container_rootfs_path(container_id: str, users: PodUserNamespace | None) -> str:
-    """Returns the rootfs path for the OCI spec. A pod with its own user namespace gets a different path,
-    because its users may not enter the runtime's directories.
+    """Returns the rootfs path for the OCI spec. A pod with its own user namespace gets a path under
+    /run/roots, because its users lack permission to enter the bundle directory.
     """
     return "rootfs" if users is None else f"/run/roots/{container_id}"
 
@@ -73,9 +73,9 @@ def container_rootfs_path(container_id: str, users: PodUserNamespace | None) -> 
 def prepare_idmapped_volumes(
     machine: NodeLinuxNamespaces, bundle: Path, config: ContainerConfig
 ) -> ContainerConfig:
-    """Returns the config with each volume's source replaced by a new mount point, where the volume will be
-    mounted with ID mapping. Volumes with mount propagation are left unchanged. Image volumes are also left
-    unchanged, because most kernels can't ID-map an overlay.
+    """Returns the config with each volume's source replaced by a new mount point for an ID-mapped mount.
+    Volumes with mount propagation are skipped. So are image volumes, because most kernels can't ID-map an
+    overlay.
     """
     mounts = []
     for number, mount in enumerate(config.mounts):

@@ -1,8 +1,8 @@
 """Containers that run the programs configured by the cluster's image rules.
 
-A pod controls arguments, environment variables and files, but must not control which program runs. Its
-volumes are therefore mounted at paths where they can't hide the host's programs. Arguments that refer to a
-volume are rewritten to match, as for simulated pods (``kube.cri.programs``).
+A pod must not be able to choose which host program runs. A volume could shadow a program, so volumes are
+mounted at different paths than the pod requests. Arguments that refer to a volume are rewritten to match (see
+``kube.cri.programs``).
 """
 
 import os
@@ -27,8 +27,8 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 
 _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
-"""The mounts that the kubelet adds. Unlike volumes, they are not moved, because they hide nothing that a host
-program needs.
+"""The mounts that the kubelet adds. They keep their paths, unlike volumes, because they can't shadow a host
+program.
 """
 
 
@@ -39,8 +39,8 @@ class HostProgramContainerManager(ContainerManager):
         super().__init__(*arguments, **options)
         self._programs = programs
         self._wanted: dict[str, tuple[ContainerConfig, ImageRule]] = {}
-        """Maps a container ID to its original config and image rule, if a coroutine or an external server
-        stands in for the container's program.
+        """The containers that are backed by a coroutine or an external server. Maps each container ID to
+        (original config, image rule).
         """
         self._stand_ins: dict[str, ExternalProgramBridge] = {}
 
@@ -122,8 +122,8 @@ def build_program_config(
     folder: str,
     files: Sequence[Mount] = (),
 ) -> ContainerConfig:
-    """Returns the container config adapted to run on the host, with this process's environment and working
-    directory. ``files`` are the mounts that must keep their in-container file name. Does no I/O.
+    """Adapts the container config to run a host program, using this process's environment and working
+    directory. ``files`` are mounted files whose names must stay as they are in the container. Does no I/O.
     """
     folders = {
         mount.container_path: f"/run/files/{number}/{Path(mount.container_path).name}"

@@ -37,13 +37,15 @@ while IFS= read -r line; do
 done
 """,
 )
-"""The container's command. Each input line starts with a tag: ``o`` for stdout, ``e`` for stderr or ``x`` for
-the exit code.
+"""The container's command, a shell script that reads lines from stdin. Each line starts with a tag: ``o`` for
+stdout, ``e`` for stderr or ``x`` for the exit code.
 """
 
 
 class ExternalProgramBridge:
-    """Connects a coroutine or external program to ``container``, which runs SCRIPT."""
+    """Connects a coroutine or an external program to ``container``. The container itself only runs the shell
+    script SCRIPT.
+    """
 
     def __init__(
         self, machine: NodeLinuxNamespaces, programs: HostProgramRunner, container: Container
@@ -105,7 +107,9 @@ class ExternalProgramBridge:
         await loop.sock_sendall(client, f"x{program.exit_code}\n".encode())
 
     async def _kill_on_container_exit(self, client: socket.socket, program: ContainerProgramRun) -> None:
-        """Discards the container's output from conmon until the container exits, then kills the program."""
+        """Waits for the container to exit, and then kills the program. Any output that conmon sends meanwhile
+        is discarded.
+        """
         with client, suppress(OSError):
             while await asyncio.get_running_loop().sock_recv(client, 65536):
                 pass

@@ -1,5 +1,5 @@
-"""Makes a mounted file, such as a ``subPath`` mount, keep its in-container name on the host. Many programs
-choose a parser by the file's extension.
+"""Gives a mounted file, such as a ``subPath`` mount, the same name on the host as in the container. The name
+matters because many programs choose a parser by file extension.
 """
 
 import os
@@ -16,7 +16,9 @@ def mount_changes_file_name(mount: Mount) -> bool:
 
 
 def symlink_renamed_file_mounts(container: ContainerConfig, pod_folder: Path) -> ContainerConfig:
-    """Replaces each renamed file mount with a symlink that has the in-container file name. Raises OSError."""
+    """Replaces each file mount whose host and container names differ with a symlink that has the container's
+    file name. Raises OSError.
+    """
     mounts = list(container.mounts)
     for number, mount in enumerate(mounts):
         if mount_changes_file_name(mount):

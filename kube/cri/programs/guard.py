@@ -1,4 +1,4 @@
-"""A watchdog script that kills a cluster's programs even if the cluster's process was killed.
+"""A watchdog script that kills a cluster's host programs when the cluster's process exits or is killed.
 
 The cluster's process writes lines to the script's stdin: ``+PID`` when a program starts, ``-PID`` when it
 exits, and ``/PATH`` for a directory to remove. When the cluster's process exits, stdin closes, and the script

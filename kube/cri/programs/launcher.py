@@ -1,8 +1,8 @@
 """Starts a pod's program with the service account files mounted at their standard path.
 
-Many Kubernetes clients read only ``/var/run/secrets/kubernetes.io/serviceaccount``. So before it execs the
-program, this script enters a new mount namespace and mounts the pod's directory there. If the system forbids
-that, the program starts without the mount.
+Many Kubernetes clients look for credentials only in ``/var/run/secrets/kubernetes.io/serviceaccount``. This
+script mounts the pod's credentials there in a new mount namespace, and then execs the program. If mounting is
+not permitted, the program starts anyway.
 
 Arguments: an empty scratch directory, the service account directory, and the program with its arguments.
 """
@@ -56,9 +56,10 @@ def _enter_new_mount_namespace() -> None:
 
 
 def _mount_service_account(empty: Path, account: str) -> None:
-    """Mounts the service account directory at ACCOUNT_PATH. That path may not exist on the host. In that
-    case, a tmpfs is mounted over its nearest existing parent, and filled with that parent's entries and the
-    new path.
+    """Mounts the service account directory at ACCOUNT_PATH.
+
+    If that path does not exist on the host, its nearest existing parent is replaced by a tmpfs copy, in which
+    the path can be created.
     """
     path = Path(ACCOUNT_PATH)
     existing = next(parent for parent in (path, *path.parents) if parent.exists())

@@ -34,7 +34,8 @@ def _listening_socket_inodes(port: int) -> Iterator[str]:
 def _session_processes(session: int) -> Iterator[Path]:
     for process in _PROC.glob("[0-9]*"):
         with suppress(OSError):
-            # The program's name, in parentheses, may have spaces. After it come the state, parent, group and session.
+            # The fields are: PID, (name), state, parent, group, session. The name may contain spaces, so
+            # split after it.
             if int((process / "stat").read_text().rpartition(")")[2].split()[3]) == session:
                 yield process
 

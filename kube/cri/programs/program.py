@@ -61,8 +61,8 @@ class HostProgramContainerLog:
 
 
 class PodProcessLaunchHooks(NamedTuple):
-    """Hooks for a coroutine that starts the pod's process itself, as ``kube shake`` does in order to kill and
-    restart it.
+    """Hooks for a coroutine that starts the pod's process itself. ``kube shake`` uses them, so that it can
+    kill and restart the process.
     """
 
     command: Callable[[Sequence[str]], list[str]]

@@ -1,8 +1,8 @@
 """Image references that name a program directly: ``host:///usr/bin/date`` is a host program, and
 ``python://shop.app:serve`` is a coroutine function in the embedding application.
 
-Only the ``process`` runtime supports them. To keep pods from starting arbitrary programs, each reference must
-be allowed by a rule. The rule is the reference itself, optionally with ``*`` wildcards.
+Only the ``process`` runtime supports such references. To keep pods from starting arbitrary programs, each
+reference must be allowed by a rule. A rule is written like the reference, and may contain ``*`` wildcards.
 """
 
 import re
@@ -16,7 +16,9 @@ HOST: Final = "host://"
 PYTHON: Final = "python://"
 RUNTIME: Final = "process"
 _REFERENCE: Final = re.compile(r"host://(?!(?:.*/)?\.\.(?:/|$))\S+|python://\w+(?:\.\w+)*:\w+")
-"""Matches a program reference. ``..`` is rejected, because it could escape the directory that a rule allows."""
+"""Matches an image name that refers to a host program. Paths with ``..`` are rejected, because they could
+escape the directory that a rule allows.
+"""
 
 
 def is_host_program_image(image: str) -> bool:

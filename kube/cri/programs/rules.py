@@ -25,8 +25,13 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
     and ``address``.
 
     ``image`` is an image name as written in a pod. Without a tag it matches all tags, and ``*`` matches any
-    text. A rule with only a reference such as ``host:///usr/bin/date`` or ``python://shop.app:*`` lets pods
-    name matching programs directly (``kube.cri.programs.references``). Raises ValueError for an invalid rule.
+    text.
+
+    ``image`` may also be a program reference, such as ``host:///usr/bin/date`` or ``python://shop.app:*``.
+    Such a rule needs no other fields. It allows pods to use matching references as their image (see
+    ``kube.cri.programs.references``).
+
+    Raises ValueError for an invalid rule.
     """
 
     image: str
@@ -74,8 +79,8 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
 
 def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
-    """Returns the first rule that matches the image, or None. For an allowed program reference, returns a
-    rule that runs that program.
+    """Returns the first rule that matches the image, or None. If the image name itself names a host program
+    and a rule allows it, returns a new rule that runs the program.
 
     Raises RuntimeServiceError if the referenced coroutine function does not exist.
     """
@@ -94,7 +99,9 @@ def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
 
 
 def has_rule(rules: Sequence[ImageRule], image: str) -> bool:
-    """Returns whether ``find_image_rule`` would find a rule, without importing a coroutine function."""
+    """Returns whether a rule matches the image. Unlike ``find_image_rule``, this never imports Python
+    code.
+    """
     if is_host_program_image(image):
         return any(rule.is_host_or_python_reference and matches_wildcard(rule.image, image) for rule in rules)
     return find_image_rule(rules, image) is not None

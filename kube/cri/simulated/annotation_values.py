@@ -1,8 +1,8 @@
 """Parses annotation values such as ``5s``, ``5 Seconds``, ``1m 30s``, ``Forever``, ``1..5s`` and ``1, 1, 0``.
 Does no I/O.
 
-Each function parses the whole string, and raises ValueError if any part is invalid. A mistake in the value
-for a later restart is therefore already reported when the container first starts.
+Each function parses the whole string, and raises ValueError if any part is invalid. This way, all mistakes
+are reported at the container's first start, even in values that apply only to later restarts.
 """
 
 import re

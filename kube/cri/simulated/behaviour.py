@@ -30,10 +30,10 @@ from kube.cri.simulated.transcript import ScriptedCommand
 
 PREFIX: Final = "sim.kube-actors.dev/"
 USAGE: Final = "kwok.x-k8s.io/usage-"
-"""The prefix of KWOK's annotations with the same meaning as ``cpu-usage`` and ``memory-usage``."""
+"""The prefix of KWOK's usage annotations, which are equivalent to ``cpu-usage`` and ``memory-usage``."""
 UNSCRIPTED: Final = "kube-actors.dev/unscripted"
-"""In strict mode, the kubelet sets this annotation to list the containers that have no script. Those
-containers fail, unless a host program runs for them.
+"""The annotation that lists a pod's containers without a script. The kubelet sets it in strict mode. The
+listed containers fail, unless they run a host program.
 """
 DEFAULT_RUN_TIME: Final = 1.0
 """The default run time in seconds when restartPolicy is not Always, so that Jobs complete."""
@@ -133,8 +133,8 @@ def container_has_script(annotations: Mapping[str, str], container: str) -> bool
 
 
 def failing_behaviour_for_strict_mode(image: str) -> ContainerRunBehaviour:
-    """Returns the behaviour that strict mode gives to a container without a script, which is to fail with an
-    explanatory message.
+    """Returns a behaviour that fails with an explanatory message. Strict mode uses it for containers that
+    have no script.
     """
     why = (
         f"The node is simulated and does not run {image}, and the simulation is strict. "
@@ -153,9 +153,9 @@ def default_behaviour(
     """Returns the behaviour of a container without annotations. ``files`` are the paths that exist in its
     volumes.
 
-    A simple command (see ``plain_commands``) is interpreted. Otherwise, init containers exit immediately,
-    sidecars and ephemeral containers never exit, and the run time of other containers depends on the pod's
-    restart policy.
+    If ``plain_commands`` can interpret the command, the command determines the behaviour. Otherwise, init
+    containers exit immediately, and sidecars and ephemeral containers run forever. Regular containers run
+    forever only if the restart policy is Always.
     """
     if command and (found := simulate_command(command, variables, files)) is not None:
         return ContainerRunBehaviour(
@@ -177,8 +177,8 @@ def resolve_behaviour(
     *,
     who: str = "",
 ) -> ContainerRunBehaviour:
-    """Returns a container's behaviour for its ``attempt``-th start, counted from 0. ``who`` is the pod name,
-    which is combined with the ``seed`` annotation to make random values repeatable. Raises BehaviourError.
+    """Returns a container's behaviour for start number ``attempt``, counted from 0. ``who`` is the pod name.
+    Together with the ``seed`` annotation, it seeds the random values. Raises BehaviourError.
     """
     if not annotations or not has_simulation_annotations(annotations):
         return default
@@ -236,8 +236,8 @@ def resolve_pull_behaviour(annotations: Mapping[str, str], chance: random.Random
 
 
 def _get_seeded_rng(annotations: Mapping[str, str], chance: random.Random, *what: object) -> random.Random:
-    """Returns a random generator seeded from the ``seed`` annotation and ``what``. Without that annotation,
-    returns the generator ``chance``.
+    """Returns a random generator that is seeded with ``what`` and the ``seed`` annotation. If the annotation
+    is missing, returns ``chance`` instead.
     """
     seed = annotations.get(f"{PREFIX}{SEED}")
     return chance if seed is None else random.Random(f"{seed} {what}")  # deliberately deterministic

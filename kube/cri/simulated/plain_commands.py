@@ -1,9 +1,9 @@
 """Interprets simple shell commands, so that a simulated container sleeps, prints and exits as its command
 says. Does no I/O.
 
-A simple command is ``sleep``, ``echo``, ``touch``, ``exit``, ``true``, ``false`` or ``:``. It can also be a
-shell script of these, joined by ``;``, ``&&`` or newlines, optionally in the two branches of an ``if``. A
-script with an infinite loop runs forever. Any other command has no effect.
+The supported commands are ``sleep``, ``echo``, ``touch``, ``exit``, ``true``, ``false`` and ``:``. A shell
+script may join them with ``;``, ``&&`` or newlines, and may use ``if``. A script with an infinite loop runs
+forever. Any other command has no effect.
 """
 
 import operator
@@ -114,7 +114,7 @@ def _runs_forever(script: str) -> bool:
 
 def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tuple[str, list[str]]]:
     """Yields (preceding separator, words) for each statement. Raises _UnsupportedCommandError."""
-    if "'" in script and "$" in script:  # single quotes would change which variables are expanded
+    if "'" in script and "$" in script:  # not supported, as single quotes suppress variable expansion
         raise _UnsupportedCommandError
     for line in script.splitlines():
         lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
@@ -152,7 +152,7 @@ def _simulate_statements(statements: Iterator[tuple[str, list[str]]]) -> Command
     touched: list[str] = []
     time, code = 0.0, 0
     end: tuple[float, int] | None = None
-    for sign, words in statements:  # check the statements after an exit too, as they may be unsupported
+    for sign, words in statements:  # keep going after `exit`, to detect unsupported commands
         if not words or (sign == "&&" and code):
             continue
         name, *arguments = words

@@ -123,7 +123,7 @@ class SimulatedRuntime:
         """Restores a pod from another cluster as if it had always run here. ``containers`` are ordered newest
         first.
 
-        A pod that runs a host program is not restored, so the kubelet starts its containers again.
+        Pods that run a host program are skipped. The kubelet will start their containers from scratch.
         """
         if self._programs is not None and any(
             self._programs.find_image_rule(each.image) for each, _ in containers
@@ -136,7 +136,7 @@ class SimulatedRuntime:
             self._get_ip_pool(index).reserve(ip)
         for each, status in containers:
             behaviour = default = self._get_default_behaviour(each)
-            with suppress(RuntimeServiceError):  # the container's next start reports the error
+            with suppress(RuntimeServiceError):  # reported when the container next starts
                 behaviour = self._resolve_behaviour(pod, replace(each, attempt=status.attempt), default)
             limit = each.linux.resources.memory_limit_in_bytes
             container = self._containers[status.id] = SimulatedContainer(
@@ -255,8 +255,8 @@ class SimulatedRuntime:
     def _resolve_behaviour(
         self, pod: SimulatedPod, config: ContainerConfig, default: ContainerRunBehaviour
     ) -> ContainerRunBehaviour:
-        """Returns a container's behaviour. Raises RuntimeServiceError if an annotation is invalid, or says
-        that creating the container fails.
+        """Returns a container's behaviour. Raises RuntimeServiceError if an annotation is invalid or requests
+        a creation failure.
         """
         try:
             if pod.annotations:
@@ -276,11 +276,11 @@ class SimulatedRuntime:
     def apply_simulation_annotations(
         self, pod_uid: str, annotations: Mapping[str, str], container_names: tuple[str, ...]
     ) -> bool:
-        """Applies a pod's changed annotations to its containers immediately. Returns whether any old or new
-        annotation configures this runtime.
+        """Applies a pod's changed annotations to its containers immediately. Returns whether the pod had or
+        now has any simulation annotations.
 
-        Raises BehaviourError for an invalid annotation. Running containers are then unaffected, and new
-        containers do not start.
+        Raises BehaviourError for an invalid annotation. In that case, running containers keep their
+        behaviour, and new containers do not start.
         """
         pod = self._pods.get(pod_uid)
         if pod is None or pod.annotations == annotations:

@@ -42,7 +42,9 @@ class Script(
     exit_code: ExitCodes | None = None
     """The exit code when the container exits on its own: 0 to 255, or a signal such as ``SIGSEGV``."""
     stop_delay: Durations | None = None
-    """The time from SIGTERM until the container exits. It is killed when the grace period ends."""
+    """The time that the container takes to exit after SIGTERM. If the grace period ends first, the container
+    is killed.
+    """
     stop_exit_code: ExitCodes | None = None
     """The exit code when the container is stopped."""
     readiness_delay: Durations | None = None
@@ -74,7 +76,9 @@ class Script(
     exec: Lines | None = None
     """A transcript of commands and their output, which answers ``kubectl exec``."""
     image_pull_delay: Duration | None = None
-    """How long each image pull takes. If this is set, the node initially lacks the pod's images."""
+    """How long each image pull takes. Setting this also makes the node pull the pod's images, instead of
+    treating them as present.
+    """
     image_pull_failures: Count | None = None
     """How many image pulls fail before one succeeds: a number or ``forever``."""
     seed: Count | None = None

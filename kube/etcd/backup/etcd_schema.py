@@ -1,14 +1,16 @@
 """Converts between the buckets of etcd's database and this store's ``StateSnapshot``.
 
 Follows etcd's ``server/storage/schema`` and ``mvcc``. Reads files from etcd 3.4, 3.5 and 3.6, and writes the
-3.5 format. The ``key`` bucket holds every version and tombstone under a 17-byte revision: the main revision,
-``_`` and the sub-revision. A tombstone has a trailing ``t``. The ``meta`` bucket holds two compaction
-revisions: reads below ``scheduledCompactRev`` are rejected, and versions below ``finishedCompactRev`` have
-been deleted.
+3.5 format.
+
+The ``key`` bucket holds all versions of all keys. Each is stored under its 17-byte revision: the main
+revision, ``_`` and the sub-revision. A tombstone adds a trailing ``t``.
+
+The ``meta`` bucket holds two compaction revisions. Reads below ``scheduledCompactRev`` are rejected. Versions
+below ``finishedCompactRev`` have been deleted.
 
 Users and roles are not imported, because this store has no authentication. Members are not imported, because
-a restored store gets new ones. Leases restart with their full TTL regardless of checkpoints, so they may last
-longer but never expire early.
+a restored store gets new ones. Each lease restarts with its full TTL, so it never expires early.
 """
 
 import heapq
@@ -49,7 +51,7 @@ _TOMBSTONE: Final = b"t"
 _NUMBER: Final = Layout(">Q")
 _LAST_INT64: Final = (1 << 63) - 1
 _RUN: Final = 2048
-"""The number of elements sorted between yields."""
+"""How many elements to sort before yielding to the caller."""
 
 _T = TypeVar("_T")
 

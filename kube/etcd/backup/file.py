@@ -28,16 +28,14 @@ from kube.store.raft.messages import ConfChange, Snapshot
 from kube.store.raft.storage import Storage
 
 BLOCK_BYTES: Final = 512
-"""The size of a bbolt file is a multiple of this. etcd's tools assume that a SHA-256 digest is appended if
-the file is 32 bytes longer than such a multiple.
+"""A bbolt file's size is a multiple of this. If a file has 32 extra bytes, etcd's tools treat them as a
+SHA-256 digest.
 """
 CHUNK_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20
 _STEP: Final = 200
-"""The number of elements encoded between two yields. It limits how long the event loop is blocked when the
-elements are small.
-"""
+"""How many elements to encode before yielding to the event loop."""
 
 
 class BackupError(Exception):
@@ -72,7 +70,7 @@ class Backup(Struct, frozen=True):
 def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
     """Yields the backup in chunks of at most CHUNK_BYTES. The last chunk ends with the digest.
 
-    Each iteration takes at most a few milliseconds, and yields b"" if no chunk is ready yet.
+    Producing one item takes at most a few milliseconds. If no chunk is ready by then, the item is b"".
     """
     state = _get_snapshot_state(snapshot)
     preparing = build_buckets(snapshot, state)
@@ -119,9 +117,8 @@ def _get_snapshot_state(snapshot: Snapshot) -> StateSnapshot:
 
 
 def rebuild_snapshot_from_storage(storage: Storage) -> Snapshot:
-    """Rebuilds a stopped member's state from its snapshot and its entire log. Entries after the member's
-    commit index are applied too, because the cluster may have committed them without this member knowing.
-    Does blocking I/O.
+    """Rebuilds a stopped member's state from its snapshot and its entire log. Entries past the member's
+    commit index are included, because other members may know them to be committed. Does blocking I/O.
     """
     snapshot = storage.snapshot()
     machine = StateMachine.restore(_get_snapshot_state(snapshot), lambda: 0.0)
@@ -155,8 +152,8 @@ def read_backup(path: Path, *, skip_hash_check: bool = False) -> Backup:
 
 
 def backup_status(path: Path) -> BackupStatus:
-    """Returns a backup's status. A file without a digest is accepted, because bbolt's structure shows whether
-    it is complete. Raises BackupError or OSError.
+    """Returns a backup's status. The digest is optional here, because a truncated file can also be detected
+    from its bbolt pages. Raises BackupError or OSError.
     """
     size, digest, given = _hash_backup_file(path)
     if given or size % BLOCK_BYTES or not size:

@@ -13,7 +13,7 @@ varint = memoize(1 << 10)(protowire.encode_varint)
 
 
 def varint_size(number: int) -> int:
-    """The length of ``varint(number)``."""
+    """Returns the encoded size of ``number`` as a varint, in bytes."""
     return ((number % (1 << 64) | 1).bit_length() + 6) // 7
 
 

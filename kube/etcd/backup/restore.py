@@ -20,17 +20,18 @@ def restored_cluster_id(digest: bytes, fresh: int) -> int:
     """Returns the cluster ID for a store restored from the backup with ``digest``. ``fresh`` is the ID that a
     new, empty store with the same members would have.
 
-    All members must start from the same state. The ID depends on the backup so that a member that starts
-    empty, or from a different backup, can't join the restored cluster.
+    The ID depends on the backup. This keeps out members that start empty or from a different backup, because
+    all members must start from the same state.
     """
     found = hashlib.sha256(fresh.to_bytes(8, "big") + digest).digest()
     return int.from_bytes(found[:8], "big") or 1
 
 
 def bump_revision(backup: Backup, amount: int) -> Backup:
-    """Returns the backup with its revision raised by ``amount`` and all earlier history compacted. Clients
-    that saw revisions newer than the backup then never see the revision go backwards, and their watches fail
-    with an error.
+    """Returns the backup with its revision raised by ``amount`` and all earlier history compacted.
+
+    This protects clients that have seen a newer revision than the backup's. They don't see the revision go
+    backwards, and their watches fail instead of missing changes.
 
     Raises BackupError if the new revision would be too large.
     """
@@ -52,9 +53,10 @@ def build_restored_snapshot(state: StateSnapshot, conf: ConfState, **members: ob
     """Returns the first snapshot for the members of a restored store, with the backup's state and the Raft
     configuration ``conf``.
 
-    ``members`` overrides the membership fields of StateSnapshot. The snapshot's index and term are both 1.
-    The log therefore has no entry 1, which forces the leader to send the snapshot to a member that joins
-    later.
+    ``members`` overrides the membership fields of StateSnapshot.
+
+    The snapshot takes the place of log entry 1. A member that joins later therefore can't catch up from the
+    log alone, and is sent a snapshot.
     """
     own = replace(state, **{"members": (), "removed_members": (), **members})
     return Snapshot(1, 1, conf, own)

@@ -1,9 +1,10 @@
 """Makes gRPC calls to etcd: picks an endpoint, retries, and converts failures to store errors.
 
-A read is retried on other members until the request timeout. A write is retried only if it was certainly not
-applied: it was never sent, there was no leader, or the member is a learner. The client records the IDs, term
-and newest revision from response headers. If they show that etcd was replaced, the client stops sending
-requests, because its watches and caches hold the old cluster's data.
+A read is retried on other members until the request timeout. A write is retried only if it is known not to
+have been applied.
+
+The client records the IDs, term and newest revision from response headers. If they show that etcd was
+replaced, the client stops sending requests, because its watches and caches hold the old cluster's data.
 """
 
 import asyncio
@@ -53,8 +54,8 @@ ENDPOINT_FAILED: Final = (UnreachableError, ConnectionLostError, NoLeaderError, 
 _NOT_APPLIED: Final = (UnreachableError, NoLeaderError, LearnerError)
 _LEADER_WANTED: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
-"""The linearizable methods. The revision in their responses is at least the newest revision that the client
-had seen when it sent the request.
+"""The linearizable methods. Their responses never have an older revision than the client had seen before the
+request.
 """
 
 
@@ -145,8 +146,8 @@ class EtcdClient:
         return response
 
     async def get_call_metadata(self, endpoint: Endpoint) -> tuple[tuple[str, str], ...]:
-        """Returns the gRPC metadata for a call, logging in first if needed. The metadata tells a member that
-        has no leader to fail the call immediately instead of waiting. Raises StoreError.
+        """Returns the gRPC metadata for a call, logging in first if needed. The metadata asks etcd to fail
+        the call immediately if there is no leader. Raises StoreError.
         """
         if not self.config.user:
             return (_LEADER_WANTED,)
@@ -223,14 +224,14 @@ class EtcdClient:
         self._connected = True
 
     def per_endpoint_timeout(self) -> float:
-        """Returns the seconds to wait for one member before a read tries the next. A single endpoint gets the
-        whole timeout.
+        """Returns how many seconds a read waits for one endpoint before trying the next. If there is only one
+        endpoint, this is the whole timeout.
         """
         return self.config.request_timeout / (1 if len(self.endpoints) == 1 else 2)
 
     def _validate_and_record_header(self, header: Any, floor: int, endpoint: Endpoint) -> None:
-        """Validates and records a response header. Raises StoreReplacedError if the revision is below
-        ``floor`` or the cluster ID has changed.
+        """Validates and records a response header. Raises StoreReplacedError if the cluster ID has changed,
+        or if the revision is older than ``floor``.
         """
         if not header.cluster_id:
             return  # some responses, such as MoveLeader's, have an empty header
@@ -259,8 +260,8 @@ class EtcdClient:
         self.compact_revision = max(self.compact_revision, revision)
 
     async def current_revision(self) -> int:
-        """Returns the current revision with a linearizable read. If MAX_READS such reads are already in
-        flight, further callers wait and share a single new read.
+        """Returns the current revision, using a linearizable read. Once MAX_READS reads are in flight,
+        additional callers wait and then share one read.
         """
         if self._reads < MAX_READS:
             return await self._read_revision()

@@ -1,7 +1,7 @@
 """Converts between the request and result types of ``kv.py`` and etcd's protobuf messages.
 
-A key prefix is added to requests and stripped from results, like the ``namespace`` package of etcd's
-clientv3, so the store sees only keys under the prefix.
+A key prefix is added to requests and stripped from results, so the store sees only keys under the prefix.
+This works like the ``namespace`` package of etcd's clientv3.
 """
 
 from collections.abc import Callable, Mapping
@@ -43,8 +43,8 @@ Message: TypeAlias = Any
 
 class EtcdMessageConverter:
     """Converts requests and results to and from protobuf messages. ``scope`` is the (key, range_end) of all
-    keys under the prefix. ``pulse`` is a reserved key in that range, which the client writes to make an idle
-    watch advance.
+    keys under the prefix. ``pulse`` is a dummy key under the prefix. The client writes it to advance an idle
+    watch.
     """
 
     def __init__(self, prefix: bytes) -> None:
@@ -57,8 +57,8 @@ class EtcdMessageConverter:
     # ---- keys
 
     def add_prefix_to_key(self, key: bytes) -> bytes:
-        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, because etcd would see only the
-        prefix and accept it.
+        """Adds the prefix to a key. Raises EmptyKeyError for an empty key, which etcd could not detect once
+        the prefix is added.
         """
         if not self._cut:
             return key

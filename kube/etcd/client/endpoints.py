@@ -18,8 +18,8 @@ from kube.etcd.client.config import Etcd3Config, EtcdURLError
 from kube.etcd.protobuf.descriptors import GrpcMethod, methods_by_path
 
 _BACKOFF: Final = Backoff(initial=0.1, cap=2.0)
-"""The back-off after an endpoint fails. An endpoint that is backing off is used only if all other endpoints
-are backing off too.
+"""The back-off after an endpoint fails. The endpoint is avoided during that time, unless all endpoints are
+backing off.
 """
 
 _OPTIONS: Final = (
@@ -76,7 +76,9 @@ class Endpoint:
 
 
 async def _call_stream_once(stream: Callable[..., Any], request: Any, **options: Any) -> Any:
-    """Sends one request on a new stream and returns the first response. etcd has no unary call to renew a lease."""
+    """Sends one request on a new stream and returns the first response. This is needed for lease renewal,
+    which etcd offers only as a streaming call.
+    """
     async for response in stream(iter((request,)), **options):
         return response
     raise grpc.aio.AioRpcError(
@@ -131,8 +133,8 @@ class EndpointPool:
 async def _wait_for_grpc_tasks() -> None:
     """Waits for grpc's internal status tasks, which finish shortly after their calls.
 
-    grpc does not reveal which channel a task belongs to, so this also waits for the tasks of other clients,
-    up to a timeout.
+    grpc does not reveal which client a task belongs to. This method therefore waits for the tasks of all
+    clients, up to a timeout.
     """
     waiting = [
         task

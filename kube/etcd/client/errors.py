@@ -77,8 +77,8 @@ class StoreReplacedError(_EndpointError):
 
 
 class QuotaReachedError(errors.NoSpaceError):
-    """The storage quota is exhausted. etcd sometimes returns this error even for a write that it applied (see
-    its ``quotaApplierV3``).
+    """The storage quota is exhausted. Note that etcd may have applied the write anyway (see
+    ``quotaApplierV3`` in etcd).
     """
 
     maybe_applied = True

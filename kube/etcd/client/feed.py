@@ -1,8 +1,8 @@
 """The feed is one ordered stream of all changes under the key prefix. All of the store's watches are served
 from it.
 
-Because all watches share one ordered stream, each watch has reached the same revision as the feed, whatever
-its key range. This module does no I/O; the ``watches`` module reads the stream from etcd.
+All watches share one ordered stream from etcd, the feed. Every watch is therefore at the feed's revision,
+regardless of its key range. This module does no I/O; the ``watches`` module reads the stream.
 """
 
 import asyncio
@@ -44,9 +44,7 @@ class SharedFeedWatch(Subscription):
         self.unwanted = tuple(each.excluded_event_type for each in filters)
         self.joined = False
         self.wanted = 0
-        """The watch gets a progress notification when it reaches this revision. 0 means that no notification
-        was requested.
-        """
+        """The revision at which the watch should get a progress notification, or 0 if none was requested."""
         self.feed: WatchEventFeed | None = None
         self.catching_up: asyncio.Task[None] | None = None
         self._ask_progress = ask_progress
@@ -81,8 +79,8 @@ class SharedFeedWatch(Subscription):
 
 
 class WatchEventFeed:
-    """Distributes changes to watches. ``position`` is the revision up to which all changes have been
-    received. ``began`` is the revision at which the feed started.
+    """Distributes changes to watches. All changes up to revision ``position`` have been received. ``began``
+    is the revision at which the feed started.
     """
 
     def __init__(self, position: int) -> None:
@@ -90,7 +88,7 @@ class WatchEventFeed:
         self._recent: deque[Event] = deque()
         self._recent_bytes = 0
         self._recent_after = position
-        """All events with a revision above this one are still buffered in ``_recent``."""
+        """``_recent`` holds every event after this revision."""
         self._index: WatchIndex[SharedFeedWatch] = WatchIndex()
         self._all: dict[SharedFeedWatch, None] = {}
         self._waiting: dict[SharedFeedWatch, None] = {}
@@ -124,7 +122,7 @@ class WatchEventFeed:
             return True
         subscription.deliver_events(_filter_by_key_range(subscription, events), revision)
         if revision >= self.position:
-            # The replay may already have passed the requested revision.
+            # Send a pending progress notification if the history has reached the revision that it waits for.
             if 0 < subscription.wanted <= revision:
                 self._clear_progress_request(subscription)
                 subscription.deliver_or_end_watch(WatchBatch((), revision))

@@ -11,7 +11,7 @@ class AuthTokenCache:
         self._token: str | None = None
         """The token is an empty string if etcd has authentication disabled."""
         self._lock = asyncio.Lock()
-        """Password checks in etcd are slow, so concurrent callers share one request."""
+        """Lets concurrent callers share one login request, because etcd checks passwords slowly."""
 
     async def get_token(self, authenticate: Callable[[], Awaitable[str]]) -> str:
         """Returns the token, calling ``authenticate`` if none is cached. The token is empty if authentication

@@ -45,9 +45,8 @@ class Etcd3Store(RangeReader):
     """Implements ``kv.Store``. In addition to the documented errors, every method may raise the errors in
     ``kube.etcd.client.errors``.
 
-    An error has only the details that etcd returns. For example, the CompactedError of a range request
-    includes the compacted revision only if this client already learned that revision from a watch or a
-    compaction.
+    Errors may lack details that etcd does not return. For example, a CompactedError from a range request has
+    the compacted revision only if this client happens to know it.
     """
 
     def __init__(self, config: Etcd3Config, clock: Clock) -> None:
@@ -97,7 +96,7 @@ class Etcd3Store(RangeReader):
 
     async def txn(self, txn: Txn) -> TxnResult:
         if self.config.prefix:
-            check_txn(txn, sys.maxsize)  # validate before prefixing, to report errors in etcd's order
+            check_txn(txn, sys.maxsize)  # validate now, as adding the prefix could hide errors
         request = self._convert.to_txn_request(txn)
         puts = [op for op in _flatten_ops(txn) if isinstance(op, Put)]
         asked = RequestErrorContext(
@@ -160,7 +159,7 @@ class Etcd3Store(RangeReader):
         """Starts a watch. All watches share one etcd stream that carries every change under the key prefix,
         including changes to keys that no watch asked for.
 
-        A watch from a compacted revision still works if the stream has buffered all events since then.
+        A watch may start at a compacted revision if this client still has all later events in its buffer.
         """
         if not key:
             raise EmptyKeyError
@@ -226,12 +225,11 @@ class Etcd3Store(RangeReader):
             call.cancel()
 
     async def status(self) -> StoreStatus:
-        """Returns the status of the member that responds. ``db_size`` and ``db_size_in_use`` are both etcd's
-        in-use database size, because etcd does not report the size of its history. ``compact_revision`` is
-        the newest one known to this client.
+        """Returns the status of the member that responds. ``db_size`` and ``db_size_in_use`` both hold etcd's
+        in-use database size. ``compact_revision`` is the latest compaction that this client knows of.
 
         Some etcd versions report the member list and database sizes only to the root user. For other users,
-        the status lists the responding member as the leader and only member.
+        this method reports the responding member as the only member and the leader.
         """
         client = self._client
         key, range_end = self._convert.scope
@@ -288,7 +286,7 @@ def _flatten_ops(txn: Txn) -> Iterator[Op]:
 
 
 def _first_duplicate_key(puts: Sequence[Put]) -> bytes:
-    """Returns the first key that is put more than once, or else the first key."""
+    """Returns the first key that is put more than once. If there are no duplicates, returns the first key."""
     seen: dict[bytes, None] = {}
     for put in puts:
         if put.key in seen:

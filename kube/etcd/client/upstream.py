@@ -1,14 +1,15 @@
 """A single etcd watch that survives reconnects. It yields every change in a key range in order, and never
 splits the events of one revision.
 
-When a stream ends, the watch resumes on another member after the last complete revision. It does not rely on
-progress notifications, because requested notifications can overtake events in etcd before 3.4.31 and 3.5.13
-(etcd issues 15220, 17507).
+When a stream ends, the watch resumes on another member after the last complete revision.
 
-A compaction cancels watches that still have older history to read. To avoid this, a live watch is created
-without a start revision. etcd then starts after its current revision and reports that revision in the
-response header (``recvLoop`` in ``v3rpc/watch.go``). An explicit start revision could already be in the past
-when etcd reads the request.
+Progress notifications are not used to find that revision. Before etcd 3.4.31 and 3.5.13, they could arrive
+ahead of the events that they cover (etcd issues 15220, 17507).
+
+A live watch, which needs only future events, is created without a start revision. etcd then starts it at the
+current revision, and reports that revision in the response header (``recvLoop`` in ``v3rpc/watch.go``).
+
+An explicit start revision could be compacted before etcd has sent its events, which would cancel the watch.
 """
 
 import asyncio
@@ -52,12 +53,13 @@ class WatchCursor(Struct):
 async def watch_with_reconnect(
     client: EtcdClient, key: bytes, range_end: bytes, following: WatchCursor, *, prev_kv: bool
 ) -> AsyncGenerator[list[Any], None]:
-    """Yields lists of etcd event messages, starting at ``following.next_revision``. Each list ends with a
-    complete revision.
+    """Yields lists of etcd event messages, starting at ``following.next_revision``. A revision's events are
+    never split across lists.
 
-    A live watch first yields an empty list once it is established. After that, compaction can't drop any
-    change while the stream lasts. Never returns. Raises AccessDeniedError, or CompactedError with the next
-    expected revision.
+    If ``following.is_live`` is set, an empty list is yielded as soon as the watch is established. From then
+    on, compaction can't cause lost events unless the stream breaks.
+
+    Never returns. Raises AccessDeniedError or CompactedError.
     """
     retry = BackoffState(_RETRY)
     denied = False
@@ -74,8 +76,8 @@ async def watch_with_reconnect(
             raise
         except StoreError as error:
             if isinstance(error, AccessDeniedError):
-                # Some etcd versions return "permission denied" for a watch whose token has expired (etcd
-                # issue 12385).
+                # Log in again once before giving up. Some etcd versions report an expired token as
+                # "permission denied" (etcd issue 12385).
                 if denied or not client.reset_login():
                     raise
                 denied = True

@@ -2,7 +2,7 @@
 ends all watches on close.
 
 A feed is an etcd watch on the whole key prefix, and runs only while it has subscribers. There are at most two
-feeds: one whose events include the previous value (``prev_kv``) and one whose events don't.
+feeds: one with ``prev_kv`` and one without.
 """
 
 import asyncio
@@ -29,12 +29,12 @@ PROGRESS_SWEEPS = 19
 ``SWEEP_INTERVAL`` intervals.
 """
 FORCE_PROGRESS_DELAY = 0.02
-"""How many seconds a progress request waits for an event before the client writes a dummy key. Without that
-write, the watch would not advance while nothing changes under the key prefix.
+"""How many seconds a progress request waits for an event before the client writes a dummy key. The write
+produces an event, which advances the watch to etcd's current revision.
 """
 UNPREFIXED_PROGRESS_DELAY = 1.0
-"""Replaces ``FORCE_PROGRESS_DELAY`` when there is no key prefix. The client then receives the events of every
-revision, so a missing revision is probably just late.
+"""Replaces ``FORCE_PROGRESS_DELAY`` when there is no key prefix. It is longer because every revision then
+produces an event, so the dummy write is rarely needed.
 """
 
 log = get_logger(__name__)
@@ -72,11 +72,11 @@ class WatchManager:
         filters: tuple[WatchFilter, ...],
         sink: WatchSink | None,
     ) -> WatchStream:
-        """Starts a watch and returns once the feed is established. Every later write is delivered, even if it
-        is compacted immediately.
+        """Starts a watch, and returns once the shared watch stream to etcd is open. The watch receives every
+        later write, even if etcd compacts that revision immediately.
 
-        A watch that starts in the past then reads its history, which a compaction may still interrupt, as in
-        etcd. Raises StoreError if etcd is unavailable.
+        If ``start_revision`` is in the past, the older events are read after this call returns. As in etcd, a
+        compaction may interrupt that read. Raises StoreError if etcd is unavailable.
         """
         subscription = SharedFeedWatch(
             key,
@@ -102,8 +102,8 @@ class WatchManager:
             subscription.catching_up = self._tasks.start(reading, name="history")
 
     async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> WatchEventFeed:
-        """Returns the open feed, or opens one that starts at revision ``now`` or later. If the caller is
-        cancelled, the new feed stays open until the periodic cleanup finds it unused.
+        """Returns the open feed, or opens one that starts at revision ``now`` or later. Cancelling this call
+        does not close the new feed; the periodic cleanup does that.
         """
         while True:
             if self._closed:
@@ -232,8 +232,8 @@ class WatchManager:
     async def _force_progress_notification(self) -> None:
         """Writes a dummy key while a watch is waiting for progress and no events arrive.
 
-        This is needed if the newest revision is outside of the prefix, or was compacted before a catching-up
-        watch could read it.
+        Without the write, the watch might never reach etcd's newest revision. That revision may have changed
+        only keys outside of the prefix, or may already be compacted.
         """
         everywhere = not self._convert.prefix
         try:

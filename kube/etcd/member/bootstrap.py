@@ -1,11 +1,12 @@
 """Bootstraps a member, either in a new store from a static member list or in a running store that it was
 added to.
 
-A member must never restart with an empty log, because it would have lost entries that it acknowledged. A data
-directory prevents this. A member without one picks a random incarnation number at each start, and announces
-it to all other members before it runs. A peer that already knows a different number for that member has
-detected a restart, and the member refuses to start. (Similarly, etcd rejects a member that "has already been
-bootstrapped".)
+A member must never restart with an empty log, because it would lose entries that it has acknowledged. A data
+directory prevents this.
+
+Without a data directory, restarts are detected instead. At each start, the member announces a random
+incarnation number to its peers. If a peer already knows a different number, the member refuses to start. This
+is like etcd's error "has already been bootstrapped".
 """
 
 import asyncio
@@ -36,8 +37,8 @@ _decode_members = msgspec.msgpack.Decoder(MembersResponse).decode
 
 
 class MemberBootstrapState(msgspec.Struct, frozen=True):
-    """The IDs and first snapshot of a starting member. In a new store, the snapshot holds the member list.
-    For a member that joins an existing store, it is empty.
+    """The IDs and first snapshot of a starting member. In a new store, the snapshot holds the member list. A
+    member that joins an existing store starts with an empty snapshot.
     """
 
     cluster_id: int
@@ -127,8 +128,8 @@ async def check_not_bootstrapped(
 ) -> None:
     """Raises BootstrapError if a peer knows that the member was started before.
 
-    The request omits the cluster ID. Peers that were restored from a backup have a different ID and would
-    otherwise reject it.
+    The request to the peers omits the cluster ID, because peers restored from a backup have a new ID and
+    would reject the old one.
     """
 
     def was_started_before(answer: MembersResponse) -> bool:
@@ -187,11 +188,11 @@ async def announce_member_incarnation(
     rng: random.Random,
     waiting: Callable[[str], None],
 ) -> None:
-    """Waits until every other member of a new in-memory store has recorded this member's incarnation, a
-    random number that changes at each start.
+    """Announces this member's incarnation, a random number that changes at each start. Waits until all other
+    members have recorded it. Used for a new in-memory store.
 
-    ``waiting`` is called once with the URL of each member that is not responding yet. Raises BootstrapError
-    if a peer already knows a different incarnation.
+    ``waiting`` is called once for each member that is not responding yet, with its URL. Raises BootstrapError
+    if a peer knows this member from an earlier start.
     """
     incarnation = rng.getrandbits(63) or 1
     hello = Hello(new.cluster_id, new.member, 0, PeerConnectionPurpose.MEMBERS, incarnation=incarnation)

@@ -1,8 +1,10 @@
 """Forwards proposals from a follower to the leader.
 
-Proposals from one loop iteration are sent as one batch. The leader's response gives their log indexes and
-arrives before the entries, so the follower can match each applied entry to its proposal. If the response is
-lost, the outcome is unknown: the client gets an error that says so, and the proposal is not resent.
+Proposals from one event loop iteration are sent as one batch. The leader responds with their log indexes
+before it sends the entries. The follower uses the indexes to match applied entries to proposals.
+
+If the response is lost, the proposals are not resent. Their clients get an error that says that the outcome
+is unknown.
 """
 
 from collections.abc import Callable, Sequence
@@ -28,8 +30,8 @@ class _ProposalBatch(msgspec.Struct, frozen=True):
 
 
 class ProposalForwarder:
-    """The follower's side of forwarding. ``retry`` is called with proposals that the leader certainly did not
-    append.
+    """Forwards a follower's proposals to the leader. ``retry`` is called with proposals that are known not to
+    be in the leader's log.
     """
 
     def __init__(
@@ -40,9 +42,8 @@ class ProposalForwarder:
         retry: Callable[[Sequence[PendingProposal]], None],
         first_number: int,
     ) -> None:
-        """``say`` sends a message, and returns False if it will never be sent. ``first_number`` is the first
-        batch number. It is random so that a late response to a batch from before a restart is not matched to
-        a new batch.
+        """``say`` sends a message, and returns False if the message was dropped. ``first_number`` is the
+        first batch number. It should be random, so that batch numbers from before a restart are not reused.
         """
         self._member = member
         self._send_message = say
@@ -79,7 +80,7 @@ class ProposalForwarder:
             self._retry(proposals)
             return
         for proposal in proposals:
-            proposal.term = term  # marks the proposal as sent, so it may take effect
+            proposal.term = term  # from now on, the proposal may be committed
         self._batches[self._number] = _ProposalBatch(leader, term, proposals)
 
     def handle_response(self, answer: Forwarded, applied_index: int, applied_term: int) -> None:
@@ -104,8 +105,8 @@ class ProposalForwarder:
         self, batch: _ProposalBatch, first: int, applied_index: int, applied_term: int
     ) -> None:
         self._proposals.record_log_positions(batch.proposals, batch.term, first)
-        # This member may already have applied the proposals' indexes by installing a snapshot, which uses a
-        # separate connection and can overtake the response. Their results are then unknown, so fail them.
+        # A snapshot that covers these proposals may have arrived before the leader's response. A snapshot
+        # does not include their results, so fail them.
         self._proposals.fail_through_index(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]
@@ -136,7 +137,9 @@ class ProposalForwarder:
 
 
 def handle_forwarded_batch(node: RawNode, forward: Forward) -> Forwarded:
-    """Handles a forwarded batch on the leader. Proposes it only if this member is the leader in the batch's term."""
+    """Handles a batch that a follower has forwarded. The batch is proposed only if this member is the leader
+    and its term matches the batch's.
+    """
     raft = node.raft
     first, error = 0, None
     if raft.term == forward.term and forward.items:

@@ -14,9 +14,7 @@ from kube.store.member import Member
 
 
 class _PendingRead(msgspec.Struct, eq=False):
-    """A read that is waiting for a read index. It times out when the number of periodic timeout checks
-    reaches ``last_sweep``.
-    """
+    """A read that is waiting for a read index. It times out at periodic check number ``last_sweep``."""
 
     future: "asyncio.Future[Member]"
     last_sweep: int
@@ -26,8 +24,8 @@ class LinearizableReads:
     """Batches reads into read index requests. ``ask(context)`` puts such a request into the member's mailbox."""
 
     def __init__(self, ask: Callable[[int], bool], first_context: int) -> None:
-        """``first_context`` is the ID of the first request. It is random so that a late response to a request
-        from before a restart is not matched to a new request.
+        """``first_context`` is the ID of the first request. It should be random, so that IDs from before a
+        restart are not reused.
         """
         self._ask = ask
         self._context = first_context
@@ -42,12 +40,11 @@ class LinearizableReads:
         return len(self._asked) + len(self._waiting)
 
     async def wait_for_read_index(self, sweeps: int) -> Member:
-        """Waits until the local member has applied every write acknowledged before this call, and returns
-        that member. Callers must not keep the result, because the Member object is replaced when it is
-        rebuilt from the log.
+        """Waits until the local member has applied every write that was acknowledged before this call.
+        Returns the local Member. Don't store the result, because the Member object may be replaced later.
 
-        Times out after ``sweeps`` calls to ``retry_or_fail_timed_out_reads``. Raises the errors passed to
-        ``fail_all`` and ``retry_or_fail_timed_out_reads``.
+        The read times out once ``retry_or_fail_timed_out_reads`` has been called ``sweeps`` times. Raises the
+        error that was passed to that method or to ``fail_all``.
         """
         loop = asyncio.get_running_loop()
         reader = _PendingRead(loop.create_future(), self._sweep + sweeps)

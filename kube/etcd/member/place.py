@@ -17,7 +17,7 @@ def load_member_table(storage: StableStorage) -> MemberTable:
     last = min(storage.hard_state.commit, storage.last_index())
     for entry in storage.entries(max(snapshot.index + 1, storage.first_index()), last + 1):
         if isinstance(entry.data, ConfChange):
-            with suppress(StoreError):  # the change was also rejected when it was first applied
+            with suppress(StoreError):  # skip invalid changes, as the state machine did
                 table = table.with_change(entry.data)
         elif isinstance(entry.data, MemberAttributes):
             table = table.with_published_attributes(entry.data.id, entry.data.name, entry.data.client_urls)
@@ -25,10 +25,10 @@ def load_member_table(storage: StableStorage) -> MemberTable:
 
 
 def check_member_identity(table: MemberTable, member: int, name: str, urls: tuple[str, ...]) -> None:
-    """Raises BootstrapError if ``member`` is started at the address and under the name of another member.
+    """Raises BootstrapError if ``member`` is being started with another member's address and name.
 
-    ``urls`` are the advertised peer URLs of ``member``. If the other member has not published a name yet,
-    only the URLs are compared. (etcd lets such a member start, and its peers then reject it forever.)
+    ``urls`` are the advertised peer URLs of ``member``. If the other member has not published its name yet,
+    only the URLs are compared. etcd has no such check.
     """
     own = next((each for each in table.members if each.id == member), None)
     if own is None or set(own.peer_urls) & set(urls) or own.name == name:

@@ -11,9 +11,9 @@ class PeerRequestClient:
     """Sends requests to other members and matches their responses."""
 
     def __init__(self, member: int, say: Callable[[Question], bool], first_number: int) -> None:
-        """``say`` sends a message, and returns False if it will never be sent. ``first_number`` is the first
-        request number. It is random so that a late response to a request from before a restart is not matched
-        to a new request.
+        """``say`` sends a message, and returns False if the message was dropped. ``first_number`` is the
+        first request number. It should be random, so that request numbers from before a restart are not
+        reused.
         """
         self._member = member
         self._send_message = say

@@ -1,7 +1,7 @@
 """Runtime membership changes for a store whose members run in separate processes.
 
-A change that could cost the store its quorum is rejected before it is proposed (etcd's
---strict-reconfig-check). The member table makes the final check when the change is applied.
+A membership change that could break the quorum is rejected before it is proposed (etcd's
+--strict-reconfig-check). The change is validated again when it is applied to the member table.
 """
 
 import random
@@ -19,7 +19,9 @@ from kube.store.membership import MemberTable, compute_member_id
 from kube.store.raft.messages import ConfChange, ConfChangeSingle, ConfChangeType
 
 HEALTH_INTERVAL = 5.0
-"""How many seconds members must have been connected before a member may be added or removed (etcd's HealthInterval)."""
+"""Members can be added or removed only after the existing members have been connected for this many seconds
+(etcd's HealthInterval).
+"""
 
 
 class StandaloneStore(LocalStore):

@@ -90,8 +90,8 @@ class ConfChangeProposalInput(msgspec.Struct, frozen=True, eq=False):
 def initial_snapshot(table: MemberTable) -> Snapshot:
     """Returns the snapshot that every member of a new store starts with.
 
-    The snapshot's index is 1, so the log has no entry 1. This forces the leader to send a snapshot to a
-    member that joins later, which is how that member learns the member list.
+    The snapshot takes the place of log entry 1. A member that joins later therefore can't catch up from the
+    log alone, and must be sent a snapshot. That snapshot tells it the member list.
     """
     machine = StateMachine(lambda: 0.0)
     machine.members = table
@@ -308,8 +308,8 @@ class StandaloneFrontend(StoreFrontend):
         self._forwarding.handle_response(answer, member.applied_index, member.applied_term)
 
     def _handle_forward(self, forward: Forward) -> None:
-        """Handles a batch of proposals forwarded by a follower. The follower must get the response before the
-        new log entries, so the response is sent immediately.
+        """Handles a batch of proposals from a follower. The response is sent immediately, so that it arrives
+        before the new log entries.
         """
         if self._has_disk_space(forward.items):
             answer = handle_forwarded_batch(self._member.node, forward)
@@ -355,8 +355,8 @@ class StandaloneFrontend(StoreFrontend):
     # ---- reads
 
     def get_linearizable_member_nowait(self) -> Member | None:
-        """Returns the local member if it is the only voter, because it can then serve linearizable reads
-        without a read index. Otherwise returns None.
+        """Returns the local member if it is the only voter, and None otherwise. A sole voter can serve
+        linearizable reads without a read index.
         """
         member = self.serving
         if member is None or member.node.conf_state.voters != (self.id,):
@@ -376,7 +376,7 @@ class StandaloneFrontend(StoreFrontend):
         return self._submit_to_member(ReadIndexRequestInput(context))
 
     def _handle_read_index_request(self, wanted: ReadIndexRequestInput) -> None:
-        self._member.node.read_index(wanted.context)  # if there is no leader, this is retried later
+        self._member.node.read_index(wanted.context)  # a timeout resends the request if there is no leader
 
     # ---- leader-only operations
 
@@ -394,7 +394,7 @@ class StandaloneFrontend(StoreFrontend):
             await self._call_leader(PromoteMember(member))
         except MemberNotLearnerError:
             if not was_learner:
-                raise  # if it was a learner, an earlier attempt promoted it
+                raise  # not an error for a learner, which a retried request has promoted
 
     async def _call_leader(self, ask: Ask) -> float | int:
         """Sends a request to the leader, retrying until the timeout. All such requests are safe to retry."""
@@ -508,8 +508,8 @@ class StandaloneFrontend(StoreFrontend):
         self._step_down_if_disk_full()
 
     def _step_down_if_disk_full(self) -> None:
-        """Transfers leadership if the disk is full, because this leader would reject all writes. Transfers
-        are rate-limited, since every disk may be full.
+        """Transfers leadership if this leader's disk is full, because it would otherwise reject all writes.
+        Transfers are rate-limited, in case the other members' disks are full too.
         """
         now = self._clock.monotonic()
         if not self._is_disk_full() or now < self._stays_until:

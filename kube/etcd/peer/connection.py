@@ -39,7 +39,7 @@ class Connection(asyncio.Protocol):
     """A framed peer connection. ``heard`` is when data was last received, and ``violated`` is true if the
     peer broke the protocol.
 
-    The owner gets no calls after ``on_close``.
+    The ``ConnectionOwner`` receives no more callbacks after ``on_close``.
     """
 
     def __init__(self, owner: ConnectionOwner, now: Callable[[], float], *, accepted: bool) -> None:

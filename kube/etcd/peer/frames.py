@@ -2,8 +2,8 @@
 
     | payload length, 4 bytes | CRC-32 of kind and payload, 4 bytes | kind, 1 byte | payload |
 
-All numbers are big-endian. A connection starts with ``PREAMBLE``, which distinguishes members from anything
-else that connects to a peer port.
+All numbers are big-endian. A connection starts with ``PREAMBLE``, so that clients of other protocols can be
+rejected.
 """
 
 import struct
@@ -14,9 +14,7 @@ from enum import IntEnum
 PREAMBLE = b"kube-peer/1\n"
 """The protocol name and version, sent first on every connection."""
 MAX_FRAME_BYTES = 64 << 20
-"""The maximum payload size. Message batches are split well below it, and a larger frame is rejected before it
-is read.
-"""
+"""The maximum payload size of a frame. Larger frames are rejected without being read."""
 MAX_HANDSHAKE_FRAME_BYTES = 64 << 10
 """The maximum payload size before the handshake."""
 

@@ -13,7 +13,9 @@ class PeerConnectionPurpose(Enum):
     MESSAGES = "messages"
     SNAPSHOT = "snapshot"
     MEMBERS = "members"
-    """Requests the member table. Any peer with a valid certificate may do so, because a new member has no ID yet."""
+    """Requests the member table. This needs only a valid certificate and no member ID, because a new member
+    has no ID yet.
+    """
 
 
 class Hello(msgspec.Struct, frozen=True, array_like=True):
@@ -56,8 +58,8 @@ class HandshakeRejection(msgspec.Struct, frozen=True, array_like=True):
 class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
     """The response to a MEMBERS request.
 
-    ``known`` is the first ``Hello.incarnation`` that the responder received from the requesting member. It is
-    0 if the responder has been restarted, because the responder may then have forgotten earlier values.
+    ``known`` is the first ``Hello.incarnation`` that the requesting member ever sent to the responder. A
+    responder that was restarted may have forgotten that value, so it sends 0.
     """
 
     cluster: int
@@ -78,8 +80,8 @@ class PeerHandshakePolicy(msgspec.Struct, frozen=True):
     def check_hello(self, hello: Hello) -> HandshakeRejection | None:
         """Returns the reason to reject the connection, or None.
 
-        An unknown sender is accepted if its applied index is higher than this member's, because the log entry
-        that adds the sender may not have arrived yet. The sender may even be the leader.
+        An unknown sender is accepted if it has applied more of the log than this member. This member may
+        simply not have received the entry that adds the sender yet.
         """
         if hello.channel is PeerConnectionPurpose.MEMBERS and not hello.cluster:
             return None

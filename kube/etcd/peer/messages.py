@@ -1,9 +1,10 @@
 """Defines the non-Raft messages between members, and the wire encoding of all peer messages.
 
-A follower sends its clients' proposals to the leader as a ``Forward``. The leader responds with the log index
-of the first proposal, and then sends the log entries on the same ordered connection. The follower can
-therefore match applied entries to waiting clients by term and index. Requests that only the leader can serve
-(lease times and promotions) are sent as a ``Question``.
+A follower sends its clients' proposals to the leader in a ``Forward`` message. The leader responds with the
+log index of the first proposal. That response arrives before the log entries do, so the follower knows which
+entry belongs to which client.
+
+Requests that only the leader can serve (lease times and promotions) are sent in a ``Question`` message.
 """
 
 import operator
@@ -44,7 +45,9 @@ class _Addressed(msgspec.Struct, frozen=True, tag=True):
 
 
 class Forward(_Addressed, frozen=True, tag=True):
-    """A batch of (proposal, size in bytes) pairs, valid only for the leader of ``term``."""
+    """A batch of (proposal, size in bytes) pairs. The receiver accepts it only if it is the leader in
+    ``term``.
+    """
 
     number: int
     term: int
@@ -52,10 +55,9 @@ class Forward(_Addressed, frozen=True, tag=True):
 
 
 class Forwarded(_Addressed, frozen=True, tag=True):
-    """The response to a Forward. Its proposals were appended starting at index ``first``, in the requested
-    term.
+    """The response to a Forward. The leader appended the proposals to its log, starting at index ``first``.
 
-    If ``first`` is 0, the leader rejected the proposals. ``error`` is set if retrying them would not help.
+    If the leader rejected the proposals, ``first`` is 0. ``error`` is set if a retry would not help.
     """
 
     number: int
@@ -129,8 +131,8 @@ _SERIALIZABLE_ERRORS: Mapping[str, type[StoreError]] = {
 def serialize_error(error: StoreError) -> ErrorData:
     """Serializes an error for ``Answer.error``.
 
-    Any other error type is sent as a timeout error, which tells the caller that the request may have taken
-    effect.
+    An error type that can't be serialized is sent as a timeout error. This tells the caller that the request
+    may have taken effect.
     """
     name = type(error).__name__
     return (name, astuple(error)) if name in _SERIALIZABLE_ERRORS else ("RequestTimeoutError", ())
@@ -148,7 +150,7 @@ def deserialize_error(data: ErrorData) -> StoreError:
 
 
 class _Append(msgspec.Struct, frozen=True, tag="Append"):
-    """An AppendEntries whose entries are encoded only once for all receivers."""
+    """An AppendEntries message with pre-encoded entries, so that all receivers can share one encoding."""
 
     to: int
     from_: int

@@ -28,7 +28,7 @@ class PeerNetwork(Transport, Protocol):
     """
 
     def send_message(self, message: NonRaftMessage) -> bool:
-        """Sends a non-Raft message. Returns False if it was not sent and never will be."""
+        """Sends a non-Raft message. Returns False if the message was dropped."""
         ...
 
     def set_members(self, table: MemberTable) -> None:

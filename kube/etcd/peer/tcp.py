@@ -67,8 +67,7 @@ class TCPNetwork:
         """Must be called on a running event loop. Raises AddressError for bad files in ``tls``.
 
         ``applied`` returns the state machine's applied index. ``removed`` is called when a peer reports that
-        this member was removed from the cluster. ``fresh`` is true if the member has never run before, in
-        which case its record of the peers' incarnation numbers is complete.
+        this member was removed from the cluster. ``fresh`` is true if this member has never run before.
         """
         self.cluster = cluster
         self.member = member
@@ -209,8 +208,8 @@ class TCPNetwork:
     def check_duplicate_member(self, hello: Hello) -> HandshakeRejection | None:
         """Rejects a second process that claims to be an already connected member.
 
-        Otherwise the two processes would keep replacing each other's connection. The first process keeps its
-        connection as long as it sends data.
+        Without this check, the two processes would keep replacing each other's connection. The first process
+        wins for as long as it keeps sending data.
         """
         incoming = self._inbound.get(hello.from_)
         if incoming is None or incoming.hello is None or incoming.connection is None:
@@ -247,8 +246,8 @@ class TCPNetwork:
             older.connection.abort("the member opened a newer one")
             self._report_disconnect(hello.from_)
         if hello.from_ not in self._links and hello.urls:
-            # The peer is not in the local member table yet. Connect to it anyway, because it may be the
-            # leader and need this member's responses in order to send the log entry that adds it.
+            # Connect back even though the peer is not in the local member table yet. The peer may be the
+            # leader, and can't update that table until it gets responses from this member.
             self._add_link(MemberInfo(hello.from_, peer_urls=hello.urls))
 
     def deliver(self, incoming: InboundConnection, messages: list[PeerMessage]) -> None:

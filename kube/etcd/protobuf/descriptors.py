@@ -10,8 +10,8 @@ health services) is maintained by hand, following the documentation of ``v3lockp
 - ``value`` ENUM NAME NUMBER
 - ``method`` SERVICE NAME REQUEST RESPONSE STREAMS: STREAMS is ``none``, ``request``, ``response`` or ``both``
 
-The classes use a private descriptor pool, because another package such as aetcd or etcd3 may register the
-same names in the default pool, which rejects duplicates.
+The classes use a private descriptor pool. In the default pool, their names could clash with those of packages
+such as aetcd or etcd3.
 """
 
 from functools import cache
@@ -60,7 +60,7 @@ class GrpcMethod(Struct, frozen=True):
 def get_protobuf_package(name: str) -> str:
     """Returns the package of a message or enum name: everything before the first capitalized part.
 
-    >>> package_name("etcdserverpb.RangeRequest.SortOrder")
+    >>> get_protobuf_package("etcdserverpb.RangeRequest.SortOrder")
     'etcdserverpb'
     """
     parts = name.split(".")

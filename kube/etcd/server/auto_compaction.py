@@ -18,8 +18,8 @@ _MAX_INTERVAL: Final = 3600.0
 
 
 async def compact_periodically(store: LocalStore, clock: Clock, period: float) -> None:
-    """Compacts forever, keeping every revision that was current within the last ``period`` seconds. It is
-    safe to run on several members.
+    """Compacts the store periodically, keeping the last ``period`` seconds of history. Several members may
+    safely run this at once.
     """
     interval = min(period, _MAX_INTERVAL)
     samples: deque[tuple[float, int]] = deque()

@@ -30,8 +30,8 @@ PREFIX: Final = 5
 HIGH_WATER: Final = 262_144
 """``drain`` blocks while more than this many bytes are queued on a stream."""
 _UNREAD: Final = 65_536
-"""The maximum bytes of requests that the handler has not read yet. Beyond this, the server stops extending
-the client's flow control window.
+"""The maximum bytes of unread requests to buffer. Beyond this, flow control stops the client from sending
+more.
 """
 
 _HEAD: Final = encode([(b":status", b"200"), (b"content-type", b"application/grpc")])
@@ -113,7 +113,7 @@ class Dispatcher:
         memo: list[tuple[Headers, GrpcRequestHeaders]] = []
 
         def on_new_stream(stream: Stream, headers: Headers) -> None:
-            if memo and memo[0][0] is headers:  # the HPACK decoder caches repeated header blocks
+            if memo and memo[0][0] is headers:  # same headers object as in the previous request
                 head = memo[0][1]
             else:
                 head = parse_grpc_request_headers(headers)
@@ -363,7 +363,9 @@ class StreamingCall(_BaseGrpcCall):
         self._requests: deque[bytes] = deque()
         self._unread = 0
         self._held = 0
-        """Received bytes that have not yet been returned to the client's flow control window."""
+        """The number of received bytes that have not yet been acknowledged to the client with a
+        WINDOW_UPDATE.
+        """
         self._ended = False
         self._problem: tuple[Code, str] | None = None
         self._headers_sent = False

@@ -21,9 +21,8 @@ class ClusterService(GrpcService):
     name = "etcdserverpb.Cluster"
 
     async def _member_response_fields(self) -> dict[str, Any]:
-        """Returns the response header and the local member list. It does not contact the leader, because the
-        membership change has already been applied locally, and a member that just removed itself can't reach
-        the leader.
+        """Returns the response header and the member list. Both are read locally, because a member that has
+        just removed itself can't reach the leader.
         """
         members = [to_member_message(info) for info in await self.store.members(linearizable=False)]
         return {"header": await self.current_header(), "members": members}

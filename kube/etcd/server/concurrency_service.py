@@ -62,9 +62,9 @@ class LockWaiterQueue:
     async def get_first_waiter_key(
         self, order: SortOrder = SortOrder.ASCEND, newest: int = 0
     ) -> tuple[KeyValue | None, int]:
-        """Returns the first waiter key in creation order, and the revision of the read. With the default
-        ``order``, this is the key of the lock holder or leader. Keys created after the revision ``newest``
-        are ignored.
+        """Returns the first waiter key and the revision of the read. With the default ``order``, this is the
+        oldest key, which belongs to the lock holder or leader. Keys created after revision ``newest`` are
+        ignored.
         """
         found = await self._store.range(
             self.prefix,
@@ -164,7 +164,7 @@ class ElectionService(GrpcService):
         return messages.ResignResponse(header=self.header(result.revision))
 
     async def observe(self, call: StreamingCall) -> None:
-        """Streams each leader and each value that it proclaims."""
+        """Streams the election's current value whenever the leader changes or proclaims a new value."""
         async for request in call:
             queue = LockWaiterQueue(self.store, request.name)
             while True:

@@ -56,8 +56,8 @@ class KVService(GrpcService):
         return txn_response(result, self.header(result.revision))
 
     async def compact(self, request: messages.CompactionRequest) -> messages.CompactionResponse:
-        """Compacts the store. The request's ``physical`` flag is ignored, because compacted revisions are
-        always unreadable when this call returns.
+        """Compacts the store. The request's ``physical`` flag is ignored, because this call always waits
+        until the compacted revisions are unreadable.
         """
         await self.store.compact(request.revision)
         return messages.CompactionResponse(header=await self.current_header())
@@ -66,7 +66,8 @@ class KVService(GrpcService):
 async def encode_range_response(result: RangeResult, header: messages.ResponseHeader) -> bytes:
     """Encodes a large range response in batches, so that other tasks can run in between.
 
-    This works because concatenating protobuf messages appends their repeated fields.
+    The batches can simply be concatenated, because protobuf merges the repeated fields of concatenated
+    messages.
     """
     pieces = [messages.RangeResponse(header=header, more=result.more, count=result.count).SerializeToString()]
     pieces += [

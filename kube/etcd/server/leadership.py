@@ -23,8 +23,8 @@ _REQUIRE_LEADER: Final = "hasleader"
 
 
 class LeadershipMonitor(RpcAdmissionHook):
-    """Rejects calls that have ``hasleader: true`` metadata while there is no leader, and cancels such streams
-    when the leader is lost, like etcd's interceptors.
+    """Implements etcd's ``hasleader: true`` metadata. While there is no leader, calls with this metadata are
+    rejected and such streams are cancelled.
 
     A learner serves only its status, snapshots and serializable ranges.
     """
@@ -77,7 +77,7 @@ class LeadershipMonitor(RpcAdmissionHook):
     async def check(self, head: GrpcRequestHeaders, endpoint: GrpcMethod, request: Message | None) -> None:
         if self._learner and not _is_allowed_on_learner(endpoint, request):
             status = await self._get_status()
-            self._learner = status is None or status.is_learner  # the learner may have been promoted
+            self._learner = status is None or status.is_learner  # check again, in case of a promotion
             if self._learner:
                 raise LearnerError
         if head.metadata.get(_REQUIRE_LEADER) == "true":

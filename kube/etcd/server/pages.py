@@ -92,8 +92,8 @@ async def _serve_metrics(store: LocalStore, _: Query) -> HttpPageResponse:
 
 
 def _resident_memory_metric_lines() -> list[str]:
-    """Returns the resident memory metric, which ``etcdctl check datascale`` reads. The result is empty
-    without /proc.
+    """Returns the resident memory metric, or nothing if the system has no /proc. ``etcdctl check datascale``
+    reads this metric.
     """
     try:
         pages = int(_STATM.read_text().split()[1])

@@ -44,8 +44,8 @@ class ServerProtocol(asyncio.Protocol):
         self._first = b""
         self._flushing: asyncio.Handle | None = None
         self.since = self.last_received = self._loop.time()
-        """Event loop times. ``since`` is when the connection was made, ``last_received`` when data last
-        arrived, and ``pinged`` when an unanswered ping was sent.
+        """Event loop times. ``since`` is when the connection was made. ``last_received`` is when data last
+        arrived. ``pinged`` is when the unanswered ping, if any, was sent.
         """
         self.pinged: float | None = None
 

@@ -99,8 +99,9 @@ class EtcdServer:
     async def listen(
         self, host: str, port: int, tls: ssl.SSLContext | None = None, *, pages_alone: bool = False
     ) -> tuple[str, int]:
-        """Serves gRPC and the HTTP pages, or with ``pages_alone`` only the pages (etcd's
-        --listen-metrics-urls). Port 0 picks a free port. Returns the bound host and port. Raises OSError.
+        """Starts listening, and returns the bound host and port. Port 0 picks a free port. With
+        ``pages_alone``, only the HTTP pages are served, not gRPC (etcd's --listen-metrics-urls). Raises
+        OSError.
         """
         acceptor = ConnectionAcceptor(self._make_protocol_factory(tls, pages_alone=pages_alone), tls)
         await acceptor.listen(host, port)

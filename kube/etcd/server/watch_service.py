@@ -1,10 +1,11 @@
 """etcd's Watch service: many watches on one stream.
 
 The store delivers each watch's events to a queue. One task per stream sends the queued events as fast as the
-client reads them. The queues of a stream share a size limit. A watch that hits the limit unsubscribes from
-the store. Once its queue has drained, it resubscribes and reads the missed events from history. A slow client
-therefore loses no events, delays no other client, and uses bounded memory. If the missed events have been
-compacted in the meantime, the watch is cancelled.
+client reads them.
+
+A stream's queues share a size limit. A watch that hits the limit is paused until its queue has drained. It
+then reads the missed events from history, or is cancelled if they have been compacted. A slow client
+therefore uses bounded memory and never delays other clients.
 """
 
 import asyncio
@@ -101,8 +102,8 @@ def split_into_batches(
     *,
     prev_kv: bool = False,
 ) -> list[tuple[Event, ...]]:
-    """Splits events into batches of about ``most`` events and ``most_bytes`` bytes. Events of one revision
-    stay together.
+    """Splits events into batches of roughly ``most`` events or ``most_bytes`` bytes. Events with the same
+    revision always go in the same batch.
     """
     if len(events) == 1:
         return [events]
@@ -145,7 +146,9 @@ def validate_create_request(request: messages.WatchCreateRequest, taken: dict[in
 
 
 class StreamedWatch:
-    """One watch on a stream. All events up to ``revision`` have been queued in ``pending`` or written."""
+    """One watch on a stream. Every event up to ``revision`` has either been sent or is queued in
+    ``pending``.
+    """
 
     def __init__(self, id_: int, request: messages.WatchCreateRequest) -> None:
         self.id = id_
@@ -201,7 +204,7 @@ class WatchSession:
         self._ready: dict[StreamedWatch, None] = {}
         """Watches with batches in their queues."""
         self._progress_of: dict[StreamedWatch, None] = {}
-        """The watches whose progress is still unknown since the client's last progress request."""
+        """The watches that have not yet reported their revision for the client's last progress request."""
         self._progress_wanted = False
         self._work: asyncio.Future[None] | None = None
         self._control_room: asyncio.Future[None] | None = None
@@ -289,8 +292,8 @@ class WatchSession:
         )
 
     async def _open_store_watch(self, watch: StreamedWatch, start_revision: int) -> None:
-        """Subscribes a watch to the store. If the watch's queue fills up just as the history replay ends,
-        ``_queue_watch_batch`` can no longer cancel this task, so the subscription is cancelled here instead.
+        """Subscribes a watch to the store. If the watch's queue filled up while subscribing, the new
+        subscription is cancelled again.
         """
         handle = await self._store.watch(
             watch.key,
@@ -314,7 +317,7 @@ class WatchSession:
     def _queue_watch_batch(self, watch: StreamedWatch, batch: WatchBatch) -> None:
         """Queues a batch from the store. This is the watch's sink and must not block."""
         if watch.resume_revision or self._watches.get(watch.id) is not watch:
-            return  # the watch will get this batch again when it resubscribes
+            return  # the watch was removed, or will be resumed from an earlier revision
         error = batch.error
         if isinstance(error, SlowWatcherError):
             watch.resume_revision = error.resume_revision
@@ -371,16 +374,15 @@ class WatchSession:
             self._wake_writer()
 
     def _consume_progress_notify_revision(self) -> int:
-        """Returns the revision for a progress notification: the one that every watch will have reached once
-        its queued events are sent. Returns 0 if no notification was requested or the revision is not known
-        yet.
+        """Returns the revision to report in a progress notification, which is the lowest revision of all
+        watches. Returns 0 if no notification was requested, or if the revision is not known yet.
         """
         if not self._progress_wanted:
             return 0
         self._progress_wanted = False
         made = min((watch.revision for watch in self._watches.values()), default=0)
         if not made:
-            self._request_progress()  # retry, to include newly created watches
+            self._request_progress()  # a new watch has no revision yet, so ask again
         return made
 
     # ---- the writer
@@ -400,8 +402,8 @@ class WatchSession:
 
     async def _run_writer(self) -> None:
         while True:
-            # Take a snapshot of the ready watches. Batches that arrive while these are being written wait for
-            # the next iteration, and this iteration's progress notification does not cover them.
+            # Take the watches that have events to send. Events that arrive later are left for the next
+            # iteration.
             round_, self._ready = self._ready, {}
             progress = self._consume_progress_notify_revision()
             while self._control:

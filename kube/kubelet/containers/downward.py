@@ -80,8 +80,8 @@ def _get_container_resource_amount(facts: PodRuntimeInfo, container: Container, 
 
 
 def apply_pod_level_limits(facts: PodRuntimeInfo) -> PodRuntimeInfo:
-    """Returns a copy of ``facts`` in which the pod-level limits replace the node's allocatable amounts. The
-    copy is used for environment variables, but not for downward API volumes.
+    """Returns a copy of ``facts`` in which the pod-level limits replace the node's allocatable amounts. Use
+    it for environment variables only, not for downward API volumes.
     """
     resources = facts.pod.spec.resources
     if resources is None:

@@ -73,7 +73,7 @@ async def _resolve_value_from(
     reader: ReferencedObjectReader,
     from_file: FromFile,
 ) -> str | None:
-    """Returns None if the source is an optional key that does not exist."""
+    """Returns the variable's value, or None if it refers to an optional key that does not exist."""
     if source.field_ref is not None:
         return resolve_field_ref(facts, source.field_ref)
     if source.resource_field_ref is not None:

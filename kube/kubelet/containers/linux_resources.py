@@ -68,8 +68,8 @@ def build_linux_container_resources(
 
 
 def build_pod_cgroup_resources(pod: Pod) -> LinuxContainerResources:
-    """Returns the settings for a pod's cgroup. The cgroup gets a CPU or memory limit only if the pod, or
-    every one of its containers, sets that limit.
+    """Returns the settings for a pod's cgroup. The cgroup gets a CPU or memory limit only if the pod sets
+    one, or if all of its containers do.
     """
     qos = get_pod_qos_class(pod)
     if qos == "BestEffort":
@@ -121,7 +121,9 @@ def is_critical_pod(pod: Pod) -> bool:
 
 
 def _pod_memory_share_per_container(pod: Pod) -> int:
-    """Returns the pod-level memory request minus the containers' own requests, divided evenly among the containers."""
+    """Returns each container's equal share of the pod-level memory request that is left after subtracting the
+    containers' own requests.
+    """
     spec = pod.spec
     if spec.resources is None or not is_pod_level_requests_set(spec):
         return 0

@@ -1,9 +1,10 @@
 """Schedules container probes and interprets their results. Does no I/O.
 
-Semantics: pkg/kubelet/prober/worker.go. A container is neither ready nor started until its probes succeed,
-and it is alive until the liveness probe fails ``failureThreshold`` times in a row. Liveness and readiness
-probes wait for the startup probe. After a failed liveness or startup probe nothing is probed until the
-container has been replaced.
+Semantics: pkg/kubelet/prober/worker.go.
+
+Startup and readiness probes count as failing until they first succeed. A liveness probe counts as passing
+until it fails ``failureThreshold`` times in a row. Liveness and readiness probes wait for the startup probe.
+After a liveness or startup failure, probing stops until the container is replaced.
 """
 
 from collections.abc import Mapping
@@ -102,7 +103,7 @@ class ProbeState(Struct):
 
 DEFAULT_PERIOD: Final = 10
 IMPLIED_READINESS: Final = Probe(period_seconds=1, failure_threshold=1, success_threshold=1)
-"""The probe used when a container has no readiness probe but the pod's annotations control its readiness."""
+"""The readiness probe for containers that define none, but whose readiness is set by pod annotations."""
 
 
 class ContainerProbes:

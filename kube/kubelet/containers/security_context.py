@@ -70,11 +70,12 @@ def effective_security_context(pod: Pod, container: Container) -> SecurityContex
 
 
 def verify_run_as_non_root(pod: Pod, container: Container, uid: int | None = None, username: str = "") -> str:
-    """Returns the reason that ``runAsNonRoot`` forbids starting the container, or an empty string. ``uid`` or
-    ``username`` is the image's user; if neither is given, the image is unknown.
+    """Returns an error message if ``runAsNonRoot`` forbids starting the container, or an empty string. The
+    image's user is given as ``uid`` or ``username``. If neither is given, the image's user is unknown.
     """
     own, of_pod = container.security_context or _NO_CONTEXT, pod.spec.security_context or _NO_POD_CONTEXT
-    if not own.run_as_non_root and not of_pod.run_as_non_root:  # the common case
+    # Neither the container nor the pod sets runAsNonRoot.
+    if not own.run_as_non_root and not of_pod.run_as_non_root:
         return ""
     context = effective_security_context(pod, container)
     if not context.run_as_non_root:
@@ -111,8 +112,8 @@ def build_namespace_options(pod: Pod, target_id: str = "") -> NamespaceOption:
 def build_user_namespace_options(pod: Pod) -> UserNamespace:
     """Returns the user namespace mapping for a pod with ``hostUsers: false``.
 
-    A hash of the pod's UID selects one of 65,533 ID ranges, so nodes that share a host need no coordination
-    and rarely collide.
+    A hash of the pod's UID selects one of 65,533 ID ranges. Collisions are rare, so nodes that share a host
+    don't need to coordinate.
     """
     if pod.spec.host_users is not False:
         return UserNamespace()
@@ -177,8 +178,8 @@ def build_container_security_context(
 
 
 def common_run_as_user(pod: Pod) -> int | None:
-    """Returns the UID that all containers run as, or None if they run as different users. This UID owns the
-    pod's service account token files.
+    """Returns the UID that all containers run as, or None if their UIDs differ. The result is used as the
+    owner of the pod's service account token files.
     """
     users = {effective_security_context(pod, each).run_as_user for each in all_containers(pod.spec)}
     return users.pop() if len(users) == 1 else None

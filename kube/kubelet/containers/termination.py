@@ -15,8 +15,8 @@ MAX_LOG_LINES: Final = 80
 
 
 def read_termination_message(path: Path, policy: str, status: ContainerStatus) -> str:
-    """Returns the contents of the file at terminationMessagePath or, under the FallbackToLogsOnError policy,
-    the tail of the log.
+    """Returns the contents of the file at terminationMessagePath. With the FallbackToLogsOnError policy, it
+    may return the tail of the log instead.
     """
     try:
         with path.open("rb") as file:

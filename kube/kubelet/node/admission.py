@@ -45,8 +45,8 @@ class NodeResourceUsage:
         return self._allocatable[1]
 
     def get_pod_requests(self, pod: Pod) -> Amounts:
-        """Returns the pod's resource requests. The last result is cached, because the admission check and
-        ``add`` need it in quick succession.
+        """Returns the pod's resource requests. The last result is cached, because each pod is looked up twice
+        in a row.
         """
         if self._cached_requests is None or self._cached_requests[0] is not pod:
             self._cached_requests = pod, pod_requests(pod)
@@ -66,8 +66,8 @@ class NodeResourceUsage:
     def describe_usage_mismatches(
         self, wanted: "NodeResourceUsage", passed_over: Container[str]
     ) -> Iterator[str]:
-        """Describes each difference between the recorded usage and ``wanted``, ignoring the pods whose UIDs
-        are in ``passed_over``.
+        """Describes each difference between the recorded usage and ``wanted``. Pods whose UIDs are in
+        ``passed_over`` are ignored.
         """
         for uid in sorted({*self.pods, *wanted.pods}):
             if uid not in passed_over and self.pods.get(uid) != wanted.pods.get(uid):
@@ -96,9 +96,7 @@ class NodeResourceUsage:
 
 
 def uses_node_resources(pod: Pod) -> bool:
-    """Returns whether a pod uses node resources according to the API, that is, it was admitted and has not
-    terminated.
-    """
+    """Returns whether the pod's API status shows that it was admitted and has not terminated."""
     return pod.status.start_time is not None and not is_phase_terminal(pod.status.phase)
 
 

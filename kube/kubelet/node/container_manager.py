@@ -56,9 +56,11 @@ for place in "$1"/volume-subpaths/*/*/* "$1"/volumes/*; do
 done
 rm -rf --one-file-system -- "$@"
 """
-"""The script that removes a pod's directories. It runs inside the node because, in rootless mode, the host
-user can't access files that containers created as other users. The script removes nothing while a host
-directory is still mounted in those directories.
+"""The script that removes a pod's directories. It does nothing if a host directory is still mounted inside
+them.
+
+It runs inside the node's namespaces. In rootless mode, files that belong to container users can be deleted
+only from there.
 """
 
 
@@ -91,9 +93,7 @@ class ContainerManager:
         self._limits: dict[tuple[str, str], LinuxContainerResources] = {}
         """The limits that the runtime enforces, keyed by pod UID and container name."""
         self._pod_cgroup_limits: dict[str, LinuxContainerResources | None] = {}
-        """Maps each pod UID to the limits of the pod's cgroup. The value is None during a resize, when the
-        cgroup must allow both the old and the new limits.
-        """
+        """The limits of each pod's cgroup, by pod UID. The value is None while a resize is in progress."""
         capacity = {**DEFAULT_CAPACITY, **config.capacity}
         self._memory = value(Quantity(capacity["memory"]))
 
@@ -284,7 +284,7 @@ class ContainerManager:
             self._limits[key] = limits
         if parent and not waiting:
             for each in status.containers:
-                if each.state is ContainerState.EXITED:  # its cgroup may exceed the pod's new limits
+                if each.state is ContainerState.EXITED:  # its old limits could block lowering the pod's
                     self._cgroups.remove(f"{parent}/{each.id}")
             self._cgroups.create(parent, whole)
             self._pod_cgroup_limits[uid] = whole

@@ -17,8 +17,7 @@ async def reject_if_devices_needed(client: TypedClient, pod: Pod) -> None:
     """Raises ResourceClaimError if the pod needs a DRA driver, ValueError if it needs a device plugin, or
     ApiError if a request fails.
 
-    An extended resource that a user added to the Node's status is only used for accounting and needs no
-    plugin.
+    Extended resources that a user added to the Node's status are allowed, because they need no device plugin.
     """
     try:
         names = [resolve_resource_claim_name(pod, each) for each in pod.spec.resource_claims]

@@ -52,8 +52,8 @@ class StarvedResource(msgspec.Struct, frozen=True):
 
 
 def check_node_pressure(pod: Pod, pressures: Collection[str]) -> PodAdmissionRejection | None:
-    """Returns a rejection if the pod may not start under the node conditions in ``pressures``. Memory
-    pressure alone rejects only BestEffort pods.
+    """Returns a rejection if the node's pressure conditions forbid starting the pod. If memory pressure is
+    the only condition, only BestEffort pods are rejected.
     """
     if is_critical_pod(pod):
         return None
@@ -83,8 +83,8 @@ def _resolve_threshold(threshold: str, capacity: int) -> int:
 
 
 def rank_for_eviction(pods: Iterable[Pod], usage: Mapping[str, int], resource: str) -> list[Pod]:
-    """Sorts pods into eviction order: first by whether usage exceeds requests, then by lowest priority, then
-    by the most usage above requests. ``usage`` maps each pod UID to its usage of the resource.
+    """Sorts pods into eviction order. Pods that use more than they request come first. Ties go to the lowest
+    priority, and then to the largest excess. ``usage`` maps each pod UID to its usage of the resource.
     """
 
     def eviction_sort_key(pod: Pod) -> tuple[bool, int, int]:

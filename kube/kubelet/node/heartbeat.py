@@ -38,8 +38,10 @@ RETRY: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
 ALIGNMENT_FRACTION: Final = 0.0251327
 """Heartbeat times are rounded to a multiple of this fraction of the heartbeat interval, so that the store can
-batch the writes of many nodes. The value is deliberately not round. Otherwise, in a simulation, heartbeats
-would coincide with other timers and change the order in which those run.
+batch the writes of many nodes.
+
+The odd value keeps heartbeats from coinciding with other timers, which would affect the order of events in a
+simulation.
 """
 STATUS_TRIES: Final = 5
 
@@ -108,7 +110,7 @@ class NodeHeartbeat:
         node = None
         if config.register_node:
             with ignoring_errors(errors.is_already_exists):
-                # Tells KwokController that a kubelet registered this Node.
+                # KwokController uses this field manager name to recognize Nodes that have a kubelet.
                 node = await client.create(new, field_manager="kubelet")
         if node is not None:
             state.set_pod_cidr(first)
@@ -179,12 +181,12 @@ class NodeHeartbeat:
             self._pause = pause = self._timers.wait_on_shared_timer(next_, self._period)
 
     async def _wait_for_status_change(self) -> float:
-        """Skips heartbeats until the status may have changed. Returns the current time, rounded down to the
-        heartbeat alignment period.
+        """Waits until the node's status may have changed. Returns the current time, rounded down to a
+        multiple of the alignment period.
         """
         state = self._state
-        # The image list is compared because pulling an image again, as every pod with a ``latest`` tag does,
-        # signals a change but leaves the status the same.
+        # Compare the image lists, because pulling an image again signals a change even though the status
+        # stays the same.
         while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
             await state.wait_for_change()
         return state.clock.monotonic() // self._period * self._period
@@ -193,7 +195,7 @@ class NodeHeartbeat:
         """Renew the lease, and write the status if it is due. Raises ApiError, RuntimeServiceError."""
         state = self._state
         if state.network_error:
-            self._changed()  # the runtime may accept the pod CIDR now
+            self._changed()  # retry passing the pod CIDR to the runtime
         if self._failures:
             await self._read_node()
         if self._deleted:
@@ -205,7 +207,7 @@ class NodeHeartbeat:
             else:
                 self._lease = await self._client.update(renew_lease(lease, config, now))
         except ApiError:
-            # The node must become Ready even if its Lease is rejected.
+            # Update the status even though the Lease write failed, so that the node can still become Ready.
             await self._update_status_if_needed(now)
             raise
         await self._update_status_if_needed(now)
@@ -221,7 +223,7 @@ class NodeHeartbeat:
             await self._post_status(images, now, due=is_due)
 
     async def _read_node(self) -> None:
-        """Fetches the Node after a failed heartbeat, because the watch on the Node may take much longer to
+        """Fetches the Node after a failed heartbeat. This is faster than waiting for the Node's watch to
         reconnect. Raises ApiError.
         """
         node: Node | None = None

@@ -22,8 +22,8 @@ class ImageGCManager:
         self._host.start(self._collect_garbage(), "collect images")
 
     async def _collect_garbage(self) -> None:
-        """Runs image garbage collection. The first failure may just mean that the runtime is starting, so
-        only repeated failures emit ImageGCFailed.
+        """Runs image garbage collection. The ImageGCFailed event is recorded only after repeated failures,
+        because the runtime may still be starting at the first one.
         """
         about = events.build_node_reference(self._state.node)
         try:

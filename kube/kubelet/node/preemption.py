@@ -73,8 +73,8 @@ def _remaining_shortfall(lacking: Amounts, pods: Iterable[Pod]) -> Amounts:
 
 
 def _select_victims_greedily(pods: Iterable[Pod], lacking: Amounts) -> list[Pod]:
-    """Greedily selects pods until enough is freed. Each step picks the pod that leaves the least to free, and
-    the smallest pod on a tie.
+    """Greedily selects pods until enough resources are freed. Each iteration picks the pod that comes closest
+    to covering the remaining need. Ties go to the smallest pod.
     """
     left, chosen = list(pods), []
 

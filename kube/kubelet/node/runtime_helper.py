@@ -54,8 +54,8 @@ class RuntimeHelper:
     # Pods
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> str | None:
-        """Creates the pod's sandbox and returns its ID. Returns None if the containers can't start until the
-        sandbox's IP addresses have been read from the runtime.
+        """Creates the pod's sandbox and returns its ID. May return None instead, to make the caller read the
+        sandbox's IP addresses before starting containers.
         """
         return await self._runtime.run_pod_sandbox(self._build_sandbox_config(pod, attempt))
 
@@ -74,8 +74,8 @@ class RuntimeHelper:
         )
 
     def complete_pod_status(self, pod: Pod, status: PodStatus, hooked: Collection[str]) -> PodStatus:
-        """Returns the runtime's pod status with the information added that only the kubelet has. ``hooked``
-        holds the IDs of containers whose postStart hook is running.
+        """Adds information that only the kubelet has to the runtime's pod status. ``hooked`` holds the IDs of
+        containers whose postStart hook is running.
         """
         return status
 
@@ -83,7 +83,8 @@ class RuntimeHelper:
         """Passes the pod's updated annotations to a simulated runtime. Returns whether the update affects the
         pod's containers. Raises ValueError.
         """
-        apply = getattr(self._runtime, "apply_simulation_annotations", None)  # CRI has no such call
+        # Only simulated runtimes have this method.
+        apply = getattr(self._runtime, "apply_simulation_annotations", None)
         return apply is not None and apply(pod.metadata.uid, self._script(pod), _container_names(pod))
 
     async def resize_pod_containers(self, pod: Pod, status: PodStatus, restarting: Collection[str]) -> None:
@@ -166,8 +167,8 @@ class RuntimeHelper:
         return False
 
     async def refresh_volumes(self, pod: Pod, status: PodStatus, *, changed: bool) -> float | None:
-        """Rewrites volume files if their source objects have ``changed`` or a token expires soon. Returns the
-        wall time of the next refresh.
+        """Rewrites volume files if ``changed`` is true or a token expires soon. Returns the wall time of the
+        next refresh.
         """
         return None
 

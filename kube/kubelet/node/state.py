@@ -59,8 +59,8 @@ class NodeState:
         declared: SimulatedUsageSource | None = None,
         first_range: str = "",
     ) -> None:
-        """``helper`` is required if containers have real files. ``registrar`` is the client that registers
-        the Node, because a kubelet is not allowed to set every label. ``simulation`` provides scripts for
+        """``helper`` is required if containers have real files. ``registrar`` is a separate client for
+        registering the Node, which may set labels that a kubelet may not. ``simulation`` provides scripts for
         simulated pods.
         """
         self.config = config
@@ -72,9 +72,8 @@ class NodeState:
         self.registrar = registrar
         self.declared = declared
         self.first_range = first_range
-        """The pod CIDR with which to register the Node, if it is known in advance. Only the first
-        registration uses it, because the controller may give the CIDR to another node once this Node is
-        deleted.
+        """The pod CIDR for the Node's first registration, if known in advance. It is not used again, because
+        a deleted Node's CIDR may be given to another node.
         """
         self._scripts = simulation
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None
@@ -86,8 +85,8 @@ class NodeState:
         """The newest known version of the Node."""
         self.usage = NodeResourceUsage()
         self.deferred: dict[str, tuple[int, bool]] = {}
-        """The pods that are waiting for free node resources in order to start or be resized. Maps each pod's
-        UID to its sort key in the queue.
+        """The pods that are waiting for free node resources to start or resize. Maps each pod's UID to its
+        sort key.
         """
         self.pressures: frozenset[str] = frozenset()
         """The node's active pressure conditions, such as MemoryPressure and DiskPressure."""

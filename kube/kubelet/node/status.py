@@ -61,7 +61,9 @@ that tools can compare it.
 
 _ANNOTATIONS: Final[Mapping[str, str]] = {ATTACH_DETACH_ANNOTATION: "true"}
 _NEW_NODE_ANNOTATIONS: Final[Mapping[str, str]] = {**_ANNOTATIONS, TTL_ANNOTATION: "0"}
-"""The annotations of a new Node. Including the TTL annotation saves the ``ttl`` controller a write."""
+"""The annotations of a new Node. The TTL annotation is included so that the ``ttl`` controller does not have
+to add it.
+"""
 
 ConditionState = tuple[str, str, str]
 """A condition's (status, reason, message)."""
@@ -305,7 +307,7 @@ def _format_uuid(digits: str) -> str:
 
 
 def _largest_images(images: tuple[Image, ...], most: int) -> tuple[ContainerImage, ...]:
-    """Returns up to ``most`` images, largest first. A value of -1 means no limit."""
+    """Returns up to ``most`` images, largest first. If ``most`` is -1, returns all images."""
     ordered = sorted(images, key=lambda image: -image.size)
     chosen = ordered if most < 0 else ordered[:most]
     return tuple(

@@ -1,8 +1,7 @@
 """Reads and watches the ConfigMaps, Secrets and PVCs that a node's pods refer to.
 
-Upstream's configmap and secret managers watch each object for as long as a pod refers to it. This kubelet
-reads an object when a container starts, and watches the object only while it is missing or lacks a required
-key. Most objects therefore cost one read and no memory.
+This kubelet reads an object when a container starts. It watches the object only if the object is missing or
+lacks a required key. This saves memory compared to upstream, which watches every object that a pod refers to.
 """
 
 from collections.abc import Callable
@@ -28,8 +27,8 @@ Key = tuple[type, str, str]
 
 
 class ReferencedObjectReader:
-    """Reads the objects that pods refer to. ``root_cas`` maps each namespace to the time until which its
-    ``kube-root-ca.crt`` ConfigMap is assumed to exist. Several kubelets may share that mapping.
+    """Reads the objects that pods refer to. ``root_cas`` caches the existence of the ``kube-root-ca.crt``
+    ConfigMap, as a map from namespace to expiry time. Several kubelets may share this cache.
     """
 
     def __init__(
@@ -57,8 +56,9 @@ class ReferencedObjectReader:
 
 
 class _PodsWaitingForObject(NamedTuple):
-    """The pods that are waiting for one object to change. ``seen`` is the resource version they saw, or empty
-    if the object was missing. ``pods`` maps each pod UID to whether a deletion counts as a change.
+    """The pods that are waiting for one object to change. ``seen`` is the last resource version, or empty if
+    the object was missing. ``pods`` maps each pod UID to whether the pod should also be notified of a
+    deletion.
     """
 
     seen: str
@@ -95,8 +95,8 @@ class PodDependencyWatcher:
         *,
         deletion: bool = False,
     ) -> None:
-        """Calls ``changed`` once for this pod when the object differs from ``seen``. If ``deletion`` is true,
-        deleting the object also triggers the call.
+        """Calls the ``changed`` callback once with the pod's UID, as soon as the object differs from
+        ``seen``. Deletion counts as a difference only if ``deletion`` is true.
         """
         if not reference.name:  # an object with an empty name can never exist
             return
@@ -128,7 +128,7 @@ class PodDependencyWatcher:
                 self._on_change(uid)
 
     def forget_pod(self, uid: str) -> None:
-        """Stops watching objects on behalf of the pod with this UID."""
+        """Stops the watches that were started for the pod with this UID."""
         for key, wait in tuple(self._waits.items()):
             if uid in wait.pods:
                 del wait.pods[uid]

@@ -34,8 +34,8 @@ class RequiredObjectReference(msgspec.Struct, frozen=True):
 
 
 def env_references(container: Container) -> Iterator[RequiredObjectReference]:
-    """Yields the objects that a container's environment refers to, in resolution order. The caller reports
-    the first that is missing.
+    """Yields the objects that a container's environment refers to, in the order in which they are
+    resolved.
     """
     for source in container.env_from:
         if source.config_map_ref is not None:

@@ -26,8 +26,8 @@ class ObjectWatch(Generic[T]):
     """Calls ``seen`` with each version of the object, beginning with the current one, and with None when it
     is deleted.
 
-    A watch that closes is restarted. The new watch may report the current version again, and misses a
-    deletion that happened in between.
+    The watch is restarted whenever it closes. After a restart, the current version may be reported again. A
+    deletion during the gap is not reported.
     """
 
     def __init__(

@@ -32,8 +32,7 @@ class StartContainerAction(Struct, frozen=True):
 
 
 class KillAction(Struct, frozen=True):
-    """An action that stops a running container; a later step restarts it if necessary. If ``grace`` is None,
-    the pod's grace period applies.
+    """An action that stops a running container. If ``grace`` is None, the pod's grace period applies.
 
     If ``replaced`` is true, the container's spec has changed, so the container restarts regardless of its
     restart policy.
@@ -80,10 +79,11 @@ def compute_pod_actions(
 ) -> PodActions:
     """Returns the next actions for a pod.
 
-    ``health`` maps container IDs to probe results. ``under_way`` holds the IDs of containers that were
-    started but are still CREATED. ``replaced`` maps container names to the IDs of instances that were killed
-    because their spec changed. ``resized`` holds the IDs of containers that must restart for a resize. The
-    caller applies the restart back-off.
+    ``health`` maps container IDs to probe results.
+    ``under_way`` holds the IDs of containers that were started but are not running yet.
+    ``replaced`` maps container names to the IDs of instances killed because their spec changed.
+    ``resized`` holds the IDs of containers that must restart for a resize.
+    The caller applies the restart back-off.
     """
     sandbox = status.sandbox
     if sandbox is None or sandbox.state is not SandboxState.READY:
@@ -118,8 +118,8 @@ def _triggers_restart_all(container: Container, known: ContainerStatus | None) -
 
 def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerStatus]:
     """Returns all containers in the order in which RestartAllContainers removes them. The containers that
-    triggered the restart come last. If the kubelet restarts midway, their exit status still exists and makes
-    it finish the removal.
+    triggered the restart come last. That way, a kubelet that restarts midway still sees the trigger and
+    finishes the job.
     """
     causes: list[ContainerStatus] = []
     others: list[ContainerStatus] = []
@@ -131,8 +131,8 @@ def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerS
 
 
 def _start_actions_for_new_sandbox(spec: PodSpec, status: PodStatus) -> tuple[StartContainerAction, ...]:
-    """Returns the containers to start along with a new sandbox. Returns nothing if the pod has had containers
-    before; the next sync step then decides which of them to restart.
+    """Returns the containers to start in a new sandbox. Returns none if the pod already had containers,
+    because restarts are planned once the sandbox exists.
     """
     if status.containers:
         return ()

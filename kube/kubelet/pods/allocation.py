@@ -85,8 +85,8 @@ class PodResourceAllocation:
         return frozenset() if self.resize is None else self.resize.containers_to_restart(pod, status)
 
     async def actuate_resize(self, pod: Pod, status: PodStatus) -> float | None:
-        """Applies the pod's allocated resources to its containers, including after a kubelet restart. Returns
-        the wall time at which to call this again, if any.
+        """Applies the pod's allocated resources to its containers. Returns the wall time at which to call
+        this again, or None.
         """
         resize, node = self.resize, self._node
         try:

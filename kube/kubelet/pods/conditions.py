@@ -42,9 +42,8 @@ KUBELET_CONDITIONS: Final = (
     RESIZE_PENDING,
     RESIZE_IN_PROGRESS,
 )
-"""The conditions that the kubelet owns; all others belong to other components. AllContainersRestarting is set
-only on pods with a RestartAllContainers rule. During a resize, the two resize conditions come first in the
-status.
+"""The pod conditions that the kubelet owns. AllContainersRestarting is set only on pods with a
+RestartAllContainers rule.
 """
 
 ConditionState = tuple[bool, str, str]

@@ -38,8 +38,8 @@ class ContainerStarter:
         self.waiting: dict[str, tuple[str, str]] = {}
         """Maps each waiting container's name to the reason and message."""
         self.under_way: dict[str, ObjectReference | None] = {}
-        """Maps the ID of each container that was started but is not yet running to the object reference for
-        its Started event.
+        """The containers that were started but are not running yet. Maps each container ID to the object
+        reference for its Started event.
         """
         self.hooked: dict[str, None] = {}
         """The IDs of containers whose postStart hook is still running."""
@@ -178,8 +178,8 @@ class ContainerStarter:
     async def _ensure_images(
         self, pod: Pod, container: Container, reference: ObjectReference, background: BackgroundRunner
     ) -> str | None:
-        """Returns the ID of the container's image. Returns None while that image, or an image that the
-        container mounts as a volume, is not on the node yet.
+        """Returns the ID of the container's image. Returns None until the node has that image and all of the
+        container's image volumes.
         """
         volumes = _image_volumes(pod, container)
         for source in volumes:
@@ -248,7 +248,9 @@ class ContainerStarter:
         return 0 if before is None else before.restart_count + bool(before.container_id)
 
     async def _remove_old_container_instances(self, start: StartContainerAction, status: PodStatus) -> None:
-        """Removes a container's earlier instances, except the most recent, whose log may still be read."""
+        """Removes a container's earlier instances. The most recent one is kept, so that its log can still be
+        read.
+        """
         for known in status.containers:
             if known.name == start.container.name and known is not start.after:
                 await self._node.runtime.remove_container(known.id)

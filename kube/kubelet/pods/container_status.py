@@ -97,8 +97,8 @@ def build_api_container_status(
     *,
     ends: bool = False,
 ) -> ApiStatus:
-    """Builds a container's API status. ``ends`` is true for an ordinary init container, which is ready once
-    it exits with code 0.
+    """Builds a container's API status. ``ends`` is true for a non-sidecar init container. Such a container is
+    ready once it exits with code 0.
     """
     known = facts.runtime.find_container_status(container.name)
     before = next((status for status in old if status.name == container.name), None)
@@ -216,7 +216,7 @@ def _terminated_state(known: ContainerStatus, container_id: str) -> ContainerSta
         message=known.message,
         started_at=time_from_unix_seconds(
             known.started_at
-        ),  # 1970 if the container has never run, as upstream
+        ),  # like upstream, this is 1970 if the container never ran
         finished_at=time_from_unix_seconds(known.finished_at),
         container_id=container_id,
     )
@@ -234,8 +234,8 @@ def _last_termination_state(
         return _RESET
     if before is None:
         return _NO_STATE
-    # Compare the IDs without their ``runtime://`` prefix, which differs in a cluster that was copied from a
-    # real one.
+    # Compare the IDs without their ``runtime://`` prefix. The prefix changes when pods are copied from a real
+    # cluster.
     if before.container_id and not before.container_id.endswith(known.id):
         if before.state.terminated is not None:
             return before.state

@@ -75,7 +75,7 @@ class ContainerStopper:
         elif running:
             stops = [self._stop_container(pod, status, each, grace) for each in running]
             for result in await asyncio.gather(*stops, return_exceptions=True):
-                if isinstance(result, BaseException):  # raised only after all stops have finished
+                if isinstance(result, BaseException):
                     raise result
         for each in sidecars:
             await self._stop_container(pod, status, each, max(end - clock.monotonic(), MIN_GRACE))

@@ -27,7 +27,7 @@ _IDENTIFIER: Final = re.compile("[a-f0-9]{64}")
 class ImagePuller:
     """Tracks one pod's image pulls. Containers with the same image share a pull.
 
-    ``waiting`` is the pod's map from container name to waiting reason and message.
+    ``waiting`` maps each container name to the (reason, message) of its waiting state.
     """
 
     def __init__(self, node: NodeState, waiting: dict[str, tuple[str, str]]) -> None:
@@ -45,8 +45,8 @@ class ImagePuller:
     async def ensure_image(
         self, pod: Pod, container: Container, reference: ObjectReference, background: BackgroundRunner
     ) -> tuple[str | None, float | None]:
-        """Returns (image ID, None) if the node has the image. Otherwise returns (None, retry time), where the
-        time is None while a pull is in progress.
+        """Returns (image ID, None) if the node has the image. Returns (None, None) while a pull is in
+        progress, and otherwise (None, time of the next attempt).
 
         With the Always pull policy, an image is pulled again after ``discard_pull_results``. Raises
         RuntimeServiceError.
@@ -82,7 +82,7 @@ class ImagePuller:
         return self._node.runtime.name == PROCESS and is_host_program_image(image)
 
     def discard_pull_results(self, images: Iterable[str]) -> None:
-        """Discards the pull results for these images, because a container is starting with them."""
+        """Forgets that these images were just pulled. Called when a container starts with them."""
         for image in images:
             self._pulled.pop(image, None)
 

@@ -25,8 +25,8 @@ from kube.kubelet.pods.prerequisites import VolumeChecker
 from kube.kubelet.pods.probe_manager import ProbeManager
 
 MAX_STEPS: Final = 64
-"""The maximum number of steps in one pod sync. It must exceed the number of containers that a pod starts one
-after another.
+"""The maximum number of times that one pod sync computes and executes actions. It must exceed the number of
+containers that a pod starts sequentially.
 """
 RESET_SECONDS: Final = 1.0
 """The minimum interval between two RestartAllContainers actions. Upstream checks for exited containers once a
@@ -47,9 +47,9 @@ class PodRuntime:
         self.pod = self.allocation.with_allocated_resources(pod)
         self.status: PodStatus = NO_STATUS
         self.finished = False
-        """Whether no container will be started again, so that the pod must be killed."""
+        """Whether the pod must be killed because none of its containers will start again."""
         self.ended: tuple[str, str, str] | None = None
-        """The phase, reason and message of a pod past its deadline."""
+        """The (phase, reason, message) to report once the pod has exceeded its active deadline."""
         self.resetting = False
         """Whether all containers are being removed for RestartAllContainers."""
         self.replaced: Mapping[str, str] = EMPTY_MAP
@@ -64,8 +64,8 @@ class PodRuntime:
         self._sandbox_id: str | None = ""
         self._reset_due = 0.0
         self._has_changes = node.helper.has_volumes(pod.metadata.uid)
-        """Whether the ConfigMaps, Secrets or other sources of the pod's volumes may have changed, for example
-        while the kubelet was restarting.
+        """Whether the pod's volumes may be out of date. Existing volumes start out this way, because their
+        ConfigMaps or Secrets may have changed while the kubelet was down.
         """
 
     @property
@@ -132,7 +132,7 @@ class PodRuntime:
         self.ended = "Failed", reason, message
 
     def _all_containers_running(self) -> bool:
-        """Returns whether all containers are running. This is a fast path for the common case after a start."""
+        """Returns whether all containers are running."""
         spec, containers = self.pod.spec, self.status.containers
         if spec.init_containers or len(containers) != len(spec.containers):
             return False
@@ -161,7 +161,9 @@ class PodRuntime:
             self.starter.record_started_events(status)
 
     async def _execute_pod_actions(self, actions: PodActions, background: BackgroundRunner) -> bool:
-        """Executes the actions, and returns whether they made progress so that another step should follow."""
+        """Executes the actions. Returns True if they made progress and the caller should compute the next
+        actions.
+        """
         if actions.reset:
             self._restart_all_containers(background)
             return False
@@ -173,14 +175,14 @@ class PodRuntime:
             if not await self._create_sandbox(actions.attempt):
                 return False
             if self._sandbox_id is None:
-                return True  # the containers need the pod's addresses, which the next step reads
+                return True  # sync again to read the pod's IPs before starting containers
             done = True
         for kill in actions.kill:
             if self._stopper.kill_container(self.pod, self.status, kill, background) and kill.replaced:
                 self.replaced = {**self.replaced, kill.status.name: kill.status.id}
         for start in actions.start:
             if self.starter.hooked:
-                break  # the next container waits for the previous container's postStart hook
+                break  # wait for the postStart hook before starting the next container
             done |= await self.starter.start(self.pod, start, self.status, self._sandbox_id or "", background)
         return done
 

@@ -14,8 +14,8 @@ from kube.kubelet.container import RESTARTING_ALL_CONTAINERS, is_sidecar
 def pod_phase(
     spec: PodSpec, statuses: Mapping[str, ContainerStatus], *, terminal: bool, initialized: bool
 ) -> str:
-    """Returns the pod's phase. ``terminal`` means that no container will restart, and ``initialized`` that a
-    regular container has started.
+    """Returns the pod's phase. ``terminal`` is true if no container will restart. ``initialized`` is true if
+    a regular container has started.
     """
     pending_init = False
     for container in spec.init_containers:

@@ -18,8 +18,8 @@ class CriticalPodPreemptor:
         self._victims: list[Pod] = []
 
     def preempt_for_pod(self, pod: Pod, rejection: PodAdmissionRejection) -> PodAdmissionRejection | None:
-        """Evicts pods so that a critical pod fits. Returns a rejection if the pod cannot be admitted, or None
-        if it will be checked again after the victims terminate.
+        """Evicts pods so that a critical pod fits. Returns a rejection if that is impossible. Otherwise
+        returns None, and admission is retried once the evicted pods have terminated.
         """
         node = self._node
         if not is_critical_pod(pod):

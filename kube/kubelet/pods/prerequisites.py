@@ -33,8 +33,8 @@ class VolumeChecker:
         self._due = 0.0
 
     async def check_volumes(self, pod: Pod) -> float | None:
-        """Returns None if the volumes can be set up, or else the wall time of the next check. Each check
-        records an event for every failing volume. Raises ApiError.
+        """Returns None if the volumes can be set up. Otherwise, records an event for each failing volume, and
+        returns the wall time at which to check again. Raises ApiError.
         """
         node = self._node
         volumes = _volumes_needing_prerequisite_check(pod, node.objects) if pod.spec.volumes else None
@@ -56,8 +56,8 @@ class VolumeChecker:
 
 
 def _volumes_needing_prerequisite_check(pod: Pod, objects: PodDependencyWatcher) -> list[Volume]:
-    """Returns the volumes whose sources must be fetched. Most pods have only the service account volume,
-    which needs no request.
+    """Returns the volumes whose sources must be fetched. The service account volume is skipped if the root CA
+    ConfigMap is known to exist.
     """
     return [
         volume
@@ -110,8 +110,8 @@ async def check_env_references(pod: Pod, container: Container, objects: PodDepen
 async def _describe_unusable_reference(
     pod: Pod, reference: RequiredObjectReference, objects: PodDependencyWatcher, *, variable: bool
 ) -> str:
-    """Returns the reason that a referenced object can't be used, or an empty string. In the first case, the
-    object is watched so that the pod is synced again when the object changes.
+    """Returns the reason that a referenced object can't be used, or an empty string. An unusable object is
+    watched, so that the pod is synced again when it changes.
     """
     metadata = pod.metadata
     found = await objects.reader.get(reference, metadata.namespace)

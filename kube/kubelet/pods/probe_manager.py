@@ -59,7 +59,7 @@ class ProbeManager:
         )
 
     async def run(self, pod: Pod, status: PodStatus, background: BackgroundRunner) -> float | None:
-        """Run the probes that are due; returns when the next one is due."""
+        """Runs the probes that are due, and returns the time at which the next probe is due."""
         now, ip = self._node.clock.now(), self._node.pod_ip(status)
         next_due: float | None = None
         sidecars = [each for each in pod.spec.init_containers if is_sidecar(each)]
@@ -79,8 +79,8 @@ class ProbeManager:
         return next_due
 
     def _can_skip_probes(self, pod: Pod, probes: ContainerProbes) -> bool:
-        """Returns whether the probes can be skipped because they have succeeded and can never fail. Such
-        probes would otherwise take most of the run time of a simulation.
+        """Returns whether the probes have succeeded and can never fail, so that they can be skipped. Skipping
+        them makes simulations much faster.
         """
         return (
             isinstance(self._node.config, NeverFailingNodeConfig)
@@ -127,7 +127,7 @@ class ProbeManager:
     async def _run_due_probes(
         self, target: _ProbeTarget, probes: ContainerProbes, now: float, background: BackgroundRunner
     ) -> None:
-        for _ in range(2):  # once the startup probe succeeds, the other probes run immediately
+        for _ in range(2):  # repeat once if the startup probe has just succeeded
             started = probes.has_passed_startup_probe
             for prober in probes.active_probers():
                 if prober.due <= now and not prober.running:
@@ -138,8 +138,8 @@ class ProbeManager:
                 break
 
     async def _run_probe(self, target: _ProbeTarget, prober: ProbeState) -> bool:
-        """Runs a probe and returns whether a success was recorded. A probe error is not recorded as a result,
-        because it says nothing about the container.
+        """Runs a probe and returns whether it succeeded. If the probe could not be run at all, no result is
+        recorded.
         """
         kind, clock = prober.kind, self._node.clock
         try:

@@ -1,7 +1,9 @@
 """Tracks the in-place resize of a running pod (KEP-1287). Does no I/O.
 
 Semantics: pkg/kubelet/allocation, the resize conditions of pkg/kubelet/status, and the messages of
-pkg/kubelet/events. A pod keeps its old resources until the new resources fit on its node.
+pkg/kubelet/events.
+
+A pod keeps its old resources until the new resources fit on its node.
 """
 
 from collections.abc import Collection, Mapping
@@ -66,7 +68,7 @@ class PendingPodResize:
     def __init__(self, granted: ResourcesByContainer) -> None:
         self.granted = granted
         self.former: dict[str, ResourceRequirements] = {}
-        """Maps the ID of each running container that has not been resized yet to its old resources."""
+        """The old resources of running containers that have not been resized yet, by container ID."""
         self._conditions: dict[str, PodCondition] = {}
 
     @property
@@ -125,8 +127,8 @@ class PendingPodResize:
         return frozenset(found)
 
     def mark_containers_resized(self, left: Collection[str]) -> int | None:
-        """Marks all containers as resized, except the IDs in ``left``. Returns the pod generation of the
-        resize if the resize is now complete, or else None.
+        """Marks all containers as resized, except those whose IDs are in ``left``. If that completes the
+        resize, returns the pod generation that requested it. Otherwise returns None.
         """
         self.former = {key: value for key, value in self.former.items() if key in left}
         if self.former or RESIZE_IN_PROGRESS not in self._conditions:

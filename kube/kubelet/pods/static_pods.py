@@ -126,8 +126,8 @@ class StaticPodManager:
     # Notifications from the kubelet
 
     def on_mirror_pod_event(self, mirror: Pod, *, gone: bool) -> None:
-        """Handles a change to a mirror pod. A mirror pod that has no static pod is deleted. The exception is
-        a simulated copy of a real node, which keeps such pods because it doesn't have the manifests.
+        """Handles a change to a mirror pod, and deletes the mirror pod if it has no static pod. A simulated
+        copy of a real node has no manifests, so it keeps its mirror pods.
         """
         running = self._running.get(_pod_key(mirror))
         if running is None:
@@ -142,9 +142,7 @@ class StaticPodManager:
             self._host.request_sync(running.pod.metadata.uid)
 
     def on_pod_removed(self, uid: str) -> None:
-        """Deletes the mirror of a static pod that was removed from the node, for example because its manifest
-        was changed or deleted.
-        """
+        """Deletes the mirror pod after its static pod was removed from the node."""
         for name, running in tuple(self._running.items()):
             if running.pod.metadata.uid == uid:
                 del self._running[name]

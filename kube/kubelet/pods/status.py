@@ -187,8 +187,8 @@ def build_rejected_pod_status(pod: Pod, reason: str, message: str, now: float) -
 
 
 def build_terminal_pod_status(status: PodStatus) -> PodStatus:
-    """Returns the final status of a pod whose containers have stopped. The phase is terminal and the
-    containers are terminated, with ContainerStatusUnknown if the runtime reported no result.
+    """Returns the final status of a pod whose containers have stopped. Containers for which the runtime has
+    no result are reported as terminated with the reason ContainerStatusUnknown.
     """
     containers, init = status.container_statuses, status.init_container_statuses
     if _any_container_started(containers):
@@ -228,8 +228,8 @@ def _build_sandbox_ready_condition(facts: PodStatusInputs) -> ConditionState:
 def _resolve_phase_reason_and_message(
     pod: Pod, old: PodStatus, facts: PodStatusInputs, computed: str
 ) -> tuple[str, str, str]:
-    """Returns the phase, reason and message. A terminal phase never changes, and the reason and message are
-    kept until the phase changes.
+    """Returns the pod's (phase, reason, message). A terminal phase never changes. The old reason and message
+    are kept as long as the phase stays the same.
     """
     if facts.ended is not None:
         return facts.ended

@@ -1,8 +1,10 @@
 """Writes pod statuses, and completes the deletion of pods that have terminated.
 
-Semantics: pkg/kubelet/status/status_manager.go. Only changes are written, and fields and conditions from
-other components are preserved. After a pod's terminal status is written, the pod is deleted with a zero grace
-period and a UID precondition.
+Semantics: pkg/kubelet/status/status_manager.go. A status is written only if it has changed. Fields and
+conditions from other components are preserved.
+
+Once a terminating pod has its final status, the pod is deleted with a zero grace period and a UID
+precondition.
 """
 
 from typing import Final
@@ -41,8 +43,8 @@ _PHASE_FIELDS: Final = ("phase", "message", "reason")
 
 
 def merge_status(current: PodStatus, ours: PodStatus) -> PodStatus:
-    """Merges the kubelet's status into the current API status. Preserves other components' fields and
-    conditions, and a terminal phase.
+    """Merges the kubelet's status into the pod's current status. Fields and conditions that other components
+    own are kept. A terminal phase is never changed.
     """
     foreign = [each for each in current.conditions if each.type not in KUBELET_CONDITIONS]
     own = [each for each in ours.conditions if each.type in KUBELET_CONDITIONS]

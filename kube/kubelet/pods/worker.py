@@ -1,6 +1,7 @@
 """Runs the lifecycle of one pod on a node. Each worker is a plain object owned by the kubelet actor.
 
-Semantics: pkg/kubelet/pod_workers.go. A pod is synced, then terminating, then terminated, and never goes back.
+Semantics: pkg/kubelet/pod_workers.go. A pod passes through the stages syncing, terminating and terminated, in
+that order.
 """
 
 import asyncio
@@ -39,8 +40,8 @@ class PodWorkerLifecycleStage(Enum):
 
 
 class PodWorker:
-    """Syncs one pod. The worker has a task only while there is work to do. A failure affects only this pod,
-    and is retried with back-off.
+    """Syncs one pod. The worker runs an asyncio task only while it has work to do. A failed sync is retried
+    with back-off, and doesn't affect other pods.
     """
 
     def __init__(self, pod: Pod, node: NodeState, manager: StatusManager, host: PodWorkerHost) -> None:
@@ -103,8 +104,8 @@ class PodWorker:
             await self._sync_terminated_pod()
 
     async def _run_node_admission(self) -> None:
-        """Decides once whether the pod may run on this node. A pod that has a start time was already admitted
-        by a previous kubelet.
+        """Decides whether the pod may run on this node. A pod that has a start time was already admitted
+        before the kubelet restarted.
         """
         node = self._node
         if (
@@ -114,7 +115,7 @@ class PodWorker:
         ):
             rejection = node.admit(self.pod)
             if rejection is not None:
-                await self._host.refetch_node()  # the known Node may be outdated
+                await self._host.refetch_node()  # the cached Node may be outdated
                 rejection = node.admit(self.pod)
             if rejection is not None:
                 self._preemptor = self._preemptor or CriticalPodPreemptor(node, self._host)
@@ -150,7 +151,7 @@ class PodWorker:
         node = self._node
         if node.network_error and not self.pod.spec.host_network:
             why = f"{NETWORK_NOT_READY}{node.network_error}"
-            # The kubelet wakes the worker when the network is ready.
+            # No retry is needed, because the kubelet syncs the pod again when the network is ready.
             self._record_warning(events.NETWORK_NOT_READY, f"network is not ready: {why}")
         else:
             self._runtime.pod = self._runtime.allocation.admit_resize(self.pod, self._runtime.status)
@@ -159,7 +160,7 @@ class PodWorker:
                 self.stage = PodWorkerLifecycleStage.TERMINATING
                 return
         status = self._generate_status(terminal=False)
-        if is_phase_terminal(status.phase):  # a terminal pod's resources are freed, so stop its containers
+        if is_phase_terminal(status.phase):  # stop the containers before reporting a terminal phase
             self.stage = PodWorkerLifecycleStage.TERMINATING
             return
         await self._write_status(status)
@@ -168,8 +169,8 @@ class PodWorker:
             self._schedule_sync(self._runtime.wake_at - node.clock.now())
 
     async def _has_lost_containers(self) -> bool:
-        """Returns whether the containers that a previous kubelet started have disappeared and the restart
-        policy forbids restarting them.
+        """Returns whether the pod's containers were lost while the kubelet was down, and may not be restarted
+        under the restart policy.
         """
         await self._runtime.refresh_status()
         return is_phase_terminal(self._generate_status(terminal=False).phase)
@@ -198,10 +199,10 @@ class PodWorker:
             return
         status, old = self._generate_status(terminal=False), self.pod_with_latest_status.status
         if _list_container_ready_flags(status) != _list_container_ready_flags(old):
-            # Keep the old phase until all containers have stopped, because a terminal pod's resources count
-            # as free.
+            # Keep the old phase until all containers have stopped. A terminal phase would let other pods use
+            # this pod's resources too early.
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
-        if self._kill is not None:  # otherwise the stop failed and a retry is already scheduled
+        if self._kill is not None:  # None if the stop failed, which schedules its own retry
             self._schedule_sync(due - self._node.clock.now())
 
     def _effective_grace_period(self) -> float:
@@ -247,7 +248,9 @@ class PodWorker:
         self._host.remove_worker(uid)
 
     async def _write_terminal_status(self) -> None:
-        """Writes the terminal status, unless the pod was rejected or had terminated before this kubelet saw it."""
+        """Writes the pod's terminal status. Skips pods that were rejected, and pods that had already
+        terminated when this kubelet first saw them.
+        """
         known = self._runtime.status.sandbox is not None
         if self._kill is not None and (known or not is_phase_terminal(self.pod.status.phase)):
             await self._write_status(build_terminal_pod_status(self._generate_status(terminal=True)))
@@ -279,13 +282,13 @@ class PodWorker:
             return
         version = written.metadata.resource_version
         if version and version == self.pod.metadata.resource_version:  # static pods have no resource version
-            written = self.pod  # the watch already delivered this version
+            written = self.pod  # reuse the copy from the watch
         self._written = written.status
         if self.pod is pod or _resource_version(written) > _resource_version(self.pod):
             before = self.pod
             self._set_pod(written)
             if _needs_sync(written, before) or written.status.phase != status.phase:
-                self._dirty = True  # ``update`` will ignore this version when the watch delivers it
+                self._dirty = True  # sync now, as ``update`` ignores this worker's own writes
 
     # Notifications from the kubelet
 
@@ -305,8 +308,8 @@ class PodWorker:
             self.request_sync()
 
     def _on_labels_or_annotations_changed(self) -> None:
-        """Handles changed labels or annotations. Annotations control simulated containers, and downward API
-        volumes can expose both.
+        """Handles changed labels or annotations. These matter because downward API volumes expose them, and
+        because annotations control simulated containers.
         """
         helper = self._node.helper
         try:
@@ -328,8 +331,8 @@ class PodWorker:
         self._runtime.pod = self.with_allocated_resources(pod)
 
     def _replace_pod_with_equal_watch_copy(self, same: Pod) -> None:
-        """Saves memory by keeping only the watch's copy of a pod version. Over HTTP, the write response and
-        the watch event are decoded into two equal objects.
+        """Replaces the stored pod with the watch's copy of the same version. This saves memory, because the
+        watch cache keeps its copy anyway.
         """
         old, self.pod = self.pod, same
         if self._written is old.status:
@@ -361,7 +364,9 @@ class PodWorker:
 
     @property
     def is_busy(self) -> bool:
-        """Whether the worker is changing the pod, so that its state may temporarily differ from the API."""
+        """Whether the worker is changing the pod. If so, the worker's state may briefly differ from the API
+        object.
+        """
         return self._dirty or self._running or (self.stage is PodWorkerLifecycleStage.TERMINATING)
 
     @property
@@ -396,7 +401,8 @@ class PodWorker:
     def _run_in_background(self, work: Coroutine[Any, Any, None], name: str) -> None:
         """Runs ``work`` in the background, and syncs the pod again when it finishes."""
         task = self._host.start(self._run_work_then_request_sync(work), name)
-        task.add_done_callback(lambda _: work.close())  # the kubelet may stop before the task's first step
+        # Avoids a "never awaited" warning after an early cancel.
+        task.add_done_callback(lambda _: work.close())
 
     async def _run_work_then_request_sync(self, work: Coroutine[Any, Any, None]) -> None:
         try:

@@ -1,5 +1,5 @@
-"""The logic shared by real containers and simulated containers that run a host program: environment variables
-and volumes that are filled from API objects.
+"""Builds environment variables and volume contents from API objects. Used both for real containers and for
+host programs.
 
 Semantics: ``generateContainerConfig`` of pkg/kubelet/kuberuntime.
 """
@@ -50,9 +50,8 @@ class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
         defaults: Mapping[str, str],
         services: Mapping[str, str],
     ) -> ContainerConfig:
-        """Resolves the container's environment, command and mounts. The variables in the container's spec
-        override those in ``defaults`` and ``services``, and their values may refer to the variables in
-        ``services``.
+        """Resolves the container's environment, command and mounts. Variables from the container's spec take
+        precedence over ``defaults`` and ``services``.
         """
         objects = self._node.objects
         from_file = partial(self._volumes.read_env_file_value, facts, objects)

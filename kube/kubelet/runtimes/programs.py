@@ -33,7 +33,7 @@ class HostProcessRuntimeHelper(FileBackedRuntimeHelper[HostProgramVolumeManager]
         config = await super().complete_container_config(config, container, pod, status)
         if self._programs.find_image_rule(container.image) is None:
             return config
-        defaults = {"HOSTNAME": pod.spec.hostname or pod.metadata.name}  # real runtimes set it themselves
+        defaults = {"HOSTNAME": pod.spec.hostname or pod.metadata.name}  # real runtimes also set HOSTNAME
         config = await self._resolve_config(
             config, container, self._downward_api_inputs(pod, status), defaults=defaults, services={}
         )

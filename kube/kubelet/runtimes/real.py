@@ -161,7 +161,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[OnDiskVolumeManager]):
         if container is None or hook is None or known.state is not ContainerState.RUNNING or grace <= 0:
             return 0.0
         node, began = self._node, self._node.clock.monotonic()
-        with suppress(TimeoutError):  # as the grace period is over, a timeout is not a hook failure
+        with suppress(TimeoutError):  # running out of grace period is not a hook failure
             async with asyncio.timeout(grace):
                 if await self._hooks.run(hook, pod, container, known.id, node.pod_ip(status)):
                     reference = events.pod_reference(pod, events.container_field_path(pod.spec, known.name))
@@ -171,7 +171,7 @@ class RealRuntimeHelper(FileBackedRuntimeHelper[OnDiskVolumeManager]):
     async def probe(
         self, prober: ProbeState, run: Callable[[], Coroutine[Any, Any, bool]], background: BackgroundRunner
     ) -> None:
-        """Real probes run in the background, because they may take long."""
+        """Runs the probe in the background, because real probes can be slow."""
 
         async def run_timed_probe() -> None:
             began = self._node.clock.monotonic()

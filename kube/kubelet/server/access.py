@@ -34,8 +34,8 @@ def subresources_for_path(path: str) -> tuple[str, ...]:
 
 
 class KubeletAuth(DelegatingAuth):
-    """Authorizes kubelet API requests. Every node is allowed to create the TokenReviews and
-    SubjectAccessReviews that this needs.
+    """Authorizes kubelet API requests, using TokenReviews and SubjectAccessReviews. Every node has permission
+    to create those.
     """
 
     def __init__(self, client: TypedClient, node: str, clock: Clock) -> None:

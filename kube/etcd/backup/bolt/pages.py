@@ -2,13 +2,16 @@
 bucket.go).
 
 A file is a sequence of equal-sized pages. Each starts with the header ``PAGE``: its ID, type, element count
-and number of overflow pages. Pages 0 and 1 are meta pages, which bbolt writes alternately; the valid one with
-the higher transaction ID is current. A meta page holds the root bucket's first page and the page count.
+and number of overflow pages.
 
-A bucket is a B+tree of branch and leaf pages. Fixed-size element headers follow the page header, and each
-stores the distance from that header to the element's data. A nested bucket is a leaf element with the flag
-``BUCKET_ELEMENT`` and a ``BUCKET`` header as its value. A bucket whose root page ID is 0 is an inline bucket:
-its only page is stored in the element's value.
+Pages 0 and 1 are meta pages, which hold the page count and the root bucket's first page. bbolt writes them
+alternately. The current one is the valid page with the higher transaction ID.
+
+A bucket is a B+tree of branch and leaf pages. In each page, the page header is followed by fixed-size element
+headers. An element header holds the relative offset of the element's data.
+
+A nested bucket is a leaf element with the flag ``BUCKET_ELEMENT``. Its value is a ``BUCKET`` header. If that
+header's root page ID is 0, the bucket is inline: its only page follows the header.
 """
 
 from functools import reduce

@@ -20,9 +20,13 @@ from kube.etcd.backup.bolt.pages import (
 )
 
 _META_PLACES: Final = tuple(1 << power for power in range(9, 25))
-"""The offsets at which to look for the second meta page if the first is invalid and the page size is unknown."""
+"""The possible offsets of the second meta page, one per page size. They are tried if the first meta page is
+invalid.
+"""
 _ROOT_PARENT: Final = 1
-"""A placeholder parent for the root bucket. Page 1 is a meta page, so it is never part of a tree."""
+"""A placeholder for the root bucket's parent page. It can't be mistaken for a real parent, because page 1 is
+a meta page.
+"""
 _MISPLACED: Final = "an element is outside of its page, or overlaps another element"
 
 
@@ -94,7 +98,7 @@ class BoltDatabase:
     def read_node(self, page: int, parent: int) -> tuple[memoryview, int, int, int]:
         """Returns a node's bytes, page type, element count and file offset.
 
-        ``parent`` is the offset of the element that refers to the node. Raises CorruptFileError.
+        ``parent`` is the file offset to report if ``page`` is out of range. Raises CorruptFileError.
         """
         page_bytes, pages = self.meta.page_bytes, self.meta.pages
         if not 2 <= page < pages:
@@ -211,8 +215,10 @@ def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tup
 
 
 def _element_headers_end(node: memoryview, count: int, element_bytes: int, offset: int) -> int:
-    """Returns the offset at which the element headers end. The elements' data must follow in order without
-    overlapping. Otherwise a small corrupt file could decode to an unlimited amount of data.
+    """Returns the offset at which the element headers end and the elements' data begins.
+
+    The data must be in order and must not overlap. Overlapping elements would let a small corrupt file expand
+    to a huge amount of data.
 
     Raises CorruptFileError.
     """

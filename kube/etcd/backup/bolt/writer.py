@@ -1,10 +1,12 @@
 """Writes a bbolt file sequentially from buckets with sorted contents.
 
-Early pages refer to later ones, so there are two passes. The first reads only the sizes and assigns pages,
-and the second writes the contents. Unlike bbolt, the writer fills multi-page leaves completely, up to
-``LEAF_BYTES``, because nothing will be inserted. The file passes bbolt's checks (``bbolt check``,
-``Tx.Check``): every page except the meta and freelist pages is in exactly one tree, all keys are sorted, and
-no page is free.
+Pages refer to later pages, so the file is written in two passes. The first pass assigns pages based on sizes,
+and the second writes the contents.
+
+Unlike bbolt, the writer leaves no room for later insertions: it fills leaves up to ``LEAF_BYTES``.
+
+The file passes ``bbolt check``. All keys are sorted, no page is free, and every data page belongs to exactly
+one B+ tree.
 """
 
 from array import array
@@ -27,11 +29,11 @@ from kube.etcd.backup.bolt.pages import (
 )
 
 LEAF_BYTES: Final = 4 * PAGE_BYTES
-"""The maximum leaf size, unless a single element is larger. With 2 KB values, single-page leaves would be
-half empty.
+"""The maximum size of a leaf, unless a single element is larger. Leaves span several pages, because single
+pages would waste half their space on 2 KB values.
 """
 STEP: Final = 500
-"""The number of elements that ``BulkWriter.assign_pages`` assigns to pages between two yields."""
+"""How many elements ``BulkWriter.assign_pages`` processes before yielding to the caller."""
 _INLINE_BYTES: Final = PAGE_BYTES // 4
 """bbolt's size limit for an inline bucket."""
 _MAX_ELEMENTS: Final = 0xFFFF
@@ -103,7 +105,9 @@ class _BTreePageLayout:
 
     @property
     def pages_per_branch_node(self) -> int:
-        """The number of pages per branch node. It exceeds 1 only if two keys do not fit in one page."""
+        """The number of pages per branch node. This is 1, unless the keys are so long that two don't fit in a
+        page.
+        """
         return pages_needed(PAGE.size + 2 * (BRANCH_ELEMENT.size + self._longest_key))
 
 

@@ -1,9 +1,11 @@
 """The server side of one HTTP/2 connection (RFC 9113) as a state machine. It consumes bytes, calls stream
 receivers and produces bytes.
 
-It does no I/O. ``output`` holds the bytes to write, and ``wake`` is called when bytes are added outside of
-``receive``. A protocol violation ends the stream or the connection, as the RFC specifies. The memory that a
-peer can consume is bounded.
+This module does no I/O. The bytes to write are collected in ``output``. If bytes are added there by any
+method but ``receive``, the ``wake`` callback is called.
+
+A protocol violation ends the stream or the connection, as the RFC specifies. The memory that a peer can
+consume is bounded.
 """
 
 from collections import deque
@@ -22,12 +24,14 @@ _MAX_ENDED_STREAMS: Final = 512
 _MAX_FRAME: Final = 65_536
 """The largest frame to send, if the peer accepts that size."""
 _MAX_OVERHEAD_FRAMES: Final = 1_000
-"""The number of stream resets and other overhead frames that a peer may send. Each completed response allows
-one more.
+"""The base limit on stream resets and other overhead frames from a peer. The limit grows by one with each
+completed response.
 """
 _PING_STRIKES: Final = 2
 _MAX_QUEUED_BYTES: Final = 8_388_608
-"""The connection is congested when more than this many bytes are queued across all streams and ``output``."""
+"""The maximum total bytes queued in the streams and in ``output`` before the connection counts as
+congested.
+"""
 _IDLE_PING: Final = 7_200.0
 """The minimum seconds between pings from a peer that has no open streams."""
 
@@ -62,7 +66,9 @@ class Connection:
         self.output: list[bytes] = []
         self.streams: dict[int, Stream] = {}
         self.closed = False
-        """Once true, no more input is read, and the transport must be closed after ``output`` is written."""
+        """Whether the connection is closed. If so, input is ignored, and the caller must write ``output`` and
+        then close the transport.
+        """
         self.opened: Callable[[Stream, Headers], None] = _no_request_handler
         self._wake = wake
         self._now = now
@@ -244,8 +250,8 @@ class Connection:
         """Queues the callback ``turn`` to run when the connection is no longer congested. The callback
         returns False if it is no longer needed.
 
-        Only one callback runs at a time. To run the next, the caller calls ``wake_next_waiter`` when it is
-        done, and so does the transport after writing ``output``.
+        Waiting callbacks run one at a time. Call ``wake_next_waiter`` after producing the data, so that the
+        next callback can run. The transport also calls it after writing ``output``.
         """
         self._waiting.append(turn)
 
@@ -418,8 +424,8 @@ class Connection:
             stream.receiver.on_data(data, ended=ended)
 
     def _on_closed_stream_frame(self, id_: int) -> None:
-        """Handles a frame for a closed stream. Such a frame is valid if the peer could have sent it before
-        learning that the stream was closed.
+        """Handles a frame for a closed stream. This is not an error if the peer may not have known yet that
+        the stream was closed.
         """
         if id_ > self._last_stream or not id_ & 1:
             raise ConnectionFault(
@@ -598,8 +604,8 @@ class Connection:
         self._send_queued_data()
 
     def _count_overhead_frame(self, what: str) -> None:
-        """Counts a frame that is cheap to send but costly to handle, and fails the connection if the peer
-        sends too many. Each completed response allows one more.
+        """Counts a frame that is cheap for the peer to send but costly to handle. Fails the connection if the
+        count exceeds a limit. The limit grows by one with each completed response.
         """
         self._resets += 1
         if self._resets > _MAX_OVERHEAD_FRAMES + self._answered:

@@ -1,8 +1,9 @@
 """Header compression (RFC 7541): a decoder with its dynamic table, and an encoder without one.
 
 The server's headers rarely vary, so they are encoded once, without the dynamic table. Clients mostly repeat
-their headers, so decoded blocks are cached until the table changes. (The ``hpack`` library's decoder takes
-four times as long per new block, so only its tables are used.)
+their headers, so decoded blocks are cached until the table changes.
+
+Only the tables of the ``hpack`` library are used, because its decoder is four times slower.
 """
 
 from collections import deque

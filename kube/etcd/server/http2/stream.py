@@ -25,8 +25,8 @@ class StreamReceiver(Protocol):
 
 
 class Stream:
-    """An HTTP/2 stream. ``queued`` counts the bytes waiting for flow control or the transport. ``trailers``
-    are sent after the queue and end the stream.
+    """An HTTP/2 stream. ``queued`` is the number of bytes waiting to be sent. ``trailers`` are sent once the
+    queue is empty, and end the stream.
     """
 
     __slots__ = (
