@@ -31,7 +31,7 @@ _BUFFER: Final = 1 << 16
 
 class ConntrackFlow(NamedTuple):
     original: bytes
-    """The tuple of the client's packets, which identifies the flow."""
+    """The conntrack tuple (addresses and ports) of the client's packets. It identifies the flow."""
     number: bytes
     service: Address
     """The Service address that the client sends to."""
@@ -42,8 +42,8 @@ class ConntrackFlow(NamedTuple):
 def delete_stale_udp_flows(
     netlink: socket.socket, version: int, services: Mapping[Address, Collection[Address]]
 ) -> int:
-    """Deletes the flows to a Service that lead to an address other than its current endpoints, and returns
-    their number. Raises OSError.
+    """Deletes the UDP flows to Services whose destination is no longer an endpoint. Returns the number of
+    deleted flows. Raises OSError.
 
     A key in ``services`` with an empty IP address is a node port. ``version`` is the IP version.
     """

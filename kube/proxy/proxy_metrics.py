@@ -104,7 +104,7 @@ class ProxyMetrics:
 
     def record_all_synced(self) -> None:
         """Records that no changes are pending."""
-        self._triggers.clear()  # the remaining entries are slices that no proxier serves
+        self._triggers.clear()  # any remaining triggers belong to EndpointSlices that are never synced
         for each in self._pending.values():
             each.set(0)
 

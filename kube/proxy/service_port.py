@@ -51,8 +51,8 @@ class ServicePort(msgspec.Struct, frozen=True):
 
     @property
     def uses_cluster_endpoints(self) -> bool:
-        """Whether cluster-wide endpoints are needed. Even with ``external_local``, clients on this node reach
-        every endpoint through external addresses.
+        """Whether the endpoints on other nodes are needed. They can be needed even with ``external_local``,
+        because that policy does not apply to clients on this node.
         """
         return not self.internal_local or self.is_external
 

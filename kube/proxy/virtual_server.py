@@ -20,8 +20,8 @@ class VirtualServer(msgspec.Struct, frozen=True):
     local: tuple[Address, ...] = ()
     """The endpoints for traffic that has to stay on the node."""
     has_endpoints: bool = False
-    """Whether any node has an endpoint. If not, connections are rejected; if only this node lacks endpoints,
-    they are dropped.
+    """Whether the Service port has an endpoint on any node. When this node has no endpoint to use,
+    connections are dropped if this is true, and rejected otherwise.
     """
     own_ips: tuple[str, ...] = ()
     """The IP addresses of the selected endpoints that are on this node."""

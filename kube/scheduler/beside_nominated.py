@@ -1,7 +1,7 @@
 """Schedules a pod while taking nominated pods into account.
 
-A nominated pod may still end up on another node. It therefore counts for resource usage and anti-affinity,
-but does not satisfy the affinity of the pod being scheduled. Semantics: RunFilterPluginsWithNominatedPods in
+A nominated pod counts for resource usage and anti-affinity. It can't satisfy another pod's affinity, because
+it may still end up on a different node. Semantics: RunFilterPluginsWithNominatedPods in
 pkg/scheduler/framework/runtime/framework.go.
 """
 

@@ -1,4 +1,4 @@
-"""Picks one of the highest-scoring nodes without scanning all nodes for each pod."""
+"""Picks one of the highest-scoring nodes, without scanning all nodes for every pod."""
 
 import random
 from collections.abc import Callable
@@ -23,16 +23,16 @@ class BestNodeTracker:
         self._fits = fits
         self._highest = REJECTED
         self._rows: Ints | None = None
-        """The indexes of all nodes with the highest score, plus some whose score has since dropped. None if
-        they must be recomputed.
+        """The indexes of the highest-scoring nodes. The array may also hold nodes whose score has since
+        dropped. It is None if it must be recomputed.
         """
         self._is_narrow = False
 
     def on_score_changed(self, row: int, before: int, score: int) -> None:
         """Updates the candidates after the score of the node at index ``row`` changed from ``before`` to ``score``."""
         rows = self._rows
-        # After ``restrict_to_nodes``, a node may have become allowed even if its score did not rise, so such
-        # changes can't be skipped.
+        # A score that did not rise can normally be ignored. After ``restrict_to_nodes`` it can't, because the
+        # change may have made the node eligible.
         if rows is None or score < self._highest or (score <= before and not self._is_narrow):
             return
         if score > self._highest:
@@ -41,8 +41,8 @@ class BestNodeTracker:
             self._rows = np.append(rows, row)
 
     def restrict_to_nodes(self, rows: Ints) -> None:
-        """Restricts the candidates to the node indexes in ``rows`` until ``clear_node_restriction`` is
-        called. The caller has found that no higher-scoring node is currently allowed.
+        """Considers only the node indexes in ``rows`` until ``clear_node_restriction`` is called. The caller
+        must have ruled out all nodes with a higher score.
         """
         self._highest, self._rows, self._is_narrow = self._scores.item(rows.item(0)), rows, True
 

@@ -1,9 +1,9 @@
-"""The filter and score results of all nodes for one kind of pod, updated incrementally as more such pods are
-scheduled.
+"""The filter and score results of all nodes for a set of equivalent pods. They are updated incrementally as
+pods are scheduled.
 
-A new evaluation runs every plugin on all nodes. ``try_apply_cache_changes`` reruns the plugins only on the
-nodes that changed, unless a plugin reports that a change affects other nodes too. A refreshed evaluation has
-the same results as a new one.
+A new evaluation runs every plugin on all nodes. ``try_apply_cache_changes`` gets the same results by
+rerunning the plugins only on the changed nodes. It reruns a plugin on all nodes if the plugin reports that
+other nodes are affected.
 """
 
 import random
@@ -29,8 +29,8 @@ _MAX_INCREMENTAL_NODES: Final = 24
 
 
 class NodeFilterScoreResults:
-    """The filter and score results for a set of equivalent pods, on all nodes or only on the nodes that
-    PreFilter selected.
+    """The filter and score results that a set of equivalent pods share. They cover all nodes, unless
+    PreFilter narrowed the nodes down.
     """
 
     def __init__(
@@ -124,8 +124,8 @@ class NodeFilterScoreResults:
         return True
 
     def _notify_plugins_of_pod_changes(self, changes: Iterable[Change]) -> bool:
-        """Reports the changed pods to the plugins that count pods across nodes. Returns whether the results
-        may change for nodes other than those pods' own.
+        """Reports added and removed pods to the plugins that count pods across nodes. Returns whether the
+        changes may also affect other nodes than the ones that the pods are on.
         """
         reaches_far = False
         for row, pod, sign in changes:
@@ -138,15 +138,17 @@ class NodeFilterScoreResults:
     # Evaluating all nodes
 
     def _evaluate_all_nodes(self) -> None:
-        """Recomputes, for all nodes, the filter and score results that depend on the pods on a node."""
+        """Recomputes the filter and score results of all nodes, for the plugins that depend on a node's
+        pods.
+        """
         self._row_fits = fits = self._static_fits.copy()
         self._narrow_fit_mask_by_filters(fits, self._filters.by_row)
         self._scored = self._is_stale = False
         self._apply_pod_dependent_filters()
         self._compute_total_scores()
         self._best = None
-        """Tracks the highest-scoring nodes. It is used only if no score depends on which other nodes are
-        feasible. Filters that count pods across nodes then run only on the chosen node.
+        """Tracks the highest-scoring nodes. It is None if a node's score depends on which other nodes are
+        feasible. While it is set, filters that count pods across nodes run only on the chosen node.
         """
         if self._scored and self._only is None and not self._normalized and not self._reaching_scorers:
             self._best = BestNodeTracker(self._base, self._row_fits)
@@ -240,8 +242,9 @@ class NodeFilterScoreResults:
     # Evaluating one node
 
     def _reevaluate_node(self, row: int, *, reaches_far: bool) -> bool:
-        """Re-evaluates the node at index ``row``, and returns whether all total scores must be recomputed.
-        ``reaches_far`` means that the plugins that count pods across nodes will be rerun on all nodes anyway.
+        """Re-evaluates the node at index ``row``. Returns whether the total scores of all nodes must be
+        recomputed. ``reaches_far`` is true if the caller is going to rerun the cross-node plugins on all
+        nodes.
         """
         fits = self._static_fits.item(row) and not self._is_node_rejected(self._filters.by_row, row)
         before = 0

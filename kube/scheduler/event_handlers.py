@@ -176,10 +176,11 @@ class EventHandlers:
                 self._queue.requeue_pods_for_event(UNSCHEDULED_POD_ADD, None, new, now)
 
     def load_plugins_for_pod(self, pod: Pod) -> None:
-        """Creates any lazily loaded plugins that this pod is the first to need."""
+        """Loads the plugins that this pod needs and that are not loaded yet."""
         framework = self._cycles[pod.spec.scheduler_name].framework
         if framework.load_plugins_for_pod(pod):
-            self._cache.columns.structure += 1  # cached results lack the new plugins
+            # Invalidates cached results, which were computed without the new plugins.
+            self._cache.columns.structure += 1
             self._queue.hints.register(framework.name, collect_queueing_hints(framework))
             self._counts_waiting_pods = self._queue.hints.is_registered(UNSCHEDULED_POD_ADD)
 

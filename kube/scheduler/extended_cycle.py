@@ -1,7 +1,7 @@
 """A scheduling cycle in which extenders take part.
 
-No other pod is scheduled while extenders are called, but nodes and pods may change. So after the last
-response, the plugins are run again on the nodes that the extenders accepted.
+Nodes and pods may change while the scheduler waits for extenders. After the last extender responds, the
+plugins therefore run again on the accepted nodes. No other pod is scheduled during the wait.
 """
 
 import random

@@ -59,7 +59,7 @@ class GangSchedulingCycle:
         taken from the queue here.
         """
         status = self._gangs.pre_enqueue(first.pod)
-        if not status.is_success:  # other members or the group were deleted after the pod was queued
+        if not status.is_success:  # the PodGroup or some of its pods were deleted after this pod was queued
             return GangSchedulingOutcome([PodAttempt(first, _gang_rejection(status.message))])
         members = self._gangs.members(first.pod)
         taken = (first if uid == first.pod.metadata.uid else self._queue.pop_by_uid(uid) for uid in members)
@@ -81,8 +81,8 @@ class GangSchedulingCycle:
             return self._fail_all_pods(found, waiting, PluginError(why), {})
         room = self._preempt_for_group(first.pod, waiting, found, held)
         if room is not None and not room.victims and room.nodes != held:
-            # Enough pods fit without preemption, but not on the nodes that they get when placed one by one.
-            # Nominate the nodes on which they do fit.
+            # Placing the pods one by one failed, but the preemption search found a placement that needs no
+            # victims. Nominate those nodes and try again.
             self._nominate(waiting, room.nodes)
             placed = self._try_schedule_gang_members(waiting)
             if not placed.why:
@@ -154,7 +154,7 @@ class GangSchedulingCycle:
             tried = self._try_schedule_gang_members(waiting)
             self._nominations.apply_nominations_visible_to_pod(
                 pod
-            )  # the attempt may have hidden the nominated pods
+            )  # the attempt may have removed nominations from the cache
             placed = [
                 (each.queued.pod, each.result)
                 for each in tried.of_pods
@@ -175,7 +175,8 @@ class GangSchedulingCycle:
             if room is not None:
                 found.victims = room.victims
                 return room  # type: ignore[no-any-return]  # plugins may come from other programs
-        # Restore the nominations, so that failure handling also clears them in the pods' statuses.
+        # Restore the earlier nominations, so that the failure handling sees them and clears
+        # nominatedNodeName.
         self._nominate(waiting, held)
         return None
 

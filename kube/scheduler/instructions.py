@@ -21,7 +21,7 @@ class BindPodInstruction(Struct, frozen=True):
     """An instruction to run the binding cycle (Permit, PreBind, Bind) and then call ``bound`` or
     ``on_bind_failed``.
 
-    If ``again`` is true, only Bind runs, because the result of the first attempt is unknown.
+    ``again`` is true when retrying a Bind whose result is unknown. Permit and PreBind are then skipped.
     """
 
     queued: QueuedPod
@@ -34,8 +34,8 @@ class BindPodInstruction(Struct, frozen=True):
 
 
 class SchedulingFailureReport(Struct, frozen=True):
-    """An instruction to record ``note`` as a FailedScheduling event and to write ``condition``, unless it is
-    None, to the pod's status.
+    """An instruction to record a FailedScheduling event with the message ``note``. If ``condition`` is not
+    None, it is also written to the pod's status.
 
     ``error`` is the error that a plugin raised.
     """
@@ -64,8 +64,8 @@ class SchedulingFailureReport(Struct, frozen=True):
 
 
 class ConsultExtendersInstruction(Struct, frozen=True):
-    """An instruction to await ``Scheduler.schedule_with_extenders``, because extenders take part in the
-    decision. No other pod is scheduled in the meantime.
+    """An instruction to await ``Scheduler.schedule_with_extenders``. No other pod is scheduled until that
+    call returns.
     """
 
     queued: QueuedPod

@@ -1,9 +1,9 @@
 """Reserves node resources for nominated pods until they are scheduled, so that the space freed by preemption
 is not taken.
 
-A nominated pod is added to the cache as a placeholder with a different UID. The placeholder takes up
-resources on its node only while a pod of equal or lower priority is being scheduled. Semantics:
-pkg/scheduler/backend/queue/nominator.go, RunFilterPluginsWithNominatedPods.
+A nominated pod is added to the cache as a placeholder with a different UID. The placeholder counts only when
+scheduling pods of equal or lower priority. Semantics: pkg/scheduler/backend/queue/nominator.go,
+RunFilterPluginsWithNominatedPods.
 """
 
 from typing import Final
@@ -22,7 +22,9 @@ def is_nomination_placeholder(pod: Pod) -> bool:
 
 
 class _NominatedPodPlaceholder(Struct, eq=False):
-    """A nominated pod's placeholder. ``counts`` is true while the placeholder is in the cache."""
+    """A placeholder that reserves room for a nominated pod on ``node``. ``counts`` is true while the
+    placeholder is in the scheduler's cache.
+    """
 
     pod: Pod
     node: str
@@ -37,7 +39,9 @@ class Nominations:
         self._by_uid: dict[str, _NominatedPodPlaceholder] = {}
         self._by_priority: dict[int, dict[str, _NominatedPodPlaceholder]] = {}
         self._lowest: int | None = None
-        """The lowest priority whose nominations are in the cache, or None if all are."""
+        """The cache holds the nominations of this priority and above. None means that it holds all
+        nominations.
+        """
         self._own = ""
         """The UID of the pod whose own nomination is currently excluded from the cache."""
 
@@ -83,8 +87,8 @@ class Nominations:
         )
 
     def apply_nominations_visible_to_pod(self, pod: Pod) -> None:
-        """Puts into the cache the nominations that this pod must respect: those of other pods with equal or
-        higher priority.
+        """Adds to the cache the nominations that this pod must respect. These are the nominations of other
+        pods with equal or higher priority.
         """
         uid, priority = pod.metadata.uid, pod.spec.priority or 0
         self._restore_excluded_nomination()
@@ -100,9 +104,9 @@ class Nominations:
             self._set_min_counted_priority(max(self._by_priority) + 1)
 
     def _restore_excluded_nomination(self) -> None:
-        """Puts back the nomination that ``apply_nominations_visible_to_pod`` left out of the cache.
-        ``_set_min_counted_priority`` expects the nominations of one priority to be either all in the cache or
-        all absent.
+        """Puts the excluded nomination back into the cache. This is needed because
+        ``_set_min_counted_priority`` assumes that the cache holds either all or none of the nominations of
+        each priority.
         """
         if self._own in self._by_uid:
             nomination = self._by_uid[self._own]
@@ -119,7 +123,7 @@ class Nominations:
         for priority, group in self._by_priority.items():
             for nomination in group.values():
                 if nomination.counts == (priority >= lowest):
-                    break  # all nominations of this priority are already added or removed
+                    break  # nominations of the same priority are added or removed together
                 self._assume_or_forget_nominated_pod(nomination, priority >= lowest)
 
     def _assume_or_forget_nominated_pod(self, nomination: _NominatedPodPlaceholder, counts: bool) -> None:

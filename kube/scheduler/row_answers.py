@@ -1,4 +1,6 @@
-"""Re-evaluates a single node after its pods change. Nodes with equal resource amounts share a cached result."""
+"""Re-evaluates a single node after its pods change. Nodes with the same resource amounts share one cached
+result.
+"""
 
 from collections.abc import Sequence
 from operator import itemgetter

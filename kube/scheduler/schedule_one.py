@@ -25,7 +25,9 @@ from kube.scheduler.framework.status import Code, Status, unresolvable
 from kube.scheduler.trial import PreemptionDryRun
 
 EXPLAIN: Final = "scheduler.kube-actors.dev/explain"
-"""A pod with this annotation gets an explanation of the choice of its node in the annotation ``DECISION``."""
+"""If a pod has this annotation, the scheduler explains its choice of node in the pod's ``DECISION``
+annotation.
+"""
 DECISION: Final = "scheduler.kube-actors.dev/decision"
 _CACHE_SIZE: Final = 64
 """The maximum number of pod signatures for which each profile caches an evaluation."""
@@ -40,8 +42,8 @@ class PlacementResult(Struct, frozen=True):
 
 
 class RejectionResult(Struct, frozen=True):
-    """The result of a cycle that chose no node. ``plugins`` names the plugins whose queueing hints may
-    requeue the pod, and is empty after an error.
+    """The result of a scheduling cycle that found no node. ``plugins`` names the plugins that rejected the
+    pod, and is empty if the cycle ended with an error.
     """
 
     status: Status
@@ -198,8 +200,8 @@ class SchedulingCycle:
         node_name: str,
         extend: "Callable[[Explanation], Explanation] | None" = None,
     ) -> PlacementResult | RejectionResult:
-        """Assumes the pod on the node and runs Reserve and Permit. ``extend`` adds the extenders' results to
-        the explanation.
+        """Assumes the pod on the node and runs the Reserve and Permit plugins. If the pod has the ``EXPLAIN``
+        annotation, ``extend`` is called to add the extenders' results to the explanation.
         """
         pod, framework = info.pod, self.framework
         if EXPLAIN in pod.metadata.annotations:

@@ -220,8 +220,8 @@ class Scheduler:
         """Removes the assumed pod from the cache and requeues it. Returns None if the pod was deleted or is
         already bound.
 
-        If it is unknown whether the pod was bound, its resources stay reserved and the next attempt repeats
-        the binding.
+        If the binding may have succeeded anyway, the pod's resources stay reserved and the next attempt
+        repeats the binding.
         """
         uid, queued = bind.pod.metadata.uid, bind.queued
         known = self.cache.get(uid)
@@ -242,9 +242,9 @@ class Scheduler:
         return failed
 
     def prepare_pod_for_explain(self, pod: Pod) -> Pod:
-        """Prepares for ``explain`` by letting the plugins request the listers that they need. Returns the pod
-        with API defaults applied, because the pod may not have passed through the API server. Raises
-        LookupError for a pod of another scheduler.
+        """Lets the plugins request their listers before ``explain`` is called. Returns the pod with API
+        defaults applied, in case it did not come from the API server. Raises LookupError for a pod of another
+        scheduler.
         """
         pod = apply_defaults(pod)
         if not pod.metadata.namespace:
@@ -324,7 +324,9 @@ class Scheduler:
             self._requeue_pods_helped_by_removal(victim, failed.queued, now)
 
     def _requeue_pods_helped_by_removal(self, gone: Pod, besides: QueuedPod, now: float) -> None:
-        """Requeues the pods that the removal of ``gone`` may help, except ``besides``."""
+        """Requeues the pods that may fit now that ``gone`` has been removed. The pod ``besides`` is not
+        requeued.
+        """
         uid = besides.pod.metadata.uid
         self.queue.requeue_pods_for_event(
             ASSIGNED_POD_DELETE, gone, None, now, only=lambda pod: pod.metadata.uid != uid

@@ -142,7 +142,7 @@ class Client(ObjectClient):
 
         try:
             page = await self._read_path("/version")
-        except KeyError:  # a client that was built directly on an in-process transport
+        except KeyError:  # an in-process client may have no /version document
             page = version_document()
         return cast("dict[str, str]", msgspec.json.decode(page))
 
@@ -313,8 +313,8 @@ class Client(ObjectClient):
             f"involvedObject.kind={resource.kind},{fields.equality_selector('involvedObject.name', name)}"
         )
         found = await self.list(Event, namespace=namespace, field_selector=selector)
-        # Filter by UID, because an earlier object may have had the same name. In Events about a Node, the
-        # kubelet puts the node's name in the UID field.
+        # Filter by UID, to exclude the Events of an earlier object with the same name. Nodes are a special
+        # case, because the kubelet puts the node's name in the UID field.
         uid = _get_uid(kind)
         own = (each for each in found if not uid or each.involved_object.uid in ("", uid, name))
         return tuple(sorted(own, key=evidence.event_last_seen_time))
@@ -337,7 +337,8 @@ class Client(ObjectClient):
         or anything that selects pods, such as ``"deployment/web"``. As in kubectl, the default is the first
         container.
         """
-        # logs() is not async, so that ``async for line in logs(follow=True)`` also gets this error.
+        # Reject ``follow`` here. This method is not async, so the error is raised even for ``async for line
+        # in logs(follow=True)``.
         if follow:
             raise TypeError(
                 f"logs returns a single string: to follow it, loop over the lines of follow_logs({pod!r})"

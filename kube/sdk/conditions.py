@@ -19,8 +19,8 @@ def build_status_patch(
         status.get(key) == fields[key] for key in fields
     ):
         return None
-    # The patch replaces the whole list of conditions. With resourceVersion, the patch fails instead of
-    # dropping a condition that another client has just added.
+    # Include resourceVersion, because the patch replaces the whole list of conditions. If another client has
+    # just added a condition, the patch then fails instead of dropping it.
     return {
         "metadata": {"resourceVersion": tree["metadata"]["resourceVersion"]},
         "status": {**fields, "conditions": list((conditions | {new["type"]: new}).values())},

@@ -32,12 +32,14 @@ class KindResolver:
         """CRDs that this client has written and that may not be served yet, keyed by name."""
 
     def add_pending_crd(self, crd: CustomResourceDefinition) -> None:
-        """Makes the next lookup of this CRD's kind wait until the kind is served."""
+        """Registers a newly written CRD. The next lookup of its kind waits until the API server serves that
+        kind.
+        """
         self._pending_crds[crd.metadata.name] = crd
 
     async def resolve(self, look_up: Callable[..., Resource], *names: Any) -> Resource:
-        """Returns ``look_up(*names)``. If that raises LookupError, waits for pending CRDs, runs discovery and
-        retries.
+        """Returns ``look_up(*names)``. After a LookupError, waits for pending CRDs, runs discovery and tries
+        again.
         """
         try:
             found = look_up(*names)
@@ -51,8 +53,8 @@ class KindResolver:
             for crd in tuple(self._pending_crds.values())
             if (problem := await self._wait_until_served(crd))
         ]
-        # Discover the built-in API groups last. They contain unknown kinds only if the server is newer than
-        # this client.
+        # Discover the built-in API groups last, because the client already knows their kinds unless the
+        # server is newer.
         for built_in in (False, True) if self._http is not None else ():
             with suppress(LookupError):
                 return look_up(*names)

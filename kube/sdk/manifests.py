@@ -9,8 +9,8 @@ from kube.apimachinery.errors import ApiError, ConflictError, bad_request
 from kube.client.objects.sources import KINDS_APPLIED_FIRST, ManifestItem
 
 Decode = Callable[[ManifestItem], Awaitable[tuple[Any, ApiError | None]]]
-"""Decodes a manifest item into (typed object, error). The error is None unless the item has unknown fields,
-and should be raised only if the server rejects those fields too.
+"""Decodes a manifest item into (typed object, error). The error is set if the item has unknown fields. The
+caller should raise it only if the server rejects those fields too.
 """
 Write = Callable[[ManifestItem, Any, bool], Awaitable[Any]]
 """Writes one object. The arguments are the manifest item, its typed object and the dry-run flag."""
@@ -49,8 +49,8 @@ async def apply(
 async def validate_and_write_items(
     items: Sequence[ManifestItem], decode: Decode, write: Write, *, dry_run: bool
 ) -> list[Any]:
-    """Validates all items and then writes them. If the items include both a CRD and its custom resources,
-    those resources are validated after the CRD is written.
+    """Validates all items and then writes them. Custom resources whose CRD is among the items are validated
+    only after the CRD is written.
     """
     defined: set[tuple[str, str]] = set()
     checked = []
@@ -58,8 +58,8 @@ async def validate_and_write_items(
         obj, unknown = (None, None) if item.type in defined else await decode(item)
         checked.append(obj)
         if unknown is not None:
-            # Report only unknown fields. The dry run may also fail because the object's namespace is in the
-            # same manifest and does not exist yet.
+            # Report only unknown fields. Other dry-run errors may be spurious, for example if the manifest
+            # itself creates the object's namespace.
             with translate_unknown_field_error(unknown, suppress_others=True):
                 await write(item, obj, True)
         if isinstance(obj, CustomResourceDefinition) and not dry_run:

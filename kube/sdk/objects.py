@@ -417,8 +417,8 @@ class ObjectClient(TypedClient):
     async def _decode_manifest_item(
         self, item: "sources.ManifestItem", *, lenient: bool = False
     ) -> tuple[Any, ApiError | None]:
-        """Returns the typed object, and an error if the item has unknown fields. Over HTTP, the server
-        decides whether to reject such fields, because it may be newer than the client.
+        """Returns the typed object, and an error if the item has unknown fields. Over HTTP, unknown fields
+        are left for the server to check, because a newer server may know them.
         """
         try:
             await self._kinds.resolve_gvk(*item.type)

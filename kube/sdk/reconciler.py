@@ -14,17 +14,16 @@ from kube.sdk.client import Client
 Reconcile = Callable[[Any, Client], Awaitable[Span | None]]
 """A reconcile function. It takes an object and a client, and may return a delay after which the object is requeued."""
 WatchPredicate = Callable[[Any, Any], object]
-"""Takes an object of the controller's own kind and a changed object of a watched kind. Returns whether the
-change should trigger a reconcile of the controller's object.
+"""A function of (the controller's object, a changed object of a watched kind). It returns whether the change
+should trigger a reconcile of the first object.
 """
 
 _LOG: Final = get_logger(USER)
 
 
 class FunctionReconciler:
-    """Runs the user's reconcile functions. Each call gets an object freshly read from the server, not from
-    the informer cache. The functions therefore never see stale state after a restart, and may mutate the
-    object.
+    """Runs the user's reconcile functions. Each call gets an object read directly from the server rather than
+    from the informer cache. The object is therefore never stale, and the function may modify it.
     """
 
     def __init__(
@@ -73,7 +72,7 @@ class FunctionReconciler:
                     yield f"{meta.namespace}/{owner.name}"
 
     def _find_affected_keys(self, concerns: WatchPredicate, old: Any, new: Any) -> list[str]:
-        # At startup every object is queued anyway, so skip matching for the initial lists.
+        # Ignore events from the initial lists, because every object is queued at startup anyway.
         if not self._has_started:
             return []
         states = [each for each in (old, new) if each is not None]

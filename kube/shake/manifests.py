@@ -96,11 +96,11 @@ async def apply_setup_manifests(
             if image
             else None
         )
-        # Without an operator pod, no webhook is served, so a missing CA doesn't matter.
+        # A missing CA matters only if an operator pod is deployed to serve the webhooks.
         if problems and deployed:
             raise ShakeSetupError(f"the set-up has failed: {problems[0]}")
-        # Apply webhook configurations last. The operator does not serve its webhooks yet, so the API server
-        # would reject the other objects and the operator's own pod.
+        # Apply webhook configurations last. The operator does not serve its webhooks yet, so they would block
+        # the other objects, including the operator's own pod.
         late = [each for each in items if deployed and each.tree["kind"] in installation.WEBHOOKS]
         for stage in ([*secrets, *(each for each in items if each not in late)], late):
             if stage:

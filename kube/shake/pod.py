@@ -1,7 +1,7 @@
 """Runs the operator as the process of its Deployment's pod.
 
-The kubelet runs a placeholder coroutine as the container. The pod therefore keeps its files, environment
-variables and ports while the trial starts and kills the real operator process.
+The kubelet runs a placeholder coroutine instead of the operator's container. This keeps the pod's files,
+environment variables and ports in place while the trial kills and restarts the real operator process.
 """
 
 import asyncio
@@ -44,7 +44,7 @@ class OperatorPod:
         is_own = (pod.namespace, pod.container) == (deployed.namespace, deployed.container["name"])
         if is_own and not self._pod.done():
             self._pod.set_result(pod)
-        else:  # not the operator: operators also use their own image for init containers of other pods
+        else:  # another container with the operator's image, such as an init container of another pod
             spec = (await self._cluster().reader.get(Pod, pod.name, namespace=pod.namespace)).spec
             if any(each.name == pod.container and not each.restart_policy for each in spec.init_containers):
                 return
@@ -68,8 +68,8 @@ class OperatorPod:
 
 
 def _is_ready_after_restart(pod: Pod) -> bool:
-    """Returns whether all containers have restarted and are ready. Restoring a cluster snapshot restarts the
-    containers of pods that run a program.
+    """Returns whether all containers have restarted and are ready. Containers that run code, as opposed to
+    simulated ones, restart when a cluster snapshot is restored.
     """
     return all(each.ready and each.restart_count for each in pod.status.container_statuses)
 
@@ -90,8 +90,8 @@ class _OperatorPodProcess(SubprocessProgram):
         probe = container.readiness_probe
         self._probe = probe and resolve_probe(probe, container)
         self._seconds = seconds
-        # By default, controller-runtime looks for its serving certificate under the temporary directory. So
-        # link the volumes mounted under /tmp into this process's own temporary directory.
+        # Link the volumes mounted under /tmp into the operator's temporary directory, where
+        # controller-runtime looks for its serving certificate by default.
         for mount in container.volume_mounts:
             if (path := PurePosixPath(mount.mount_path)).parts[1:2] == ("tmp",) and len(path.parts) > 2:
                 link = folder / path.relative_to("/")

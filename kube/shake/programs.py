@@ -38,7 +38,7 @@ _WRITE_SECONDS: Final = 0.005
 virtual time from advancing.
 """
 _CLUSTER_ENV_PREFIXES: Final = ("KUBERNETES_SERVICE_", "KUBERNETES_MASTER", "HELM_KUBE", "KUBE_CONFIG_PATH")
-"""Prefixes of the environment variables that clients prefer to $KUBECONFIG."""
+"""Prefixes of the environment variables that override $KUBECONFIG in client libraries."""
 
 
 class RestartableProgram(Protocol):
@@ -64,8 +64,8 @@ class RestartableProgram(Protocol):
 
 
 class SubprocessProgram:
-    """Runs a command as a subprocess. The program's home directory, temporary files and output are created
-    under ``folder``.
+    """Runs a command as a subprocess. Its home directory, temporary files and output are kept under
+    ``folder``.
     """
 
     def __init__(
@@ -140,9 +140,9 @@ class SubprocessProgram:
 
 
 def _build_environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str, str]:
-    """Builds the subprocess environment. Some programs read ~/.kube/config regardless of $KUBECONFIG, so each
-    gets a new home directory with its own .kube. Everything else in the real home directory is symlinked,
-    because interpreters and compilers keep packages there.
+    """Builds the subprocess environment. The subprocess gets a new home directory with its own .kube, because
+    some programs read ~/.kube/config regardless of $KUBECONFIG. The rest of the real home directory is
+    symlinked, because interpreters and compilers keep packages there.
     """
     home, temporary = folder / "home", folder / "tmp"
     (home / ".kube").mkdir(parents=True)
@@ -166,8 +166,8 @@ def _build_environment(folder: Path, config: kubeconfig.Kubeconfig) -> dict[str,
 
 
 class _KillableTransport(LocalTransport):
-    """A transport that fails all requests once ``is_cut`` is set, so that a killed function can't clean up
-    from a ``finally`` block or another task.
+    """A transport that fails all requests once ``is_cut`` is set. When an in-process operator is killed, this
+    keeps its ``finally`` blocks and other tasks from reaching the API server.
     """
 
     is_cut = False

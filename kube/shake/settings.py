@@ -59,7 +59,9 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
     shard: tuple[int, int] = (1, 1)
     samples: Any = None
     image: str = ""
-    """The image of the container in the setup manifests that the operator process stands in for."""
+    """The image that identifies the operator's container in the setup manifests. The operator process
+    replaces that container.
+    """
     deployed: OperatorDeployment | None = None
     """The container with ``image``, set once the setup manifests have been read."""
 
@@ -104,8 +106,8 @@ class ShakeSettings(Struct, frozen=True, kw_only=True):
 
     @property
     def baseline_quiet_seconds(self) -> float:
-        """The seconds without writes after which a baseline run ends, if there is no earlier run to compare
-        with or the state differs from earlier runs.
+        """The seconds without writes after which a baseline run ends. This longer wait applies to the first
+        run, and to a run whose state differs from earlier runs.
         """
         return 4 * self.quiet
 

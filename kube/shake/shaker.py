@@ -142,9 +142,8 @@ class ShakeRunner:
             self.result.seconds = round(now() - begin, 1)
 
     def _report_rbac_denials(self, run: RecordedRun, error: ShakeSetupError) -> None:
-        """Reports the RBAC denials that prevented the trials from starting as findings. Also adds a "not
-        reached" outcome, so that the exit status stays nonzero even if the user marks these findings as
-        known.
+        """Reports a finding for each RBAC denial in a failed baseline run. Also records that no fault was
+        tried, so that the command fails even if these findings are marked as known.
         """
         for fault in (PlannedFault("rbac", each) for each in sorted(run.refusals)):
             record_trial_outcome(self.result, Outcome(str(fault), *self._evaluate_rbac_denial(fault, run)))
@@ -152,9 +151,8 @@ class ShakeRunner:
         self.result.planned = self.result.trials
 
     async def _run_trials_during_baseline(self, deadline: float) -> bool:
-        """Starts the trials while the extended baseline run is still waiting for late operator activity. The
-        trials are evaluated only once the extended run has matched the other baseline runs. If it does not
-        match, discards the trials and returns False.
+        """Runs the trials in parallel with the extended baseline run, which waits for late operator activity.
+        If the extended run differs from the other baseline runs, discards the trials and returns False.
         """
         async with TaskOwner("shake", on_error=lambda *_: None) as tasks:
             patient = tasks.start(self._run_with_lease_retries(None, is_patient=True), name="patient run")
@@ -178,8 +176,8 @@ class ShakeRunner:
         return True
 
     def _keep_only_extended_baseline(self, patient: RecordedRun) -> None:
-        """Discards all baseline runs except the extended run. If the extended run failed, it is discarded
-        too, and is later repeated while no other run is active.
+        """Keeps only the extended baseline run (``patient``). If that run failed, keeps no runs, so that the
+        baseline is recorded again.
         """
         self._baseline_runs[:] = [] if patient.failure else [patient]
 
@@ -214,7 +212,8 @@ class ShakeRunner:
             while unjudged and is_learned.is_set():
                 (fault, first, seconds), begin = unjudged.popleft(), now()
                 verdict, why = await self._evaluate_trial(fault, first)
-                # The server or the operator rejected the change, which is known only after trying it.
+                # The server or the operator rejected the spec change. This can't be predicted when the trials
+                # are planned.
                 if verdict == "not run":
                     skipped.add(str(fault))
                     self.result.planned -= 1
@@ -288,7 +287,7 @@ class ShakeRunner:
             await then(trial.cluster)
 
     async def _find_fault_by_name(self, name: str) -> PlannedFault:
-        if name.startswith("rbac:"):  # skip the baseline runs, which may fail without this permission
+        if name.startswith("rbac:"):  # needs no baseline runs, which could fail for lack of this permission
             await self._prepare_snapshot()
             return PlannedFault("rbac", name.removeprefix("rbac:"))
         await self.plan_trials()
@@ -311,8 +310,8 @@ class ShakeRunner:
                 [*settings.ignore, *HISTORY_PATTERNS], list_cluster_ip_ranges(cluster.config)
             )
             if settings.has_commands:
-                # The first HTTP request makes the server write FlowSchema statuses. Trigger that now, so that
-                # it does not happen in each trial.
+                # Send one HTTP request now. The first request makes the server write FlowSchema statuses,
+                # which would otherwise happen in every trial.
                 async with Client.from_kubeconfig(cluster.kubeconfig()) as client:
                     await client.list("namespaces")
             settings = replace(
@@ -386,8 +385,8 @@ class ShakeRunner:
         return chosen.faults
 
     def _plan_rbac_and_change_trials(self) -> tuple[list[PlannedFault], int]:
-        """Returns the trials that inject no fault (RBAC denials and sample changes), and the number of
-        changes skipped as immutable.
+        """Returns the trials for RBAC denials and for spec changes to samples. Also returns how many changes
+        were skipped because the field is immutable.
         """
         refused = sorted({each for run in self._baseline_runs for each in run.refusals})
         changes = sorted(self._samples.changes.values(), key=lambda each: each.rank)
@@ -414,8 +413,8 @@ class ShakeRunner:
     async def _run_with_lease_retries(
         self, fault: PlannedFault | None, test: Code | None = None, *, is_patient: bool, number: int = 0
     ) -> tuple[ShakeSetupError, RecordedRun]:
-        """Executes a run, and returns (the error to raise if the run had to succeed, the recorded run).
-        Retries if the operator lost its Lease. Leases expire in real time, so a stalled host can cause that.
+        """Executes a run and returns (error, recorded run). The caller raises the error if it needed the run
+        to succeed. The run is retried if the operator lost its Lease, which can happen when the host stalls.
         """
         for _ in range(_ATTEMPTS):
             async with self._open_trial(fault, test, is_patient=is_patient) as trial:
@@ -437,9 +436,9 @@ class ShakeRunner:
     async def _evaluate_spec_change_trial(
         self, fault: PlannedFault, first: SpecChangeRuns
     ) -> tuple[Verdict, str]:
-        """Evaluates a change to a sample. If there are differences, a second experiment must confirm them.
-        The second experiment waits for late operator activity, and also shows which fields vary between two
-        newly created objects.
+        """Evaluates a spec change to a sample. Any differences must be confirmed by a second experiment. That
+        experiment waits longer for the operator, and also reveals which fields vary between identical
+        objects.
         """
         oracles = HistoryIndependenceChecker(self._baseline_runs, self._masks_of_changes)
         if found := oracles.find_differences([first]):
@@ -466,14 +465,14 @@ class ShakeRunner:
     async def _evaluate_trial(
         self, fault: PlannedFault, first: RecordedRun | SpecChangeRuns
     ) -> tuple[Verdict, str]:
-        """Returns the trial's verdict. A new difference is a finding only if it recurs in a second trial and
-        is absent from an additional baseline run.
+        """Returns the trial's verdict. A new difference becomes a finding only after two checks: it must
+        recur in a second trial, and it must not occur in an extra baseline run.
         """
         if isinstance(first, SpecChangeRuns):
             return await self._evaluate_spec_change_trial(fault, first)
         if fault.action == "rbac":
             return self._evaluate_rbac_denial(fault, first)
-        if first.fault_at is None:  # retry, because the operator's writes may depend on a race
+        if first.fault_at is None:  # the fault was never triggered, possibly due to a race, so try once more
             first = await self._run_trial(fault)
         if first.fault_at is None:
             return _not_reached_verdict(fault, first)
@@ -500,7 +499,9 @@ class ShakeRunner:
         return find_new_differences_after_fault(self._baseline_runs, run, self._masks)
 
     def _clean_or_unconfirmed_verdict(self, run: RecordedRun) -> tuple[Verdict, str]:
-        """Returns "clean", or "not confirmed" if differences before the fault could have masked its effect."""
+        """Returns the verdict "clean". Returns "not confirmed" instead if the run already differed from the
+        baseline before the fault, which could hide the fault's effect.
+        """
         early = find_differences_before_fault(self._baseline_runs, run, self._masks)
         return ("not confirmed", f"before the fault: {early[0].what}") if early else ("clean", "")
 

@@ -38,8 +38,8 @@ T = TypeVar("T")
 OPERATOR: Final = UserInfo(username="shake:operator", groups=(MASTERS, ALL_AUTHENTICATED))
 TEST: Final = UserInfo(username="shake:test", groups=(MASTERS, ALL_AUTHENTICATED))
 CHECKPOINT: Final = "kube-shake-checkpoint"
-"""A special object name. When the test requests an object with this name, the request blocks until the
-cluster state has been recorded at a checkpoint.
+"""A request for an object with this name marks a checkpoint in the test. The request blocks until the cluster
+state has been recorded.
 """
 _RESOURCE_VERSION_PATTERN: Final = re.compile(rb'"resourceVersion"\s*:\s*"\d')
 _WEBHOOK_RETRY_SECONDS: Final = 0.2
@@ -160,8 +160,8 @@ class RequestInterceptor:
     # -- reads
 
     async def _intercept_read(self, call: InterceptedCall, send: Callable[[], Awaitable[T]]) -> T:
-        """Sends the read before injecting any fault, because the result determines whether this read is the
-        fault's target.
+        """Sends the read first and injects any fault afterwards, because the read's result determines whether
+        the fault applies.
         """
         try:
             answer = await send()
@@ -180,8 +180,8 @@ class RequestInterceptor:
         ref = self.build_normalized_object_ref(
             request.resource.kind, request.namespace if request.resource.namespaced else "", request.name
         )
-        # Count the test's in-flight write as a step too, because the operator may react to that write before
-        # the test receives the response.
+        # A write that the test still has in flight counts as a step. The operator may react to that write
+        # before the test gets the response.
         step = self._injection.test_steps + (self._test_writes > 0)
         match self._injection.record_read_and_trigger_fault(RecordedRead(request.verb, ref, has_found, step)):
             case "fail-read":
@@ -227,8 +227,9 @@ class RequestInterceptor:
             await self._inject_before_write(first_action, call, by)
             answer = await (self._send_with_webhook_retries(send) if by == "test" else send())
         except ApiError as error:
-            # A 403 here comes from admission, so RBAC allowed the request. The exception is RBAC's privilege
-            # escalation check, whose message says "not currently held".
+            # A 403 at this stage comes from admission, which means that RBAC allowed the request. The
+            # exception is a 403 with "not currently held", which comes from RBAC's privilege escalation
+            # check.
             if by == "operator" and error.code == 403 and "not currently held" not in error.message:
                 self._authorized.add(_format_permission(call.to_log_entry(403)))
             self._record_write(refused := replace(write, status=error.code, changed=False))
@@ -259,8 +260,8 @@ class RequestInterceptor:
             self._injection.mark_started()
             raise RuleSpec(action="fail", status=500).build_error(call)
         if action == "conflict" and _has_resource_version_precondition(request):
-            # Really modify the object, because after a conflict the operator may rely on receiving a watch
-            # event.
+            # Actually modify the object. After a conflict, the operator may wait for the watch event of the
+            # conflicting write.
             self._injection.mark_started()
             await bump_resource_version(self._cluster, request.resource, request.namespace, request.name)
         elif action == "hide":
@@ -272,8 +273,8 @@ class RequestInterceptor:
             self._injection.old_revision = await self._cluster.store.current_revision()
 
     async def _send_with_webhook_retries(self, send: Callable[[], Awaitable[T]]) -> T:
-        """Retries a write by the test while a killed operator's webhooks are unavailable, since that outage
-        is not an operator bug.
+        """Sends a write by the test, retrying while the killed operator's webhooks are down. The fault causes
+        that outage, so it must not fail the test.
         """
         while True:
             try:
@@ -281,7 +282,8 @@ class RequestInterceptor:
             except ApiError as error:
                 if not (self._injection.was_killed and "failed calling webhook" in str(error)):
                     raise
-            self.unanswered -= 1  # otherwise the operator's restart would wait for this write
+            # don't count this write as in flight, or it would delay the operator's restart.
+            self.unanswered -= 1
             try:
                 await asyncio.sleep(_WEBHOOK_RETRY_SECONDS)
             finally:
@@ -313,7 +315,8 @@ class RequestInterceptor:
         if old is None or write.created:
             return write
         fields = tuple(format_path(path) for path in sorted({*old, *new}) if old.get(path) != new.get(path))
-        # The response to a write that removes the last finalizer may show the object unchanged.
+        # Treat a write to a terminating object as a change. If the write removes the last finalizer, the
+        # response may show the object unchanged.
         is_last = result.object.metadata.deletion_timestamp is not None and write.by != "cluster"
         return replace(write, fields=fields, changed=bool(fields) or is_last)
 
@@ -369,8 +372,8 @@ class RequestInterceptor:
         """Delivers the withheld events of one kind, or of all kinds. For the ``hide`` fault, drops the events
         and expires the watches instead.
         """
-        # Deliver the kinds that the test writes first. Otherwise a race would decide whether the operator
-        # sees new children with an old spec.
+        # Start with the kinds that the test writes, so that the operator always sees a new spec before it
+        # sees new child objects.
         first = {each.ref.kind for each in self._injection.writes if each.by == "test"}
         held = [(each, cast("InterceptedWatch", each.handle).call) for each in self._late if not each.over]
         for late, call in sorted(held, key=lambda each: each[1].request.resource.kind not in first):

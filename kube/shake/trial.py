@@ -65,8 +65,8 @@ _PARTIAL_OBJECT_DECODER: Final = msgspec.json.Decoder(_KindAndMetadata)
 def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
     """Creates the cluster for a run. Errors from the ``Cluster`` constructor propagate."""
     defaults = {"leader_election": False, "namespace_deletion_delay": 0.0}
-    # A cluster that listens on a port creates 50 more objects. The snapshot must include them, or every trial
-    # would create and compare them.
+    # Listening on a port makes the cluster create 50 more objects. So also listen when preparing the
+    # snapshot, or every trial would have to create and compare those objects.
     if settings.has_commands:
         more["listen"] = ("127.0.0.1", 0)
     if settings.virtual_time:
@@ -76,8 +76,8 @@ def new_cluster(settings: ShakeSettings, **more: Any) -> Cluster:
 
 @asynccontextmanager
 async def run_cluster(cluster: Cluster) -> AsyncIterator[Cluster]:
-    """Starts the cluster and stops it on exit. Ignores a stop timeout, because on a busy host cancelled tasks
-    may be slow to finish, and that must not abort the trials.
+    """Starts the cluster and stops it on exit. A timeout while stopping is ignored, so that a busy host does
+    not abort the remaining trials.
     """
     await cluster.start()
     try:
@@ -109,8 +109,8 @@ async def open_trial(
     is_patient: bool = False,
 ) -> AsyncIterator["FaultInjectionTrial"]:
     """Sets up a trial, and removes its cluster, processes and files on exit. ``learned`` holds the baseline
-    runs and is empty in the first run. With ``is_patient``, the run waits the full ``patience`` timeout
-    whenever it settles, to catch late operator activity.
+    runs recorded so far. If ``is_patient`` is true, the run always waits for the full ``patience`` timeout,
+    to catch late operator activity.
     """
     tokens = {user.username: secrets.token_hex() for user in (OPERATOR, TEST)}
     users = {tokens[user.username]: user for user in (OPERATOR, TEST)}
@@ -189,8 +189,7 @@ class FaultInjectionTrial:
         patience = settings.baseline_quiet_seconds if fault is None else settings.patience
         limits = TrialTimeouts(
             quiet=settings.quiet,
-            # Add the quiet time, so that the wait does not end just before an operator whose polling period
-            # equals --patience wakes up.
+            # Wait slightly longer than --patience, in case the operator polls at exactly that interval.
             patience=max(settings.patience + settings.quiet, patience, 3 * pace.period)
             if is_patient
             else patience,
@@ -208,9 +207,9 @@ class FaultInjectionTrial:
         self._checkpoints: list[RecordedRun] = []
 
     async def run(self, number: int = 0) -> RecordedRun:
-        """Runs the trial. ``number`` is used as an offset for resourceVersions, so that fields derived from a
-        resourceVersion differ between baseline runs and are therefore ignored. Raises ShakeSetupError if a
-        program can't be started.
+        """Runs the trial. All resourceVersions are first shifted by ``number``, so that fields derived from a
+        resourceVersion differ between baseline runs and get ignored. Raises ShakeSetupError if a program
+        can't be started.
         """
         for _ in range(number):
             await bump_resource_version(
@@ -232,7 +231,7 @@ class FaultInjectionTrial:
             self._injection.end_fault()
             self._tap.flush_held_events()
             self.cluster.loopback.interceptor.faults = None
-            # Don't release a deletion that is blocked at a checkpoint, so that a replay shows the cluster
+            # A deletion that is blocked at a checkpoint stays blocked, so that a replay shows the cluster
             # state at that checkpoint.
             await self.test.stop()
 
@@ -295,7 +294,7 @@ class FaultInjectionTrial:
                 estimate_pending_timer_seconds(run.objects),
                 slowest_operator_timing([*self._baseline_runs, run]).period,
             )
-            # Allow for exponential back-off, whose next pause is twice as long.
+            # Wait longer, in case the operator backs off exponentially and its next pause is twice as long.
             if self._injection.fault is not None:
                 timers, period = max(timers, 2 * max(self._meter.pauses, default=0.0)), 0.0
             self._machine.record_baseline_comparison(is_usual=False, timers=timers, period=period)

@@ -27,8 +27,8 @@ class Alarm(msgspec.Struct, frozen=True, gc=False, order=True):
 
 
 class HashKV(msgspec.Struct, frozen=True, gc=False):
-    """A 32-bit hash of all key versions readable between ``compact_revision`` and ``revision``, and of the
-    deletions in that range.
+    """A 32-bit hash of the key versions and deletions that are visible between ``compact_revision`` and
+    ``revision``.
 
     All members compute the same hash for the same revision range. The hash is not comparable with real
     etcd's. ``compact_revision`` is -1 before the first compaction.

@@ -247,8 +247,9 @@ class StateMachine:
         self._validate_txn_range_revisions(plan)
 
     def _validate_txn_puts(self, plan: _TxnPlan, deleted: KeyRanges) -> None:
-        """Validates the puts of a txn. ``deleted`` holds the keys that the txn deletes earlier; a put can't
-        keep the value or lease of such a key. (etcd detects this too late and crashes.)
+        """Validates the puts of a txn. ``deleted`` holds the keys that earlier operations of the txn delete.
+        A put that reuses the value or lease of a deleted key is rejected. (etcd detects this too late and
+        crashes.)
         """
         for op in plan.ops:
             if isinstance(op, Put):
@@ -270,7 +271,7 @@ class StateMachine:
                 self._validate_txn_range_revisions(op)
 
     def _execute_txn_plan(self, plan: _TxnPlan, before: int) -> TxnResult:
-        """``before`` is the store revision before the txn. The txn's first write starts the next revision."""
+        """``before`` is the store's revision before the txn. All writes of the txn get the next revision."""
         kv = self.kv
         responses: list[OpResult] = []
         for op in plan.ops:

@@ -67,8 +67,8 @@ _decode_entries = msgspec.msgpack.Decoder(list[StoredEntry]).decode
 def encode_entry_payload(data: object) -> bytes:
     """Encodes a log entry's payload. Raises CodecError if it can't be encoded.
 
-    The payload must be None, a request whose puts have no ``note``, or a ConfChange whose context is None or
-    a tuple of MemberInfo.
+    The payload must be None, a request or a ConfChange. A request must not contain puts with a ``note``. A
+    ConfChange's context must be None or a tuple of MemberInfo.
     """
     try:
         return _encode(data)

@@ -6,8 +6,8 @@ from msgspec.structs import force_setattr
 from kube.store.kv import MAX_REQUEST_BYTES, MAX_TXN_OPS
 
 QUOTA_BYTES = 2 << 30
-"""etcd's default quota. A limit is needed because this store keeps all data in memory, and the NOSPACE alarm
-should fire before memory runs out.
+"""etcd's default quota. This store keeps all data in memory, so the quota should trigger the NOSPACE alarm
+before memory runs out.
 """
 
 

@@ -18,9 +18,9 @@ async def find_corrupt_members(
     """Returns the sorted IDs of the members whose hash differs from the majority's, or ``(UNKNOWN_MEMBER,)``
     if there is no majority.
 
-    The hashes are computed at the newest revision that all members have. ``pause`` is awaited between steps
-    of about two milliseconds. A member with a different compact revision is skipped, because its hash covers
-    a different history.
+    The hashes are computed at the newest revision that all members have. Hashing runs in steps of about two
+    milliseconds, with ``pause`` awaited in between. Members with a different compact revision are skipped,
+    because their hashes are not comparable.
     """
     revision = min((kv.revision for kv in replicas.values()), default=0)
     hashes: dict[int, HashKV] = {}

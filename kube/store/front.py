@@ -346,14 +346,14 @@ class StoreFrontend(MemberObserver, ABC):
             self._alarming = True
             try:
                 await self.activate_alarm(alarm)
-            except StoreError as error:  # the next request over quota retries the alarm
+            except StoreError as error:  # the alarm is tried again when the next request exceeds the quota
                 self._log.error("alarm could not be raised", error=str(error))
             finally:
                 self._alarming = False
         raise NoSpaceError
 
     async def activate_alarm(self, alarm: Alarm) -> None:
-        """Activates an alarm through the Raft log, so that all members see it."""
+        """Activates an alarm on all members by writing it to the Raft log."""
         self._log.error("alarm", member=alarm.member, alarm=alarm.type.name)
         await self.propose(AlarmRequest(AlarmAction.ACTIVATE, alarm), 16)
 
@@ -463,8 +463,7 @@ class StoreFrontend(MemberObserver, ABC):
             self._sweeps += 1
             for proposal in [each for each in self._in_flight if each.deadline <= self._sweeps]:
                 self._proposals.forget(proposal)
-                # A proposal without a term was never accepted by a leader, so it is certain not to be
-                # applied.
+                # A proposal without a term was never accepted by a leader, so it will never be applied.
                 proposal.set_result(RequestTimeoutError() if proposal.term else NoLeaderError())
             if self._unsent:
                 self._submit_unsent_proposals()

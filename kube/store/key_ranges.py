@@ -1,6 +1,6 @@
 """A set of keys, built from single keys and key ranges.
 
-It is used to validate txns. etcd uses an interval tree for this (``checkIntervals``).
+This module is used to validate txns. etcd uses an interval tree instead (``checkIntervals``).
 """
 
 from bisect import bisect_left, bisect_right

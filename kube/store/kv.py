@@ -96,7 +96,7 @@ class SortOrder(IntEnum):
     NONE = 0
     """The default order."""
     ASCEND = 1
-    """Lowest first."""
+    """Ascending order."""
     DESCEND = 2
     """Highest first."""
 
@@ -207,7 +207,9 @@ class DeleteRange(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=Tr
 
 
 class Compare(msgspec.Struct, frozen=True, gc=False, array_like=True):
-    """A condition of a ``Txn``. A missing key has 0 for every number, and fails any VALUE comparison."""
+    """A condition of a ``Txn``. For a missing key, the version, revisions and lease are 0, and any VALUE
+    comparison fails.
+    """
 
     key: bytes
     """The key to test, or the start of the range."""
@@ -402,7 +404,7 @@ class WatchBatch(msgspec.Struct, frozen=True):
     revision: int
     """The revision up to and including which all events have now been delivered."""
     error: StoreError | None = None
-    """The error that ended the watch. It is set on the final batch, unless ``cancel`` was called."""
+    """The error that ended the watch. Set only in the last batch, and not after ``cancel``."""
 
 
 WatchSink: TypeAlias = Callable[[WatchBatch], None]
@@ -452,9 +454,9 @@ class Watcher(Protocol):
         """Watches [key, range_end) from ``start_revision``. If that is 0, the watch reports only changes made
         after this call.
 
-        If the start revision has been compacted, the stream or sink receives CompactedError. If it is in the
-        future, the watch waits for it. With a ``sink``, batches are pushed to the sink; an in-process store
-        pushes the history before this call returns.
+        If the start revision has been compacted, the stream or sink receives CompactedError. If the start
+        revision is in the future, the watch waits. If a ``sink`` is given, it is called with each batch. An
+        in-process store sends past events to the sink before this call returns.
 
         If ``patient`` is true and many watches share the range, the store may deliver events a few loop
         iterations later, so that writers don't wait for all those watches. With ``progress_notify``, an empty

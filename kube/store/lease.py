@@ -123,8 +123,8 @@ class Lessor:
     def promote(self, extend: float = 0.0) -> None:
         """Starts tracking expiry on becoming leader, and resets every lease to its full TTL.
 
-        ``extend`` seconds are added to each lease, to make up for the election, during which keep-alives
-        could not be accepted.
+        ``extend`` seconds are added to each lease, because clients could not renew their leases during the
+        election.
         """
         self.primary = True
         self._due = []

@@ -206,8 +206,8 @@ class LocalStore(RangeReader):
     # ---- leases
 
     async def grant(self, ttl: int, lease: int = 0) -> LeaseGrant:
-        # Enforce the minimum TTL here rather than when the grant is applied, because all members must grant
-        # the same TTL even if their election timeouts differ.
+        # Raise the TTL to the minimum before proposing the grant. If each member applied its own minimum,
+        # members with different election timeouts would disagree.
         ttl = max(ttl, minimum_lease_ttl(self._config.tick * self._config.election_ticks))
         while True:
             request = LeaseGrantRequest(lease or self._rng.getrandbits(63) or 1, ttl)

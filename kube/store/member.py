@@ -120,8 +120,8 @@ class MemberObserver(Protocol):
         ...
 
     def on_watch_fanout_pending(self, member: "Member") -> None:
-        """Called when the member has deferred watch events, which the observer must deliver with
-        ``serve_deferred_watches``.
+        """Called when the member has postponed some watch events. The observer must call
+        ``serve_deferred_watches`` to deliver them.
         """
         ...
 
@@ -151,7 +151,7 @@ def _is_large_snapshot(snapshot: Snapshot) -> bool:
 
 
 def _committed_entries_before(committed: list[Entry], entries: list[Entry]) -> list[Entry]:
-    """Returns the entries of ``committed`` that precede the first of ``entries``."""
+    """Returns the entries of ``committed`` whose index is lower than that of ``entries[0]``."""
     if not entries or not committed or committed[-1].index < entries[0].index:
         return committed
     return committed[: max(0, entries[0].index - committed[0].index)]
@@ -200,8 +200,8 @@ async def fsync_and_resume_member(member: "Member", syncer: Syncer) -> None:
 
 
 class Member:
-    """A Raft member. ``serving_term`` is the current term if this member is the leader and has applied an
-    entry of that term, and 0 otherwise.
+    """A Raft member. ``serving_term`` is 0 unless this member is the leader and has applied an entry of the
+    current term. In that case it is the current term.
 
     A serving member's state machine contains every acknowledged write.
     """
@@ -281,8 +281,8 @@ class Member:
         return StateMachine(now, min_ttl)
 
     def _restore_next_snapshot_batch(self, snapshot: Snapshot) -> None:
-        """Restores one batch of the leader's snapshot. The old state machine stays in use until the restore
-        is complete.
+        """Restores the next batch of keys from the leader's snapshot. The old state machine stays in use
+        until all keys are restored.
         """
         if self._restoration is None:
             self._restoration = self._restore_incrementally(snapshot)

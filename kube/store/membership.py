@@ -1,8 +1,8 @@
 """Store membership: the member table, the rules for changing it, and member and cluster IDs.
 
-The table is part of the state machine, so every replica applies the same changes from the same log entries.
-The rules are etcd's (``server/etcdserver/api/membership``: ValidateConfigurationChange,
-IsReadyToAddVotingMember and the similar functions).
+The member table is part of the replicated state machine. The rules follow etcd's
+``server/etcdserver/api/membership`` (ValidateConfigurationChange, IsReadyToAddVotingMember and related
+functions).
 """
 
 import hashlib
@@ -32,8 +32,8 @@ class MemberTable(msgspec.Struct, frozen=True):
     """``members`` is sorted by ID. ``removed`` holds the sorted IDs of removed members, which can't be
     reused.
 
-    The ``context`` of a ConfChange is a tuple with the MemberInfo of each member that the change adds or
-    updates. An ADD_NODE change with no MemberInfo for its member promotes that member from learner to voter.
+    The ``context`` of a ConfChange holds a MemberInfo for each added or updated member. An ADD_NODE change
+    without a MemberInfo promotes a learner to a voter.
     """
 
     members: tuple[MemberInfo, ...] = ()
@@ -129,7 +129,7 @@ class MemberTable(msgspec.Struct, frozen=True):
 
     def can_add_voter(self) -> bool:
         """Returns whether the started voters would still form a quorum after a new voter is added. As in
-        etcd, a second member may always join a single started member, so that a restored store can grow.
+        etcd, a store with a single started member may always add a second, so that a restored store can grow.
         """
         started = sum(bool(each.name) for each in self.voters)
         members = len(self.voters) + 1
@@ -158,7 +158,9 @@ _CHANGES: dict[ConfChangeType, Callable[[MemberTable, int, Mapping[int, MemberIn
 
 
 def to_noop_change(change: ConfChange) -> ConfChange:
-    """Returns the no-op change that Raft applies in place of a committed but rejected change."""
+    """Returns a no-op change. Raft applies it instead of a change that was committed but then found
+    invalid.
+    """
     return ConfChange(tuple(ConfChangeSingle(single.type, NO_NODE) for single in change.changes[:1]))
 
 
@@ -168,9 +170,9 @@ def to_noop_change(change: ConfChange) -> ConfChange:
 def compute_member_id(peer_urls: Iterable[str], token: str, added_at: int = 0) -> int:
     """Returns a member ID: a 64-bit hash of the member's sorted peer URLs and the cluster token.
 
-    ``added_at`` is the Unix time in microseconds at which the member was added to a running store. It lets
-    URLs be reused after their member is removed. (etcd's ``computeMemberID`` uses seconds, so it rejects a
-    member that is removed and added again within a second.)
+    ``added_at`` is the Unix time in microseconds at which the member joined a running store. It gives the
+    member a new ID even if it reuses a removed member's URLs. etcd's ``computeMemberID`` uses seconds, so
+    etcd can't re-add a member within the same second.
     """
     text = "".join(sorted(peer_urls)) + token + (str(added_at) if added_at else "")
     return _hash_to_nonzero_id(text.encode())

@@ -1,11 +1,11 @@
 """Tracks proposals that are waiting for their log entry to be applied.
 
-Once a leader accepts a proposal, it is identified by its entry's term and index. Raft never assigns that pair
-to another entry, so the first member in this process to apply the entry can safely return the result.
+An accepted proposal is identified by the term and index of its log entry, which Raft never reuses. The first
+member in this process that applies the entry returns the result.
 
-Terms never decrease along the log. So once an entry of a newer term is applied, a proposal from an older term
-that is still pending can never be applied, and it is safe to retry. A proposal that merely timed out may
-still be applied, so it is not retried.
+A pending proposal is retried once an entry of a newer term has been applied. This is safe because terms never
+decrease along the log, so the original proposal can no longer be applied. A proposal that merely timed out is
+not retried, because it may still be applied.
 """
 
 import asyncio
@@ -20,10 +20,10 @@ from kube.store.requests import Request
 
 
 class PendingProposal(msgspec.Struct, eq=False):
-    """A request waiting to be applied. ``deadline`` is not a time but a count of the store's periodic checks
-    for timed-out requests.
+    """A request waiting to be applied. ``deadline`` is measured in sweeps, the store's periodic checks for
+    timed-out requests.
 
-    ``owner`` is the only member that may accept the proposal. ``term`` is 0 until the proposal is accepted.
+    Only the member ``owner`` may accept the proposal. ``term`` is 0 until the proposal is accepted.
     """
 
     request: Request | ConfChange
@@ -41,7 +41,9 @@ class PendingProposal(msgspec.Struct, eq=False):
             self.future.set_result(result)
 
     def release_payload(self) -> None:
-        """Frees the payload of an abandoned proposal, which may remain in a stalled member's mailbox."""
+        """Frees the payload of an abandoned proposal. The proposal itself may stay in a stalled member's
+        mailbox for a long time.
+        """
         self.request, self.notes = Txn(), None
 
 
@@ -89,8 +91,8 @@ class PendingProposals:
             self._retry(proposal)
 
     def fail_through_index(self, index: int) -> None:
-        """Fails the proposals up to ``index`` with a timeout, because a snapshot replaced their entries and
-        their results are unknown.
+        """Fails the proposals up to log index ``index`` with a timeout error. Their results are unknown,
+        because a snapshot has replaced their log entries.
         """
         unseen = [proposal for proposal in self.pending.values() if proposal.index <= index]
         for proposal in unseen:

@@ -1,9 +1,8 @@
 """Decides when in-process members can stop receiving Raft ticks.
 
 Ticks let a follower detect a silent leader, and let a leader detect lost quorum or an expired lease. Members
-in one process can't lose contact with each other, so they need no ticks while no request is pending and no
-lease is about to expire. An idle store therefore sets no timer. (This is modeled on CockroachDB's quiescent
-ranges.)
+in one process can't lose contact with each other. They need ticks only while a request is pending or a lease
+is about to expire, so an idle store sets no timer. This is modeled on CockroachDB's quiescent ranges.
 """
 
 import asyncio
@@ -13,7 +12,9 @@ from collections.abc import Callable
 from kube.base.clock import Cancellable, TimerSource
 
 _RESOLUTION = 0.001
-"""A timer may fire this many seconds early. Rescheduling for such a small remainder would cause a busy loop."""
+"""A timer may fire up to this many seconds early. It then counts as due, because rescheduling it would cause
+a busy loop.
+"""
 
 
 class IdleTickPauser:
@@ -40,8 +41,8 @@ class IdleTickPauser:
             await self._wanted.wait()
 
     def notify_activity(self) -> None:
-        """Reports a new request. Whether Raft ticks are needed is checked only one tick interval later,
-        because most requests finish before then.
+        """Reports a new request. Raft ticks do not resume right away, because most requests finish within one
+        tick interval.
         """
         if not (self._is_check_pending or self._wanted.is_set()):
             self._is_check_pending = True

@@ -1,4 +1,4 @@
-"""Implements ``KV.range`` and its keyword arguments for stores that read through a ``Range`` struct."""
+"""Implements ``KV.range`` by converting its keyword arguments to a ``Range`` struct."""
 
 from abc import ABC, abstractmethod
 from collections.abc import Coroutine

@@ -26,16 +26,16 @@ if TYPE_CHECKING:
     from kube.store.wal.directory import StoreDirectory
 
 THRIFTY = 64
-"""The value of Raft's ``Config.thrifty``: the number of entries by which a follower that is not needed for a
-quorum may lag. Followers may also lag by this many entries in applying.
+"""The value of Raft's ``Config.thrifty``. A follower that is not needed for a quorum may lag by this many
+entries. Any follower may also lag by this many entries in applying the log.
 
-The lag is safe because the members share a process and therefore fail together. Without it, the extra
-messages would take 28% of the time in ``kube bench store/puts --clients 1``.
+The lag is safe because all members run in one process and fail together. Keeping every follower up to date
+would take 28% of the time in ``kube bench store/puts --clients 1``.
 """
 CATCH_UP_SECONDS = 8.0
-"""The seconds for which the leader must be idle before it sends lagging followers their missing entries. With
-a data directory, the entries are sent after this long even if the leader is busy. With a shorter delay, each
-node heartbeat would wake the followers.
+"""The leader sends lagging followers their missing entries after it has been idle for this many seconds. With
+a data directory, it does so after this long even if it is busy. A shorter delay would wake the followers for
+every node heartbeat.
 """
 
 
@@ -148,9 +148,8 @@ class InProcessFrontend(StoreFrontend):
         await self.quiescence.wait_until_ticks_needed()
 
     def should_advance_raft_tick(self, id_: int) -> bool:
-        """Returns False while the leader is waiting for its disk, or while so many members are waiting for
-        their disks that the rest form no majority. An election would not help then, because a new leader
-        would wait for the same disks.
+        """Returns False while the leader is waiting for its disk, or while the members that are not waiting
+        form no majority. An election would not help, because a new leader would wait for the same disks.
         """
         if self.directory is None:
             return True
@@ -203,7 +202,8 @@ class InProcessFrontend(StoreFrontend):
     # ---- proposals
 
     def _start_proposal(self, proposal: PendingProposal) -> None:
-        if len(self._in_flight) == 1:  # ticks then continue until all proposals have completed
+        # Needed only for the first proposal, as ticks continue until all are done.
+        if len(self._in_flight) == 1:
             self.quiescence.notify_activity()
         self._submit(proposal)
 
@@ -247,7 +247,7 @@ class InProcessFrontend(StoreFrontend):
         """Returns the serving leader if a majority of the members have not moved to a newer term, otherwise
         None.
 
-        As long as that holds, no other member can have become leader and acknowledged a write.
+        As long as a majority has not seen a newer term, no other leader can have acknowledged a write.
         """
         member = self.serving
         if member is None:

@@ -1,8 +1,8 @@
 """The log request types other than the operations in ``kv.py``, and the validation done before proposing a
 request.
 
-Operations in the log never carry their ``note`` (see ``Put``). A note is a process-local object, so it stays
-with the proposal.
+The ``note`` of a ``Put`` is never written to the log, because it is meaningful only in this process. It is
+kept in the pending proposal instead.
 """
 
 from enum import IntEnum
@@ -116,7 +116,7 @@ def request_size(request: Request | Range) -> int:
 def estimate_growth(request: Request) -> int:
     """Estimates how many bytes a request may add to the keyspace, for the quota check.
 
-    As in etcd, a txn is charged for its larger branch, regardless of which branch runs.
+    As in etcd, the estimate for a txn is that of its larger branch, regardless of which branch runs.
     """
     if isinstance(request, (Put, OptimisticPut)):
         return len(request.key) + len(request.value) + PUT_GROWTH
@@ -215,9 +215,9 @@ def _validate_txn_ops(txn: Txn, max_ops: int) -> None:
 def _collect_and_check_writes(ops: tuple[Op, ...]) -> tuple[dict[bytes, None], KeyRanges]:
     """Returns the keys that a branch puts and the ranges that it deletes, including those of nested txns.
 
-    Like etcd, raises DuplicateKeyError for two puts of the same key, or for a put of a key that is deleted by
-    the same, an enclosing or an earlier txn. Deletes in a later nested txn and open-ended deletes
-    (``ALL_KEYS_END``) are allowed; the last write in the revision then wins.
+    Like etcd, raises DuplicateKeyError if a key is put twice. Also raises it if a key is put and the same, an
+    enclosing or an earlier txn deletes that key. Deletes in a later nested txn and open-ended deletes
+    (``ALL_KEYS_END``) are not checked; the last write wins.
     """
     deleted = KeyRanges()
     own: dict[bytes, None] = {}

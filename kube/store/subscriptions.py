@@ -30,7 +30,8 @@ def _discard_watch_batch(_: WatchBatch) -> None:
 class Subscription:
     """The client's side of a watch, which can move between members.
 
-    All events before ``next_revision`` have been delivered. It is 0 until the watch has started.
+    All events before ``next_revision`` have been delivered. ``next_revision`` is 0 until the watch has
+    started.
     """
 
     def __init__(
@@ -44,7 +45,9 @@ class Subscription:
         sink: WatchSink | None,
         patient: bool = False,
     ) -> None:
-        """``patient`` allows events to be delivered a few loop iterations later if many watches share the range."""
+        """If ``patient`` is true and many watches share the key range, events may arrive a few event loop
+        iterations late.
+        """
         self.key = key
         self.range_end = range_end
         self.next_revision = start_revision
@@ -81,8 +84,8 @@ class Subscription:
 
     def detach(self) -> None:
         if self._store is not None and self._watch is not None:
-            # Resume from the latest possible revision rather than after the last event. Otherwise, an idle
-            # watch could fail on its next member, because its last event may have been compacted.
+            # Advance to the latest revision that is safe to resume from. The revision of an idle watch's last
+            # event may already be compacted, so resuming there would fail.
             self.next_revision = max(self.next_revision, self._store.resume_revision(self._watch))
             self._store.cancel(self._watch)
         self._store = self._watch = None
@@ -172,8 +175,8 @@ class BufferedWatchStream(SinkWatchHandle):
         else:
             self._batches.append(batch)
             self._buffered += len(batch.events)
-            # Historical events don't count toward the byte limit. They are read in bounded batches, and
-            # arrive before the reader can call ``next``.
+            # The byte limit applies only to new events. Past events come in batches of limited size, and the
+            # reader has had no chance to consume them yet.
             if not self._subscription.is_catching_up:
                 self._bytes += sum([len(event.kv.content) for event in batch.events])
         if self._sleeper is not None and not self._sleeper.done():
@@ -268,8 +271,8 @@ class Subscriptions:
                 self._bookmarks_wanted.clear()
 
     def sweep_idle_watches(self, quiet_limit: int) -> None:
-        """Sends a bookmark to each watch that has been idle for ``quiet_limit`` calls of this method, and
-        removes closed watches.
+        """Sends a bookmark to each watch that has had no events during the last ``quiet_limit`` calls of this
+        method. Also removes closed watches.
         """
         for subscription in tuple(self._all):
             if subscription.over:

@@ -1,7 +1,7 @@
 """The transport protocol for Raft messages between members, and its in-process implementation.
 
-A transport never blocks or raises, but it may lose, delay and reorder messages. It reports known losses to
-the sender. It also reports the outcome of every snapshot, because Raft waits for that.
+A transport never blocks or raises, but it may lose, delay and reorder messages. It tells the sender about any
+loss that it detects. It also reports whether each snapshot was delivered, because Raft waits for that report.
 """
 
 from collections.abc import Callable, Sequence

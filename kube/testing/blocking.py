@@ -54,7 +54,7 @@ class LoopThread:
             try:
                 result = function(*arguments, **keywords)
                 return await result if inspect.isawaitable(result) else result, None
-            except Exception as error:  # noqa: BLE001  # a future would copy a TimeoutError and drop its notes
+            except Exception as error:  # noqa: BLE001 # returned, because a future drops a TimeoutError's notes
                 return None, error
 
         if self._loop is None:

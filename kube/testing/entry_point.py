@@ -1,7 +1,7 @@
 """The entry point of the pytest plugin, which is installed as the top-level module ``pytest_kube_actors``.
 
-pytest loads this module for every project in the Python environment. It must therefore not import kube-actors
-if the project has its own ``kube`` module, because that import would fail or shadow the project's module.
+pytest loads this module for every project in the Python environment. If a project has its own ``kube``
+module, importing kube-actors would fail or shadow that module, so the import is skipped.
 """
 
 import sys

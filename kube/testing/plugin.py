@@ -46,10 +46,10 @@ _BLOCKED: Final = (
 
 
 class _NoAssertRewriteFinder:
-    """An import hook that keeps pytest from rewriting this package's assertions, which pytest does for every
-    package that provides a plugin.
+    """An import hook that stops pytest from rewriting the assertions in this package. By default, pytest
+    rewrites every package that provides a plugin.
 
-    Rewriting would delay the first cluster by seconds, because a cluster imports 500 modules.
+    Rewriting the assertions in the 500 modules that a cluster imports would take seconds.
     """
 
     @staticmethod

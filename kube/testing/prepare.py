@@ -25,8 +25,8 @@ class Prepare:
     def __call__(
         self, name: str, steps: Callable[[KubeServer], object] | None = None, **settings: Any
     ) -> Snapshot:
-        """Starts a ``KubeServer`` with these settings, calls ``steps`` with it, and returns a snapshot once
-        the cluster has settled.
+        """Starts a ``KubeServer`` with these settings and calls ``steps(server)``. Returns a snapshot taken
+        after the cluster has settled.
 
         This happens only once per ``name``. Clusters started from the snapshot inherit the settings.
         """

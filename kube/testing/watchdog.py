@@ -24,7 +24,8 @@ class DeadlockWatchdog:
     """A context manager that must be entered on the server's event loop. If that loop is blocked while a
     request is pending, a background thread closes the request's connection.
 
-    The blocking call then fails and the loop resumes. ``stack`` shows where the loop was blocked.
+    Closing the connection makes the blocking client call fail, so the event loop resumes. ``stack`` shows
+    where the loop was blocked.
     """
 
     def __init__(self, sockets: Callable[[], Sequence[socket.socket]]) -> None:
@@ -77,8 +78,8 @@ def _duplicate_socket(original: socket.socket) -> socket.socket:
 
 
 def _has_pending_request(readable: socket.socket) -> bool:
-    """Returns whether a readable socket has a pending request or connection, rather than just having been
-    closed by the client.
+    """Returns whether a readable socket has a pending request or connection. A socket that the client has
+    closed is readable too, but has neither.
     """
     with _duplicate_socket(readable) as copy:
         try:

@@ -1,4 +1,5 @@
-"""Creates spans, and propagates the span context from each ``Cause`` to its child causes.
+"""Creates spans. A ``Cause``, which records why some work runs, passes its span context on to the work that
+it triggers.
 
 The semantics follow the OpenTelemetry specification, and k8s.io/component-base/tracing for sampling.
 """
@@ -41,7 +42,7 @@ class CauseWithSpan(Cause, frozen=True, kw_only=True):
 
 
 class SpanInheritingCauseFactory(CauseFactory):
-    """Creates causes that inherit their parent cause's span."""
+    """Creates ``Cause`` objects that inherit their parent's span."""
 
     def __init__(self, tracer: "SpanTracer") -> None:
         super().__init__()

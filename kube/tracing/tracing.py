@@ -14,7 +14,7 @@ from kube.tracing.tracer import SpanInheritingCauseFactory, SpanTracer
 
 
 class ClusterTracing:
-    """Tracing for one cluster, which must create its causes with ``causes``."""
+    """Tracing for one cluster. The cluster must use ``causes`` to create its ``Cause`` objects."""
 
     def __init__(
         self, wanted: TracingOptions | str, clock: Clock, chance: SeededRandom, metrics: Metrics

@@ -1,8 +1,8 @@
 """Replays a scheduling decision with the scheduler's core, using the objects as they were at that time.
 
-This needs no record from the scheduler, so it works for any scheduler with the same plugins. The result can
-differ slightly from the real decision, because pods that were being bound concurrently are not in the
-server's state.
+The replay needs no records from the scheduler, so it works for any scheduler with the same plugins. Its
+result can differ slightly from the real decision, because the API server's state lacks the pods that were
+still being bound.
 """
 
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
@@ -136,8 +136,8 @@ def _pre_enqueue_message(scheduler: Scheduler, pod: Pod) -> str:
 async def _replay_scheduling_decision(
     client: TypedClient, plugins: _Plugins, pod: Pod, version: str, chosen: str = ""
 ) -> tuple[SchedulerReplay, Explanation]:
-    """Replays the scheduling of the pod at a resourceVersion. If the scheduler already selected the node
-    ``chosen`` for the pod's PVCs, the replay ignores that selection.
+    """Replays the scheduling of the pod at a resourceVersion. ``chosen`` is the node that the real scheduler
+    chose. The replay treats the pod's PVCs as if that node had not been selected yet.
     """
     replay = SchedulerReplay(client, pod, version, *plugins, chosen=chosen)
     await replay.load_cluster_state()
@@ -158,8 +158,8 @@ async def _replay_before_nomination(
     ``earlier`` is the state before the nomination. Returns that state's resourceVersion, the replay and the
     explanation.
 
-    Returns None if the pod did not fit on ``node`` before the nomination. In that case, the nomination came
-    from preemption.
+    Returns None if the pod did not fit on ``node`` before the nomination, which means that the pod was
+    nominated by preemption.
     """
     if earlier is None or earlier.pod is None:
         return None

@@ -23,7 +23,9 @@ _CANCELLED: Final = "Cancelling"
 """The message prefix of an eviction event that reports a cancelled eviction."""
 _BY_OWNER: Final = "SuccessfulDelete"
 _FIRST_EVENT_REASONS: Final = ("FailedScheduling", "Scheduled")
-"""The reasons of a pod's first events. Any older events belong to an earlier pod with the same name."""
+"""The event reasons that mark the start of a pod's life. Older events belong to an earlier pod with the same
+name.
+"""
 
 
 async def explain_deletion(client: TypedClient, name: str, namespace: str, now: float) -> tuple[Finding, ...]:

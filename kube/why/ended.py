@@ -74,8 +74,8 @@ def describe_termination(
 
 
 def _find_earlier_failed_probe_type(evidence: PodEvidence, container: str) -> str:
-    """Returns the type of the probe whose failure killed an earlier run of the container, or "". Earlier runs
-    matter because kubelets rate-limit Events, so the latest run may have no Event.
+    """Returns the type of the probe that killed an earlier run of the container, or "". The latest run may
+    have no probe Event of its own, because kubelets rate-limit Events.
     """
     for probe in _PROBES:
         if evidence.find_last_event("Killing", container=container, text=f"failed {probe} probe") is not None:
@@ -84,7 +84,7 @@ def _find_earlier_failed_probe_type(evidence: PodEvidence, container: str) -> st
 
 
 def _happened_during_run(event: Event, end: ContainerStateTerminated) -> bool:
-    """Returns whether the event happened during the container run that ``end`` describes."""
+    """Returns whether the event happened during the container run whose termination state is ``end``."""
     started, finished = (to_seconds(each) if each else None for each in (end.started_at, end.finished_at))
     seen = event_last_seen_time(event)
     return (started is None or seen >= started) and (finished is None or seen <= finished + _DELAY)

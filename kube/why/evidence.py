@@ -60,8 +60,8 @@ class PodEvidence(Struct, frozen=True):
 
 
 def event_last_seen_time(event: Event) -> float:
-    """Returns the Unix time of the event's last occurrence. It is truncated to whole seconds, because only
-    some events have fractions.
+    """Returns the Unix time of the event's last occurrence. The time is truncated to whole seconds, because
+    not all events record fractions of a second.
     """
     moment = event.series.last_observed_time if event.series is not None else event.last_timestamp
     moment = moment or event.event_time or event.metadata.creation_timestamp

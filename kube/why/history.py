@@ -3,9 +3,9 @@
 API servers keep a few minutes of history (upstream's --etcd-compaction-interval), and a list can request an
 exact revision. A pod is bound only once, so a binary search finds the revision of its binding.
 
-A pod that waits for volumes or devices gets a ``nominatedNodeName`` before it is bound. For such a pod, the
-state before the nomination is used. In later states, a newly provisioned volume may make the nominated node
-the only node that fits.
+A pod that waits for volumes or devices gets a ``nominatedNodeName`` before it is bound. This module then
+finds the state before the nomination. A later state would be misleading, because a volume provisioned on the
+nominated node rules out the other nodes.
 """
 
 from collections.abc import Awaitable, Callable
@@ -52,8 +52,8 @@ async def find_state_before_nomination(
 async def _find_state_before_change(
     client: TypedClient, pod: Pod, version: str, has_changed: Callable[[Pod], bool]
 ) -> UnboundPodState | None:
-    """Returns the pod's last state before ``has_changed`` became true. ``has_changed`` must be true at the
-    resourceVersion ``version``.
+    """Returns the pod's last state in which ``has_changed`` is false. ``version`` must be a resourceVersion
+    at which it is true.
     """
     meta = pod.metadata
     if not version.isdecimal():  # the server is not backed by etcd
@@ -61,9 +61,7 @@ async def _find_state_before_change(
     found: dict[int, Pod | None] = {}
 
     async def has_changed_at(revision: int) -> bool:
-        """Evaluates ``has_changed`` at a revision. A compacted revision counts as false and is not added to
-        ``found``.
-        """
+        """Evaluates ``has_changed`` at a revision. Returns False if the revision is compacted."""
         try:
             listed = await client.list(
                 Pod,

@@ -37,8 +37,8 @@ class SchedulerReplay:
         *,
         chosen: str = "",
     ) -> None:
-        """An empty ``resource_version`` means the current state. If the scheduler already selected the node
-        ``chosen`` for the pod's PVCs, the replay ignores that selection.
+        """An empty ``resource_version`` means the current state. ``chosen`` is the node that the real
+        scheduler chose. The replay treats the pod's PVCs as if that node had not been selected yet.
         """
         self._client = client
         self._pod = pod
@@ -63,7 +63,7 @@ class SchedulerReplay:
         framework = self.scheduler.cycles[self._pod.spec.scheduler_name].framework
         framework.load_plugins_for_pod(self._pod)
         with suppress(Exception):  # a failing plugin is reported later, in the explanation
-            framework.run_pre_enqueue(self._pod)  # makes plugins request the listers that this pod needs
+            framework.run_pre_enqueue(self._pod)  # called so that the plugins request their listers
         await self._load_requested_kinds()
         for kind in (Node, Pod):
             self._get_lister(kind)
@@ -103,11 +103,10 @@ class SchedulerReplay:
             await yield_if_time_slice_spent()
 
     def _without_selected_node(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
-        """Returns one of the pod's PVCs as it was before the scheduler selected the ``chosen`` node for its
-        volume.
+        """Returns the PVC as it was before the scheduler selected the node ``chosen`` for it.
 
-        This is needed because the kube-actors scheduler annotates the PVC before it sets the pod's
-        ``nominatedNodeName``.
+        The kube-actors scheduler annotates the PVC before it nominates the pod, so even the state before the
+        nomination can have the annotation.
         """
         meta = claim.metadata
         is_own = meta.namespace == self._pod.metadata.namespace and meta.name in pod_pvc_names(self._pod)
@@ -117,7 +116,9 @@ class SchedulerReplay:
         return replace(claim, metadata=replace(meta, annotations=kept))
 
     def _occupies_node(self, pod: Pod | None) -> bool:
-        """Returns whether ``pod`` is bound or nominated to a node and is not the pod being explained."""
+        """Returns whether ``pod`` is bound or nominated to a node. Always false for the pod being
+        explained.
+        """
         if pod is None or pod.metadata.uid == self._pod.metadata.uid:
             return False
         return bool(pod.spec.node_name or pod.status.nominated_node_name)

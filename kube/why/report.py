@@ -59,7 +59,7 @@ async def describe_last_state(
             await report.add_missing_object(resource, name)
         else:
             await report.add_object(last)
-        if isinstance(last, CustomObject):  # include the workloads that its operator created
+        if isinstance(last, CustomObject):  # also report the unready objects that this custom resource owns
             owned = [
                 each for each in await report.list_unready_objects() if last.metadata.uid in _owner_uids(each)
             ]
@@ -69,13 +69,14 @@ async def describe_last_state(
 
 
 async def describe_unready_objects(client: TypedClient, logs: Logs) -> str:
-    """Describes the objects in all namespaces that are not ready, and the warnings about any other objects."""
+    """Describes the unready objects in all namespaces, and the warning events of the remaining objects."""
     report = _UnreadyReportBuilder(client, logs, "")
     async with report.capture_errors():
         await report.load_secrets_and_warnings()
         unready = await report.list_unready_objects()
         workloads = {each.metadata.uid for each in unready if each.kind in KINDS}
-        # Skip objects owned by a listed workload, whose description already includes a representative pod.
+        # Skip objects that belong to an unready workload. The workload's description already shows one of its
+        # pods.
         roots = [each for each in unready if not _owner_uids(each) & workloads]
         for each in roots[:HEIGHT]:
             await report.add_object(each)
@@ -90,7 +91,9 @@ async def describe_unready_objects(client: TypedClient, logs: Logs) -> str:
 
 
 class _UnreadyReportBuilder:
-    """Collects a block of lines for each object. A block's first line must make sense without the rest."""
+    """Collects the report's lines for each object. The first line for an object must make sense on its
+    own.
+    """
 
     def __init__(self, client: TypedClient, logs: Logs, namespace: str) -> None:
         self.blocks: list[list[str]] = []
@@ -212,8 +215,8 @@ class _UnreadyReportBuilder:
         return []
 
     def render(self) -> str:
-        """Renders as much of each block as fits on the screen, leaving room for the first lines of a few
-        later blocks.
+        """Renders the report so that it fits on one screen. Each object's block is cut short if necessary, to
+        leave room for the first lines of the next few blocks.
         """
         secrets = printed_secret_forms(self._secrets)
         lines: list[str] = []

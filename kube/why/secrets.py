@@ -12,8 +12,8 @@ HIDDEN: Final = "***"
 
 
 def printed_secret_forms(secrets: Iterable[Secret]) -> set[str]:
-    """Returns the forms in which Secret values may be printed: base64, and each line as plain text, as JSON
-    and as a Python bytes literal.
+    """Returns the strings that would reveal a Secret value in output. These are the value in base64, and each
+    of its lines as plain text, as JSON and as a Python bytes literal.
     """
     found = set()
     for secret in secrets:
@@ -25,14 +25,14 @@ def printed_secret_forms(secrets: Iterable[Secret]) -> set[str]:
                 text = line.decode(errors="replace")
                 found |= {text, repr(line)[2:-1]}
                 found |= {json.dumps(text, ensure_ascii=each)[1:-1] for each in (True, False)}
-    # Skip values such as "1" or "true". Redacting them would garble the counts and states in a report, and
-    # readers could guess the value from that.
+    # Don't redact trivial values such as "1" or "true". They occur all over a report, so redacting them would
+    # garble the report and give the value away.
     return {each for each in found if len(each) > 2 and each.lower() not in ("true", "false")}
 
 
 def redact(text: str, secrets: Collection[str]) -> str:
-    """Replaces the ``secrets``, which come from ``printed_secret_forms``, with asterisks. Very short values
-    match only as whole words.
+    """Replaces the ``secrets`` (see ``printed_secret_forms``) with asterisks. Very short values are replaced
+    only where they form a whole word.
 
     Call this before truncating the text, or part of a value could remain visible.
     """

@@ -14,7 +14,7 @@ from kube.scheduler.plugins.gang_scheduling import SCHEDULED
 from kube.why.evidence import Finding, PodEvidence
 
 SCHEDULER_GRACE_SECONDS: Final = 3.0
-"""If no scheduling attempt is made within this many seconds, the scheduler is assumed not to be running."""
+"""If a pod gets no scheduling attempt within this many seconds, the scheduler is assumed to be down."""
 _WAITS_FOR_POD: Final = "WaitForFirstConsumer"
 _PROVISIONING: Final = ("ProvisioningFailed", "FailedBinding", "ExternalProvisioning", _WAITS_FOR_POD)
 
@@ -71,7 +71,7 @@ def explain_unscheduled(evidence: PodEvidence) -> Iterator[Finding]:
 
 
 def _has_pvc_selected_node(evidence: PodEvidence, node: str) -> bool:
-    """Returns whether one of the pod's unbound PVCs has this node as its selected node."""
+    """Returns whether this node is the selected node of one of the pod's unbound PVCs."""
     return any(
         claim is not None
         and claim.status.phase != "Bound"

@@ -44,8 +44,8 @@ _DESIRED_POD_COUNTS: Final[Mapping[str, Callable[[Any, int], int | None]]] = {
     "CronJob": lambda _, __: None,
     "Service": lambda _, __: None,
 }
-"""Maps each kind to a function that returns its desired pod count, including succeeded pods, or None if there
-is no fixed count.
+"""Maps each kind to a function that returns an object's desired number of pods, including succeeded pods. The
+function returns None if there is no fixed number.
 """
 KINDS: Final = tuple(_DESIRED_POD_COUNTS)
 _FAILURES: Final = ("ReplicaFailure", "Failed", "Suspended")
@@ -243,7 +243,7 @@ _NO_PODS_EXPLAINERS: Final[Mapping[str, Callable[[Any], Finding]]] = {
     "CronJob": _explain_idle_cron_job,
     "Service": _explain_service_without_pods,
 }
-"""Maps each kind to a function that explains why an object of that kind is expected to have no pods."""
+"""Maps each kind to a function that explains why an object deliberately has no pods."""
 
 
 async def find_workload_resource(client: TypedClient, name: str, namespace: str) -> Resource | None:

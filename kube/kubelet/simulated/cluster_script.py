@@ -67,8 +67,8 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
         return tuple(each for each in self.images if matches_wildcard(each.node, node))
 
     def node_configs(self, make: Callable[[int], KubeletConfig]) -> tuple[KubeletConfig, ...]:
-        """Returns the kubelet configurations for all groups. ``make`` returns the default configuration for a
-        node number.
+        """Returns the kubelet configurations for all node groups. ``make(n)`` returns the default
+        configuration for the nth node.
         """
         found: list[KubeletConfig] = []
         for group in self.nodes:

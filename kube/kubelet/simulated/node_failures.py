@@ -60,7 +60,9 @@ class NodeFailure(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True)
     labels: Mapping[str, str] = EMPTY_MAP
     """If set, only the nodes with all of these labels fail."""
     at: AnyTime | None = None
-    """The time until the first failure, measured from the start of the cluster, or of the node if that is later."""
+    """The time until the first failure. It counts from the start of the cluster, or from the start of the
+    node if the node starts later.
+    """
     every: AnyTime | None = None
     """The interval between failures. Without ``at``, it is also the time until the first failure."""
     duration: AnyTime = field(name="for", default=inf)

@@ -105,8 +105,8 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def initial_node_configs(
         self, first: int, make: Callable[[int], KubeletConfig]
     ) -> Iterator[KubeletConfig]:
-        """Yields the kubelet configurations of the initial nodes. ``make`` returns the default configuration
-        for a node number, starting at ``first``.
+        """Yields the kubelet configurations of the initial nodes, which are numbered from ``first``.
+        ``make(n)`` returns the default configuration for node n.
         """
         for number in range(self.count if self.adopt else max(self.count, self.min)):
             zone = self.zones[number % len(self.zones)] if self.zones else ""
@@ -146,7 +146,7 @@ class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields
     expander: str = "least-waste"
     """A comma-separated list of expanders. Each expander breaks the ties of the previous one."""
     scale_down_utilization_threshold: Annotated[float, Meta(ge=0, le=1)] = 0.5
-    """The requested fraction of a node's resources, from 0 to 1, below which the node may be removed."""
+    """A node may be removed if the requested fraction of its resources (0 to 1) is below this threshold."""
     scale_down_unneeded_time: AnyTime = 600.0
     """How long a node must be unneeded before it is removed, in seconds or as a string such as ``10m``."""
     scale_down_delay_after_add: AnyTime = 600.0

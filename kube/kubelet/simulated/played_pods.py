@@ -1,4 +1,4 @@
-"""Presents the pods that KWOK Stages manage as if they ran in a container runtime.
+"""Makes the pods that KWOK Stages manage look as if they ran in a container runtime.
 
 A pod's state is read from its API status. Its annotations define its log output, command output and resource
 usage.

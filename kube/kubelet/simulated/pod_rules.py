@@ -86,8 +86,8 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return container.name in self.containers or not self.image or self._matches_image(container)
 
     def iter_container_script_values(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
-        """Yields (key, container name, value) for each script entry, container-specific entries first. An
-        empty container name means all containers.
+        """Yields (key, container name, value) for each script entry. An empty container name means all
+        containers; these entries come last.
         """
         containers = all_containers(pod.spec)
         for each in containers:
@@ -104,7 +104,9 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 def _owner_names(pod: Pod) -> Iterator[str]:
-    """Yields the pod's owners as ``KIND/NAME``, including the Deployment or CronJob that created an owner."""
+    """Yields the pod's owners as ``KIND/NAME``. This includes indirect owners, such as a Deployment or
+    CronJob.
+    """
     hashed = f"-{pod.metadata.labels.get(_HASH, '')}"
     for owner in pod.metadata.owner_references:
         yield f"{owner.kind}/{owner.name}"
@@ -126,8 +128,8 @@ def find_unscripted_containers(pod: Pod, rules: Sequence[PodRule]) -> list[Conta
 
 
 def build_script_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | None) -> Mapping[str, str]:
-    """Returns the pod's annotations plus the script annotations from matching rules. The pod's own keys take
-    precedence, then the first rule that sets a key.
+    """Returns the pod's annotations plus the script annotations from matching rules. The pod's own
+    annotations take precedence over rules, and earlier rules over later ones.
     """
     own = pod.metadata.annotations
     usage = {f"{key.removeprefix(USAGE)}-usage": text for key, text in own.items() if key.startswith(USAGE)}

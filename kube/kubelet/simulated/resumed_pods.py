@@ -86,7 +86,7 @@ def _container_instances(uid: str, container: Container, status: ApiStatus) -> I
     """
     attempt = status.restart_count
     for state in (status.state, status.last_state):
-        own = status.container_id or f"{uid}-{container.name}"  # KWOK's pods have no ids
+        own = status.container_id or f"{uid}-{container.name}"  # pods managed by KWOK have no container IDs
         id_ = own if state.terminated is None else state.terminated.container_id
         if id_ and attempt >= 0 and (state.running or state.terminated):
             yield _to_runtime_status(container, status, state, id_.rpartition("://")[2], attempt)

@@ -59,8 +59,8 @@ _MACHINE: Final = ("boot_id", "machine_id", "system_uuid")
 
 
 class _CgroupUsage(Struct, frozen=True):
-    """The usage of a node, pod or container cgroup. ``owner`` holds the values of the ``_OWNER_LABELS``
-    labels; a pod leaves the container labels empty, and a node sets only ``id``.
+    """The usage of a node, pod or container cgroup. ``owner`` holds the values for ``_OWNER_LABELS``. For a
+    pod, the container labels are empty. For a node, only ``id`` is set.
     """
 
     owner: Labels

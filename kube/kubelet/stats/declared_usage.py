@@ -16,8 +16,8 @@ def apply_declared_usage(
     before: Mapping[str, CpuUsage],
     now: float,
 ) -> PodSandboxStats:
-    """Applies the declared usage to a pod's stats. ``usage`` returns a container's usage by name, and
-    ``before`` maps each container ID to its last CPU sample.
+    """Overrides the containers' measured usage with the values that ``usage`` returns for each container
+    name. ``before`` maps each container ID to its last CPU sample.
     """
     containers = [
         _apply_container_usage(each, usage(each.name), before.get(each.id), now) for each in stats.containers

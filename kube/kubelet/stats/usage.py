@@ -87,8 +87,8 @@ class UsageCollector:
         )
 
     def _simulated_cpu_usage(self, pods: Iterable[CpuUsage | None], now: float) -> CpuUsage:
-        """Returns a simulated machine's CPU usage. The cumulative CPU time is kept in its own counter,
-        because a sum over the pods would decrease when a pod is removed.
+        """Returns a simulated machine's CPU usage. The machine has its own counter of cumulative CPU time,
+        because the sum of the pods' counters drops when a pod is removed.
         """
         since = self._node.node.metadata.creation_timestamp
         last = self._simulated or CpuUsage(now if since is None else to_seconds(since), 0)

@@ -52,8 +52,8 @@ def write_files(
     is_changed = old is None or _read_existing_files(old) != {path: file.data for path, file in files.items()}
     if is_changed:
         _swap_data_directory(target, files, now, finish)
-    # Create the symlinks even if nothing changed, because the previous process may have exited before
-    # creating them.
+    # Create any missing symlinks even if no file changed. An earlier process may have exited before it
+    # created them.
     names = {path.partition("/")[0] for path in files}
     for name in names:
         if not os.path.lexists(target / name):

@@ -25,7 +25,7 @@ def lookup_env_value(content: bytes, key: str) -> str:
         mistake = ValueError(f"line {number} is not of the form NAME='value'")
         if not equals or not name or name[-1] in _BLANK:
             raise mistake
-        if rest.startswith(tuple(_BLANK)):  # as in a shell, the value is empty
+        if rest.startswith(tuple(_BLANK)):  # as in a shell, a space after "=" means an empty value
             rest = "''"
         if not rest.startswith("'"):
             raise mistake

@@ -41,9 +41,9 @@ _PROPAGATION: Final = {
 
 
 class InMemoryVolumeStorage(NamedTuple):
-    """The in-memory storage that keeps Secrets and tokens off the disk. ``folder`` maps a pod UID to its
-    private directory inside the node. ``reach`` converts a path inside the node to a path that this process
-    can open.
+    """The in-memory storage that keeps Secrets and tokens off the disk. ``folder(uid)`` returns a pod's
+    private directory inside the node. ``reach(path)`` converts a path inside the node to one that this
+    process can open.
     """
 
     folder: Callable[[str], Path]
@@ -59,8 +59,8 @@ class _PodVolumes:
         self.renew_at: dict[str, float] = {}
         """Maps each projected volume to the wall time of its next refresh, for example to renew a token."""
         self.on_disk: set[str] = set()
-        """The Secret-bearing volumes that an earlier kube-actors release stored on disk, and that running
-        containers still mount.
+        """The volumes with Secret data that are still on disk, because an earlier kube-actors release put
+        them there and running containers still mount them.
         """
 
 
@@ -192,9 +192,9 @@ class VolumeManager(ABC):
     async def refresh_projected_volumes(
         self, pod: Pod, objects: PodDependencyWatcher, warn: Callable[[str], None], *, changed: bool
     ) -> float | None:
-        """Rewrites projected volumes if an object or the pod has ``changed``, or a token expires soon. On
-        failure, a volume keeps its files and ``warn`` is called with the reason. Returns the wall time of the
-        next refresh.
+        """Rewrites the pod's projected volumes that are due, for example to renew a token. If ``changed`` is
+        true, rewrites all of them. If a write fails, the volume keeps its old files and ``warn`` is called
+        with the reason. Returns the wall time of the next refresh.
         """
         mounted = self._pods.get(pod.metadata.uid)
         if mounted is None:
@@ -267,7 +267,7 @@ class VolumeManager(ABC):
             for (
                 reference,
                 found,
-            ) in seen:  # the watch also reports a change made since the object was read
+            ) in seen:  # also notifies the pod if the object has already changed
                 objects.notify_pod_on_object_change(
                     reference, meta.namespace, found, meta.uid, deletion=reference.optional
                 )
@@ -283,8 +283,8 @@ class VolumeManager(ABC):
 
 
 class HostProgramVolumeManager(VolumeManager):
-    """The volume manager for host programs, which can't use mounts. A PVC becomes an empty directory that is
-    deleted with its pod.
+    """The volume manager for containers that run as host processes and so can't use mounts. A PVC becomes an
+    empty directory that is deleted with its pod.
     """
 
     async def _set_up_non_projected_volume(
@@ -380,8 +380,8 @@ class OnDiskVolumeManager(VolumeManager):
         return tuple(devices)
 
     def adopt_pod_volumes(self, facts: PodRuntimeInfo) -> None:
-        """Adopts the volumes of a pod that a previous process started, so that the next
-        ``refresh_projected_volumes`` rewrites them.
+        """Takes over a pod's volumes that an earlier process set up. The next ``refresh_projected_volumes``
+        call rewrites them.
         """
         mounted = self._pods[facts.pod.metadata.uid] = _PodVolumes(facts)
         for volume in facts.pod.spec.volumes:

@@ -17,8 +17,8 @@ _ENTER: Final = 0o110
 def set_volume_ownership(
     folder: Path, group: int | None, *, read_only: bool = False, policy: str | None = None
 ) -> None:
-    """Applies the fsGroup to a directory tree. ``policy`` is the pod's fsGroupChangePolicy, and ``read_only``
-    is true for files that the kubelet wrote.
+    """Applies the fsGroup to a directory recursively. ``policy`` is the pod's fsGroupChangePolicy.
+    ``read_only`` is true if the kubelet wrote the files.
 
     Only root can give files to an arbitrary group. Without root, read-only files are made world-readable
     instead, and a world-writable directory is left unchanged. Raises OSError.

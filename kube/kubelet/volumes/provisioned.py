@@ -1,8 +1,8 @@
 """Stores the data of volumes that the ``local-path-provisioner`` controller creates.
 
-The PersistentVolumes have the same host paths as in kind, where each node has its own file system. Here the
-nodes share the host's file system, so those paths are mapped into the cluster's directory. If an earlier
-release created a volume at the unmapped path, that directory is still used.
+The PersistentVolumes have the same host paths as in a kind cluster. All nodes here share the host's file
+system, so those paths are mapped into the cluster's directory. A volume that an earlier release created at
+the unmapped path stays there.
 """
 
 from collections.abc import Awaitable, Callable, Collection
@@ -59,9 +59,9 @@ class ProvisionedVolumes:
 
 
 def provisioned_directory_name(volume: PersistentVolume) -> str:
-    """Returns the directory name of a provisioned volume, or an empty string for other volumes. A provisioned
-    volume is recognized by its path alone, so that a user can reach retained data by creating a new
-    PersistentVolume with that path.
+    """Returns the directory name of a provisioned volume, or an empty string for other volumes. Only the
+    volume's path is checked, so a user can reach retained data by creating a new PersistentVolume with the
+    same path.
     """
     source = volume.spec.host_path
     path = PurePosixPath("" if source is None else source.path)

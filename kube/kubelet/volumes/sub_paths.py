@@ -32,8 +32,8 @@ for name in $2; do
 done
 """
 """A shell script that changes into the subPath's parent directory and sets ``entry`` to the subPath's last
-component. Working from inside that directory prevents a container from swapping it for a symlink. If a mount
-target ``place`` is given, the script creates missing directories with the volume's mode.
+component. Once the script is inside, a container can't redirect it by replacing that directory with a
+symlink. If the mount target ``place`` is set, missing directories are created with the volume's mode.
 """
 _BIND: Final = f"""{_FIND}
 is_mounted() {{ [ "$(stat -c %d:%i "./$entry")" = "$(stat -c %d:%i "$place" 2>&1)" ]; }}
@@ -70,9 +70,9 @@ def resolve_sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
 
 
 async def bind_mount_sub_path(volume: Path, path: str, place: Path, run: Run) -> Path:
-    """Bind-mounts a subPath at ``place``, a path that ends with ``VOLUME/CONTAINER/INDEX`` and that only the
-    kubelet can modify. Raises ValueError on failure. The message has no details, because they could reveal
-    host files.
+    """Bind-mounts a subPath at ``place``. ``place`` must end with ``VOLUME/CONTAINER/INDEX`` and be writable
+    only by the kubelet. Raises ValueError on failure. The error gives no details, so that it reveals nothing
+    about host files.
     """
     try:
         await run("sh", "-ec", _BIND, "sh", str(volume), path, str(place))

@@ -44,8 +44,8 @@ class Ruleset:
         Service ports claim the same element, the one whose name sorts first wins.
         """
         self._stale: dict[str, float] = {}
-        """Maps each unused chain to the time it became unused. Such a chain is emptied first and deleted
-        later, because kernels before 6.2 reject deleting a chain that a map referred to just before.
+        """Maps each unused chain to the time it became unused. Deletion is delayed, because kernels before
+        6.2 refuse to delete a chain right after its last reference is removed from a map.
         """
 
     def update(self, changes: Changes, now: float) -> None:

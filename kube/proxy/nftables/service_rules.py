@@ -106,8 +106,8 @@ def _random_dnat_rule(endpoints: Sequence[Address], protocol: str, ip: str) -> s
 
 
 def _build_session_affinity_rules(own: dict[str, Address], protocol: str, ip: str) -> tuple[str, ...]:
-    """Builds session affinity rules. Known clients match first. For a new client, the first rule matches with
-    probability 1/n, the next with 1/(n - 1), and so on.
+    """Builds session affinity rules. Returning clients are matched first. New clients are spread evenly over
+    the n endpoints: the first rule matches with probability 1/n, the next with 1/(n - 1), and so on.
 
     If an endpoint's affinity set is full, its rule does not match a new client. The last rule is a fallback
     that picks a random endpoint without affinity.
@@ -136,8 +136,8 @@ def _build_external_chain_rules(
 
 
 def _firewall_rule(server: VirtualServer, settings: ProxierSettings) -> str:
-    """Builds the rule for loadBalancerSourceRanges. If the ranges include the node's IP, the load balancer
-    IPs are allowed too, because connections from the node can have those as their source address.
+    """Builds the rule for loadBalancerSourceRanges. A connection from the node itself can have a load
+    balancer IP as its source. So if the ranges allow the node's IP, they also allow the load balancer IPs.
     """
     ranges = server.port.source_ranges
     if any(ip_address(ip) in ip_network(each) for ip in settings.node_ips for each in ranges):

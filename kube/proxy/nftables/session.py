@@ -2,8 +2,8 @@
 is closed.
 
 Calling libnftables is about twenty times as fast as running ``nft`` for each change, because the library
-caches the kernel's state. The library opens its own netlink socket, so it must run in a process inside the
-node's network namespace.
+caches the kernel's state. The calling process must run in the node's network namespace, because the library
+opens its own netlink socket.
 
 Each message is a four-byte big-endian length followed by that many bytes. The response to a script is an
 error message, which is empty if the kernel accepted the whole script.

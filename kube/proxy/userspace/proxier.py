@@ -56,8 +56,8 @@ class UserspaceProxier:
             if cidr not in self._local:
                 self._local[cidr] = None
                 await self._update_local_route("replace", cidr)
-                # Sync all virtual servers again, because binding their addresses may have failed while this
-                # range had no local route.
+                # Sync all virtual servers again. Their addresses could not be bound until this range had a
+                # local route.
                 changed = {name: server.virtual for name, server in self._servers.items()} | changed
         cidrs, ips = self._node_ports
         # Also look the addresses up again if none was found last time, because the node may have one now.
@@ -79,7 +79,8 @@ class UserspaceProxier:
                 if isinstance(listener, UdpListener) and virtual is not None:
                     listener.close_stale_flows(virtual.serving)
             new += ((server, each) for each in server.frontends if each not in server.listeners)
-        for server, listening in new:  # listen last, as an old listener may have had the same address
+        # Only now, because a listener closed above may have used the same address.
+        for server, listening in new:
             await self._listen(server, listening)
 
     async def aclose(self) -> None:

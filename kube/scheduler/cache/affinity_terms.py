@@ -90,12 +90,12 @@ def _parse_affinity(
 
 
 class AssignedPodAffinityTerm(Struct, frozen=True, eq=False):
-    """An affinity term that assigned pods have. ``rows`` maps each node index to the number of pods with this
-    term on that node.
+    """An affinity term of assigned pods. ``rows`` maps each node index to the number of the node's pods that
+    have this term.
     """
 
     name: tuple[Key, int]
-    """Identifies the term by the ``Key`` of the set of terms that it belongs to, and its index in that set."""
+    """Identifies the term as (``Key`` of its set of terms, index in that set)."""
     term: ParsedAffinityTerm
     forbids: bool
     """Whether this is required anti-affinity."""
@@ -114,8 +114,8 @@ class AffinityTermIndex:
         """
         self._rows: dict[Key, dict[int, int]] = {}
         self.by_label: dict[tuple[str, str] | None, dict[tuple[Key, int], AssignedPodAffinityTerm]] = {}
-        """The terms of assigned pods, indexed by one label that each term requires, or by None if it requires
-        no label.
+        """The affinity terms of assigned pods. Each term is indexed by one of the labels that it requires, or
+        by None if it requires no label.
         """
         self._namespaces: Lister[Namespace] | None = None
         self._watch_namespaces = watch_namespaces
@@ -156,7 +156,9 @@ class AffinityTermIndex:
 
     @property
     def namespaces_resource_version(self) -> str:
-        """Changes whenever a namespace changes, provided that some term has a namespace selector."""
+        """A version that changes whenever a namespace changes. Namespaces are watched only once an affinity
+        term has a namespace selector.
+        """
         return "" if self._namespaces is None else self._namespaces.resource_version
 
     def matches_namespace(self, term: ParsedAffinityTerm, namespace: str) -> bool:

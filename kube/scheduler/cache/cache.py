@@ -23,8 +23,8 @@ from kube.scheduler.cache.pod_facts import (
 )
 
 _MAX_LOGGED_BYTES: Final = 64 << 10
-"""When a pod larger than this many bytes is removed, the change log is cleared so that the log doesn't keep
-the pod in memory.
+"""Removing a pod larger than this many bytes clears the change log. Otherwise the log would keep the pod in
+memory.
 """
 
 
@@ -91,7 +91,9 @@ class Cache:
         self._add_assigned_pod(AssignedPod(pod, facts, node, assumed=True))
 
     def forget(self, uid: str) -> bool:
-        """Undoes an assumption. Returns False if the pod was already confirmed or removed."""
+        """Removes an assumed pod from the cache. Returns False if its binding was already confirmed or the
+        pod was already removed.
+        """
         assigned = self._pods.get(uid)
         if assigned is None or not assigned.assumed:
             return False

@@ -43,9 +43,7 @@ _LOG_LIMIT: Final = 256
 cheaper than applying that many changes one by one.
 """
 EXACT_LIMIT: Final = 1 << 45
-"""Scores can be computed exactly with floats for amounts below this limit: an amount times 100, and the
-rounded quotient of two amounts, lose no precision.
-"""
+"""Below this limit, computing scores with floats gives exactly the same results as with integers."""
 
 
 def array_min(numbers: Ints) -> int:
@@ -62,8 +60,8 @@ class NodeColumns:
 
     ``size`` is the number of rows, used or free, and ``count`` is the number of nodes.
 
-    ``log`` holds the latest changes to pods and allocatable resources. Every other change increments
-    ``structure``.
+    ``log`` holds the latest changes to pods and allocatable resources. Any other kind of change increments
+    the ``structure`` counter.
     """
 
     def __init__(self, affinity: AffinityTermIndex) -> None:
@@ -126,8 +124,8 @@ class NodeColumns:
 
     @contextmanager
     def suppress_change_log(self) -> Iterator[None]:
-        """Suspends the change log during a block that reverts all of its changes before it ends. The block
-        must not read cached results such as scores, because they won't reflect those changes.
+        """Turns off the change log for a ``with`` block. The block must undo all its changes before it ends.
+        It must not read cached results such as scores, because they won't reflect its changes.
         """
         log, base, versions = self.log, self._log_base, self.versions
         self.log, self.versions = [], versions.copy()
@@ -266,8 +264,8 @@ class NodeColumns:
         return self.resources.common[name]
 
     def amounts(self, requested: Iterable[str]) -> list[AmountsByNode]:
-        """Returns every column that determines how much of the requested resources a node has free. The
-        result becomes stale when ``structure`` changes.
+        """Returns the arrays that determine each node's free amount of the requested resources. The result is
+        valid until ``structure`` changes.
         """
         found: list[AmountsByNode] = []
         for name in {*self.resources.common, *requested}:
@@ -323,9 +321,10 @@ class NodeColumns:
 
 
 class RowView:
-    """The nodes that a vector plugin evaluates. Each node is a row of ``columns``.
+    """A subset of the nodes, for a plugin that evaluates many nodes at once. ``rows`` holds their indexes in
+    ``columns``.
 
-    The rows are either all rows, as a zero-copy slice, or an array of row numbers.
+    ``rows`` is either a slice that covers all nodes, which avoids copying, or an array of node indexes.
     """
 
     __slots__ = ("columns", "rows", "size")
@@ -340,7 +339,7 @@ class RowView:
         return cls(columns, slice(0, columns.size))
 
     def row_numbers(self) -> list[int]:
-        """Returns the numbers of the rows, in the order in which the plugin returns its results."""
+        """Returns the indexes of the nodes in this view, in order."""
         if isinstance(self.rows, slice):
             return list(range(self.size))
         rows: list[int] = self.rows.tolist()

@@ -1,4 +1,4 @@
-"""Caches the nodes' resource usage as floats, so that scoring does not convert it again for each new kind of pod."""
+"""Caches the nodes' resource usage as floats, so that scoring does not have to convert it repeatedly."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""Node labels, with a column for each key that a pod's selector has used."""
+"""Node labels as arrays. A label key gets an array once a pod's selector uses it."""
 
 from collections.abc import Mapping
 
@@ -9,8 +9,8 @@ Codes = npt.NDArray[np.int64]
 
 
 class LabelColumn:
-    """The values of one label key on all nodes. ``codes`` holds each node's index into ``values``, or 0 if
-    the node lacks the label. ``sizes`` counts the nodes with each value, and is not meaningful for index 0.
+    """The values of one label key on all nodes. ``codes[node]`` is an index into ``values``, or 0 if the node
+    lacks the label. ``sizes[code]`` is the number of nodes with that value; ``sizes[0]`` is not meaningful.
     """
 
     def __init__(self, capacity: int) -> None:
@@ -62,7 +62,7 @@ class LabelColumns:
             column.codes = np.concatenate([column.codes, np.zeros(missing, np.int64)])
 
     def labels_on_node(self, row: int) -> dict[str, str]:
-        """Returns the labels of the node at index ``row``. This scans all keys of all nodes."""
+        """Returns the labels of the node at index ``row``. This is slow, because it scans every label key."""
         return {key: rows[row] for key, rows in self._by_key.items() if row in rows}
 
     def labels_from_columns(self, row: int) -> dict[str, str | None]:

@@ -39,8 +39,8 @@ class PodVolumeUsageIndex:
         return self._users.get(claim, _NOWHERE)
 
     def track_changed_nodes(self) -> set[int]:
-        """Returns a set to which a node's index is added whenever its pods with storage change. The set
-        initially holds all nodes that have such pods.
+        """Returns a set of node indexes that this object keeps adding to. A node is added whenever one of its
+        pods with storage changes. Initially, the set holds all nodes that have such pods.
         """
         changed = set(self.pods)
         self._followers.append(changed)

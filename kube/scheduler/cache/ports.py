@@ -15,7 +15,7 @@ from kube.scheduler.cache.pod_facts import ANY_IP, HostPort
 Counts = npt.NDArray[np.int64]
 
 _ALL: Final = "*"
-"""The IP key of the column that counts a port across all IPs."""
+"""A pseudo IP address under which a port's uses on all IP addresses are counted."""
 
 
 class PortColumns:
@@ -47,8 +47,8 @@ class PortColumns:
         return dict(self._totals)
 
     def conflicting_columns(self, port: HostPort) -> list[Counts]:
-        """Returns the pod counts, per node, of each host port that conflicts with ``port``. The port is
-        unavailable on a node if any of those counts is nonzero.
+        """Returns an array of per-node pod counts for each host port that conflicts with ``port``. ``port``
+        is free on a node only if all these counts are 0.
         """
         ip, protocol, number = port
         keys = ((_ALL, protocol, number),) if ip == ANY_IP else (port, (ANY_IP, protocol, number))

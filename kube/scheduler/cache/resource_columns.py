@@ -1,7 +1,7 @@
 """The allocatable and the requested amount of each resource on each node.
 
-Most nodes have the same few resources, but if each node has its own devices there can be as many resources as
-nodes. So only common resources get dense columns, and rare resources are stored in dictionaries.
+Common resources are stored in dense arrays, and rare resources in dictionaries. This saves memory when each
+node has its own devices, in which case there can be as many resources as nodes.
 """
 
 from collections.abc import Iterable, Mapping
@@ -55,8 +55,8 @@ class ResourceColumns:
         return (*self.common, *self._rare)
 
     def set_allocatable(self, row: int, before: Iterable[str], amounts: Mapping[str, int]) -> list[str]:
-        """Sets the allocatable amounts of the node at index ``row``. ``before`` names the resources that the
-        node had until now. Returns the resources that enough nodes now have to justify a dense column.
+        """Sets the allocatable amounts of the node at index ``row``. ``before`` names the node's previous
+        resources. Returns the resources that are now common enough to be stored as dense arrays.
         """
         for name in before:
             if name not in amounts:
@@ -106,8 +106,8 @@ class ResourceColumns:
         return True
 
     def drop_unused_resources(self, names: Iterable[str]) -> None:
-        """Drops those of the named resources that no node has any more. This invalidates their
-        ``live_allocatable_and_requested``.
+        """Drops each named resource that no node has any more. This invalidates the views that
+        ``live_allocatable_and_requested`` returned for it.
         """
         for name in names:
             pair = self._rare.get(name)
@@ -115,8 +115,9 @@ class ResourceColumns:
                 del self._rare[name]
 
     def live_allocatable_and_requested(self, name: str) -> tuple[AmountsByNode, AmountsByNode]:
-        """Returns live views of a resource's allocatable and requested amounts. The views become invalid when
-        the columns grow, or when the resource is converted to dense columns or dropped.
+        """Returns live views of a resource's allocatable and requested amounts. The views become invalid if
+        the arrays grow, if the resource's storage changes from sparse to dense, or if the resource is
+        dropped.
         """
         pair = self.common.get(name)
         return (

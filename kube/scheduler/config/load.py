@@ -133,8 +133,8 @@ def load_scheduler_config(
 def _unknown_plugin_warnings(
     written: KubeSchedulerConfiguration, file: ConfigFile, known: list[str]
 ) -> Iterator[str]:
-    """Yields a warning for each unknown plugin that is configured or disabled, which kube-scheduler accepts
-    silently.
+    """Yields a warning for each unknown plugin name that has arguments or is disabled. kube-scheduler
+    silently accepts such names.
     """
     for number, profile in enumerate(written.profiles):
         lists: dict[tuple[str, ...], Any] = {("pluginConfig",): profile.plugin_config}

@@ -230,8 +230,9 @@ ARGS_SCHEMAS: Final[Mapping[str, type[Any]]] = {
     "PodTopologySpread": _TopologySpreadConfig,
     "VolumeBinding": _VolumeBindingConfig,
 }
-"""Maps each plugin name to its argument schema. Every schema has ``validate`` and ``args``, which returns the
-plugin's arguments. Schemas of plugins that wait in PreBind also have ``timeout``, in seconds.
+"""Maps each plugin name to its argument schema. Every schema has a ``validate`` method, and an ``args``
+method that returns the plugin's arguments. If the plugin waits in PreBind, its schema also has a ``timeout``
+in seconds.
 """
 
 

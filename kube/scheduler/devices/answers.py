@@ -25,12 +25,14 @@ from kube.scheduler.devices.node_changes import NodeChangeTracker
 from kube.scheduler.devices.requests import DeviceClassLookup, ResolvedRequest, resolve_requests
 
 _UNKNOWN, _HAS, _LACKS, HAS_INVALID = range(4)
-"""What is known about whether a node has the requested devices. ``HAS_INVALID`` means that it lacks them and
-that some of its device pools are invalid.
+"""The possible results for whether a node has the requested devices. ``HAS_INVALID`` means that the node
+lacks them and has an invalid device pool.
 """
 
 MAX_ALTERNATIVES: Final = 8
-"""The maximum length of a ``firstAvailable`` list, which is also the score of its first entry."""
+"""The maximum length of a ``firstAvailable`` list. A node that satisfies the list's first entry gets this
+score.
+"""
 
 _CACHE_SIZE: Final = 256
 """The maximum number of cached ``NodeAllocationResults``. Each takes one byte per node, and about 1 KB if the

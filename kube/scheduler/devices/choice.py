@@ -44,8 +44,8 @@ class PartialAllocation:
         return [each for each in self._constraints[claim] if each.applies_to(request.name)]
 
     def is_already_chosen(self, claim: int, request: ResolvedRequest, key: DeviceId) -> bool:
-        """Returns whether the device has already been chosen exclusively. An admin access request conflicts
-        only with devices in its own claim.
+        """Returns whether the device has already been chosen for exclusive use. For a request with admin
+        access, only devices chosen for the same claim count.
         """
         found = self.chosen[claim] if request.has_admin_access else self._all_chosen_devices()
         return any(chosen.device.id == key and not chosen.is_shared for chosen in found)

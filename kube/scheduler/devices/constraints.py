@@ -20,8 +20,8 @@ class DeviceClaimConstraint:
         return not self._requests or not self._requests.isdisjoint((request, request.partition("/")[0]))
 
     def find_matching_device_indexes(self, inventory: NodeDeviceInventory) -> Sequence[int] | None:
-        """Returns the inventory positions of the devices whose attribute value matches that of the devices
-        already chosen. Returns None if the constraint does not require a particular value.
+        """Returns the inventory positions of the devices that have the same attribute value as the devices
+        already chosen. Returns None if no particular value is required.
         """
         if self._is_distinct or not self._values:
             return None

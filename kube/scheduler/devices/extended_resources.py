@@ -1,8 +1,9 @@
 """Extended resources backed by DeviceClasses: a pod that requests them gets a ResourceClaim for devices
 (KEP-5004).
 
-A node provides such a resource either through a device plugin or as DRA devices, so the claim depends on the
-node. Semantics: pkg/scheduler/framework/plugins/dynamicresources/extendeddynamicresources.go.
+A node can provide an extended resource through a device plugin or as DRA devices. The pod's ResourceClaim
+therefore depends on the node. Semantics:
+pkg/scheduler/framework/plugins/dynamicresources/extendeddynamicresources.go.
 """
 
 from collections.abc import Iterable, Mapping
@@ -73,8 +74,8 @@ def build_device_requests(
     """Returns the device requests that replace the pod's extended resources, and the mapping from containers
     to requests.
 
-    A non-sidecar init container reuses the devices of the containers that start after it. If init containers
-    need more devices than that, they share one extra request.
+    A non-sidecar init container reuses the devices of the containers that start after it. Any additional
+    devices that init containers need go into one extra request, which they share.
     """
     requests: dict[str, DeviceRequest] = {}
     mappings: list[ContainerExtendedResourceRequest] = []

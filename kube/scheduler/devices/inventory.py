@@ -56,8 +56,8 @@ class Pool(Struct, eq=False):
 
 
 class NodeDeviceInventory:
-    """The device pools that a node can access. If several nodes can share this inventory because they access
-    the same pools, ``number`` is a positive ID. Otherwise it is 0.
+    """The device pools that a node can access. Nodes that access the same pools can share an inventory.
+    ``number`` is a positive ID for a shareable inventory, and 0 otherwise.
     """
 
     def __init__(self, pools: Iterable[Pool], number: int = 0) -> None:
@@ -97,8 +97,8 @@ class NodeDeviceInventory:
 
 
 class CandidateDevices:
-    """Caches which devices of an inventory can satisfy a request, ignoring the devices chosen for the pod's
-    other requests.
+    """Caches, for one request, which of a node's devices can satisfy it. Devices chosen for the pod's other
+    requests are not taken into account.
     """
 
     def __init__(self, devices: int) -> None:
@@ -108,7 +108,7 @@ class CandidateDevices:
         """A flag per device that is 1 if the device is a confirmed candidate."""
 
     def reset_cached_flags(self, positions: range) -> None:
-        """Resets the cached flags of the devices at these positions."""
+        """Marks the devices at these positions as not checked yet."""
         part = slice(positions.start, positions.stop)
         self.open[part] = b"\1" * len(positions)
         self.certain[part] = bytes(len(positions))

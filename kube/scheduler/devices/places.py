@@ -28,14 +28,18 @@ class ClaimNodeAvailability(Struct, frozen=True, eq=False):
         return match_nodes_to_selector(selector, view.columns)[view.rows]
 
     def could_reallocation_help_pod(self, claim: ResourceClaim, pod: Pod) -> bool:
-        """Returns whether only this pod needs the claim, and its devices are unavailable on some nodes."""
+        """Returns whether reallocating the claim could help the pod. It could if no other pod needs the claim
+        and some nodes can't access its current devices.
+        """
         if not all(self._is_unscheduled_consumer(user, pod) for user in claim.status.reserved_for):
             return False
         view = RowView.for_all_nodes(self.handle.columns)
         return not self.usable_node_mask(claim, view)[view.columns.valid[view.rows]].all()
 
     def _is_unscheduled_consumer(self, user: ResourceClaimConsumerReference, pod: Pod) -> bool:
-        """Returns whether the consumer is the pod itself, or the pod's PodGroup with no member assigned to a node."""
+        """Returns whether the claim's consumer is the pod itself, or is the pod's PodGroup and no pod of that
+        group has a node yet.
+        """
         if not is_pod_group_consumer(user):
             return user.uid == pod.metadata.uid
         key = pod_group_key(pod)

@@ -64,7 +64,8 @@ class AllocationPlanner:
         if found != self._provided:
             self._provided.clear()
             self._provided.update(found)
-            self._columns.structure += 1  # invalidate results that say a node lacks the resource
+            # Invalidates cached results, which may say that a node lacks the resource.
+            self._columns.structure += 1
 
     def on_claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
         claim = old if new is None else new

@@ -33,8 +33,8 @@ class PodResourceClaimResolver:
 
     @staticmethod
     def can_unblock_only_pods_using_claim(old: ResourceClaim | None, claim: ResourceClaim) -> bool:
-        """Returns whether the change to a claim can make only the pods that use this claim schedulable. That
-        is the case unless the change frees devices.
+        """Returns whether the change matters only to the pods that use this claim. This is false if the
+        change frees devices.
         """
         return old is None or old.status.allocation is None or claim.status.allocation is not None
 

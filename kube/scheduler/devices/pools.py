@@ -28,13 +28,13 @@ from kube.scheduler.devices.inventory import (
 _Slices = dict[str, ResourceSlice]
 """ResourceSlices by name."""
 _Place = NodeSelector | str | None
-"""Identifies the nodes that can access a slice: a node selector, None for all nodes, or the slice's name if
-it selects nodes per device.
+"""Describes which nodes can access a ResourceSlice. It is a node selector, or None for all nodes. For a slice
+that selects nodes per device, it is the slice's name.
 """
 
 
 class DevicePools:
-    """Indexes all ResourceSlices, and caches the inventory of each node that was queried since the last change."""
+    """Indexes all ResourceSlices. Each node's device inventory is computed on demand and cached."""
 
     def __init__(self, slices: Iterable[ResourceSlice]) -> None:
         self._slices: _Slices = {}
@@ -48,17 +48,21 @@ class DevicePools:
         self._shared: dict[_Place, _Slices] = {}
         """The slices that several nodes can access."""
         self._slice_counts_by_node: dict[PoolId, Counter[str]] = {}
-        """Counts each pool's slices by node name. Slices for several nodes are counted under the empty string."""
+        """The number of slices in each pool, by node name. Slices that are not tied to one node are counted
+        under "".
+        """
         self._known: dict[str, tuple[Mapping[str, str], NodeDeviceInventory]] = {}
         """Caches each node's inventory, with the node labels that it was computed for."""
         self._common: dict[tuple[_Place, ...], NodeDeviceInventory] = {}
-        """The inventories shared by nodes without local devices, keyed by the ``_Place`` values that the
-        nodes match.
+        """The shared inventories, for nodes that have no local devices. The key is the tuple of ``_Place``
+        values that match those nodes.
         """
         self._built: dict[PoolId, dict[tuple[int, ...], Pool | None]] = {}
         """Caches each built pool, keyed by the ``id()`` values of the slices that a node can access."""
         self._faulty: dict[PoolId, Pool] = {}
-        """The incomplete or invalid pools that have counters. They are included in every node's inventory."""
+        """The pools with shared counters that are incomplete or invalid. They are included in every node's
+        inventory.
+        """
         self._unchecked: set[PoolId] = set()
         """The pools whose validity must be checked again."""
         self._changes: ChangeLog[str] = ChangeLog()
@@ -85,7 +89,7 @@ class DevicePools:
             self._invalidate_pool(new)
 
     def _iter_index_keys_for_slice(self, obj: ResourceSlice) -> Iterable[tuple[dict[Any, _Slices], Any]]:
-        """Yields (index, key) for each index that holds the slice."""
+        """Yields (index, key) for each lookup index that contains the ResourceSlice."""
         spec = obj.spec
         yield self._by_pool, _pool_id(obj)
         if spec.shared_counters:
@@ -131,7 +135,7 @@ class DevicePools:
             before = self._faulty.pop(key, None)
             now = (
                 self._resolve_pool(key, slices, lambda _: False) if slices else None
-            )  # build the pool as seen by a node that can access none of its devices
+            )  # only the pool's validity matters here, so include no devices
             if now is not None and now.fault:
                 self._faulty[key] = now
             if before is not None or key in self._faulty:

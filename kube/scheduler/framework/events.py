@@ -42,8 +42,8 @@ class Resource(StrEnum):
     NODE = "Node"
     ASSIGNED_POD = "AssignedPod"
     UNSCHEDULED_POD = "UnscheduledPod"
-    """A pod without a node. A queued pod's hint functions are called when any such pod is added, but for
-    updates only when the queued pod itself changes.
+    """A pod without a node. When such a pod is added, the hint functions of all queued pods are called. When
+    it is updated, only its own are called.
     """
     PERSISTENT_VOLUME = "PersistentVolume"
     PERSISTENT_VOLUME_CLAIM = "PersistentVolumeClaim"
@@ -117,11 +117,11 @@ class ClusterEventWithHint(Struct, frozen=True):
     event: ClusterEvent
     hint: HintFunction | None = None
     helps_only_users: Callable[[Any, Any], bool] | None = None
-    """Takes the old and new version of a claim, and returns True if the change can't help pods that don't use
+    """Takes the old and new version of a claim. Returns True if the change matters only to the pods that use
     this claim.
     """
     helps_gated: bool = True
-    """Whether the event can unblock a pod that this plugin's PreEnqueue has rejected."""
+    """Whether the event can unblock a pod that the plugin rejected in PreEnqueue."""
 
 
 _NOTHING: Final = ActionType(0)

@@ -34,8 +34,8 @@ _UPSTREAM_ONLY_POINTS: Final[Mapping[str, frozenset[str]]] = {
     "NodeResourcesFit": frozenset(("preFilter", "preScore")),
     "TaintToleration": frozenset(("preScore",)),
 }
-"""Extension points that these plugins implement in kube-scheduler but not in this scheduler. Enabling them is
-not an error, because configuration files that list every default plugin include them.
+"""Extension points that these plugins implement in kube-scheduler but not here. A configuration may still
+enable them, so that files written for kube-scheduler are accepted.
 """
 
 
@@ -57,8 +57,8 @@ def plugins_for_extension_point(
     """Returns the plugins for an extension point, in order. ``everywhere`` holds the profile's multiPoint
     plugins.
 
-    MultiPoint plugins that are also enabled explicitly at this point come first, and plugins enabled only at
-    this point come last.
+    The order is: multiPoint plugins that are also enabled at this extension point, then the other multiPoint
+    plugins, then the plugins enabled only at this extension point.
     """
     methods = METHODS[point]
     general = [
@@ -72,8 +72,8 @@ def plugins_for_extension_point(
 
 
 def validate_plugins(points: Mapping[str, ExtensionPointConfig], plugins: Mapping[str, Plugin]) -> None:
-    """Raises ValueError for a plugin that is enabled at a point that it doesn't implement, or that implements
-    no point at all.
+    """Raises ValueError if a plugin is enabled at an extension point that it doesn't implement, or if it
+    implements no extension point.
     """
     for name, plugin in plugins.items():
         if not any(_has_any_method(plugin, methods) for methods in METHODS.values()):

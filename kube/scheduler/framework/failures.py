@@ -1,7 +1,7 @@
 """Identifies the plugin that raised an error.
 
-Plugins are called too often to wrap each call in an exception handler, so the name is taken from the
-traceback.
+The plugin's name is taken from the traceback, because an exception handler around every plugin call would be
+too slow.
 """
 
 from collections.abc import Container

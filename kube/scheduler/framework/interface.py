@@ -1,14 +1,14 @@
-"""The extension points (KEP-624): a plugin is an object with a ``name`` and the methods of its points.
+"""The scheduling framework's extension points (KEP-624). A plugin is an object with a ``name`` and a method
+for each extension point that it implements.
 
-Filter and Score have two forms. The per-node form is upstream's: it handles one node at a time, and is all
-that an out-of-tree plugin needs. The vector form handles all nodes of a ``RowView`` at once, and declares
-with ``reads_pods`` whether a node's result depends on the pods on that node.
+Filter and Score have two forms. The per-node form handles one node at a time, as in upstream, and is enough
+for an out-of-tree plugin. The vector form handles all nodes of a ``RowView`` at once. A vector plugin sets
+``reads_pods`` if a node's result depends on the node's pods.
 
-Results are cached and reused for equivalent pods. By default, a vector plugin's result must therefore depend
-only on the node and on the pod's ``PodSchedulingProperties``. A plugin that reads other pod fields implements
-``sign_pod``. A plugin that depends on pods on other nodes implements ``add_pod`` and ``remove_pod``. The
-results of a per-node plugin are reused only if it implements ``sign_pod``. Semantics:
-k8s.io/kube-scheduler/framework/interface.go.
+Results are cached and reused for equivalent pods. By default, a vector plugin may therefore read only the
+node and the pod's ``PodSchedulingProperties``. To read other pod fields, implement ``sign_pod``. To depend on
+pods on other nodes, implement ``add_pod`` and ``remove_pod``. A per-node plugin's results are reused only if
+it implements ``sign_pod``. Semantics: k8s.io/kube-scheduler/framework/interface.go.
 """
 
 from collections.abc import Callable, Sequence
@@ -100,14 +100,13 @@ class Plugin(Protocol):
         """Updates the cycle state for an added pod. Needed by plugins whose PreFilter counts pods on other
         nodes.
 
-        ``row`` is the index of the added pod's node. This method is called for every pod that is placed after
-        PreFilter ran, and ``remove_pod`` for every pod that is removed. Each returns whether the results for
-        other nodes may change, in which case Filter runs on all nodes again. After any change, Score runs on
-        all feasible nodes.
+        ``row`` is the index of the added pod's node. After PreFilter has run, ``add_pod`` is called for each
+        added pod and ``remove_pod`` for each removed pod. Return True if the change may affect other nodes;
+        Filter then runs again on all nodes. Score always runs again on all feasible nodes.
 
-        If PreFilter returned Skip, these two methods are not called, and the plugin must not score. The Skip
-        is cached for all pods with the same signature. If a newly placed pod could make the plugin relevant,
-        ``sign_pod`` must therefore return a different signature from then on.
+        If PreFilter returned Skip, ``add_pod`` and ``remove_pod`` are not called, and the plugin must not
+        score. The Skip is reused for all pods with the same signature. To make PreFilter run again,
+        ``sign_pod`` must return a different signature.
         """
 
     def remove_pod(self, state: CycleState, pod: PodInfo, removed: Pod, row: int) -> bool: ...
@@ -181,18 +180,20 @@ class VectorPlugin:
         return 0 if scores is None else int(scores[0])
 
     def codes_of(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray:  # noqa: ARG002  # used by subclasses
-        """Return a rejection code for each rejected node, which ``status_of`` converts to a status. Called
-        only if no node fits.
+        """Returns a code for each rejected node. ``status_of`` converts the code to a status. Called only if
+        no node fits.
         """
         return np.ones(view.size, np.int64)
 
     def status_of(self, state: CycleState, pod: PodInfo, code: int) -> Status:  # noqa: ARG002  # used by subclasses
-        """Return the status for a code of ``codes_of``."""
+        """Converts a rejection code from ``codes_of`` to a status."""
         return self.rejection
 
 
 def default_normalize_score(scores: Ints, *, reverse: bool) -> Ints:
-    """Scale the scores so that the highest is 100, or 0 with ``reverse`` (helper.DefaultNormalizeScore)."""
+    """Scales the scores so that the highest becomes 100. With ``reverse``, the highest becomes 0 instead
+    (helper.DefaultNormalizeScore).
+    """
     highest = int(scores.max()) if len(scores) else 0
     if highest == 0:
         return scores + 100 if reverse else scores

@@ -38,7 +38,8 @@ DEFAULT_PLUGINS: Final[Mapping[str, int]] = {
 class Profile(Struct, frozen=True):
     """A scheduling profile. ``plugins`` maps plugin names to weights, and ``args`` maps them to arguments.
 
-    Plugins run at all their extension points, unless ``points`` overrides that for a point.
+    By default, a plugin runs at every extension point that it implements. ``points`` overrides this per
+    extension point.
     """
 
     scheduler_name: str = DEFAULT_SCHEDULER_NAME

@@ -50,10 +50,12 @@ class Framework:
         self._handle = handle
         self._plugins_by_name: dict[str, Plugin] = {}
         self._lazy_plugins: dict[Callable[[Pod], bool], dict[str, LazyPluginFactory]] = {}
-        """The plugins that are not loaded yet, keyed by the predicate that says which pods need them."""
+        """The plugins that are not loaded yet. Each key is a function that returns whether a pod needs the
+        plugins.
+        """
         self._admitted: PodSpec | None = None
-        """The spec of the last pod that was checked for lazily loaded plugins. Pods from the same template
-        share this spec and skip the check.
+        """The last pod spec that was checked for plugins that still need loading. Pods that share this spec
+        skip the check.
         """
         for name in self.weights:
             factory = registry.get(name)
@@ -79,7 +81,9 @@ class Framework:
             )
 
     def load_plugins_for_pod(self, pod: Pod) -> bool:
-        """Creates the lazily loaded plugins that this pod is the first to need, and returns whether there were any."""
+        """Loads the plugins that this pod needs and that are not loaded yet. Returns whether it loaded
+        any.
+        """
         if pod.spec is self._admitted:
             return False
         needed = [is_needed for is_needed in self._lazy_plugins if is_needed(pod)]
@@ -143,8 +147,8 @@ class Framework:
         return self.gangs is not None and self.gangs.is_gang_member(pod)
 
     def pod_signature(self, pod: PodInfo) -> Any:
-        """Returns a signature that is equal for pods that get the same results from all plugins, or None if
-        the results must not be reused.
+        """Returns the pod's signature, or None if its results must not be reused. Pods with equal signatures
+        get the same results from all plugins.
         """
         if not self._is_signed or pod.pod.spec.node_name:
             return None
@@ -170,8 +174,8 @@ class Framework:
         """Returns the candidate node names (None for all), the status, and the plugins that narrowed the
         candidates.
 
-        After a rejection that preemption may resolve, the remaining plugins still run, because preemption
-        needs their state.
+        If a plugin rejects the pod but preemption could help, the remaining plugins still run, because
+        preemption needs their cycle state.
         """
         names: frozenset[str] | None = None
         skipped = set()

@@ -16,7 +16,7 @@ class WeightedScorePlugin:
         self.weight = weight
         self.normalize = normalize
         self.of_zeros = 0 if normalize is None else weight * int(normalize(np.zeros(1, np.int64))[0])
-        """The weighted score of every node if all scores are 0 before normalization."""
+        """The weighted score that each node gets if the plugin returns 0 for all nodes."""
 
 
 class PodFilterPluginGroups:

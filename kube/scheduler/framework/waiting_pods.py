@@ -34,7 +34,7 @@ class WaitingPod:
         self._finish_waiting(Status(Code.UNSCHEDULABLE, (message,), plugin))
 
     def fail(self, plugin: str, message: str) -> None:
-        """Fails the wait with an error. The pod is retried after a back-off that events do not shorten."""
+        """Ends the wait with an error. The pod is retried after a full back-off."""
         self._finish_waiting(Status(Code.ERROR, (message,), plugin))
 
     def preempt(self, plugin: str) -> None:

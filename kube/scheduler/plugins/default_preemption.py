@@ -37,7 +37,7 @@ from kube.scheduler.preemption.units import PreemptionUnitFinder, select_victims
 from kube.scheduler.trial import PreemptionDryRun
 
 GROUPED: Final = "not eligible due to workload aware preemption enabled"
-"""The message for a pod in a PodGroup, because preemption handles the whole group at once."""
+"""The message for a pod that can't preempt on its own because it belongs to a PodGroup."""
 _PREEMPTION_IN_PROGRESS: Final = unresolvable("waiting for the preemption for this pod to be finished")
 _GROUP_PREEMPTION_IN_PROGRESS: Final = unresolvable(
     "waiting for the preemption for this pod group to be finished"
@@ -60,8 +60,8 @@ def _has_terminating_victim(rejected: Diagnosis, node: str) -> bool:
 
 
 class DefaultPreemptionArgs(Struct, frozen=True):
-    """Limits the search for preemption candidates to a percentage of the nodes where preemption could help.
-    The absolute number is a lower bound for that limit.
+    """Limits how many preemption candidates are collected. The limit is a percentage of the nodes where
+    preemption could help, but at least the given absolute number.
     """
 
     min_candidate_nodes_percentage: int = 10
@@ -69,8 +69,8 @@ class DefaultPreemptionArgs(Struct, frozen=True):
 
 
 class _PreemptionCandidateCache(Struct):
-    """Caches (node version, candidate or rejection status) for each node. The search for candidates starts at
-    node index ``first``.
+    """Caches each node's preemption result (a candidate or a rejection status), with the node version that it
+    was computed for. The search for candidates starts at node index ``first``.
     """
 
     state: Any
@@ -95,13 +95,17 @@ class DefaultPreemption:
         self._known: LruCache[Any, _PreemptionCandidateCache] = LruCache(_CACHE_SIZE)
 
     def pre_enqueue(self, pod: Pod) -> Status:
-        """Gates a pod while its victims are being deleted, because another attempt would choose more victims."""
+        """Holds a pod back while its preemption victims are being deleted. Another scheduling attempt would
+        select even more victims.
+        """
         if pod.metadata.uid not in self._handle.preempting:
             return SUCCESS
         return _PREEMPTION_IN_PROGRESS if pod.spec.scheduling_group is None else _GROUP_PREEMPTION_IN_PROGRESS
 
     def events_to_register(self) -> tuple[ClusterEventWithHint, ...]:
-        """No events are needed, because the scheduler requeues the pod once the deletion of its victims has begun."""
+        """Returns no events. The scheduler itself requeues a preempting pod once its victims are being
+        deleted.
+        """
         return ()
 
     def post_filter(self, state: CycleState, pod: Pod, rejected: Diagnosis) -> tuple[str | None, Status]:  # noqa: ARG002  # required by the interface

@@ -41,8 +41,8 @@ _REASONS: Final = {
 """Maps each attempt result, as labelled in metrics, to the condition's reason."""
 
 _Joined = tuple[Pod | None, Mapping[str, Pod], int, bool]
-"""A cached result of ``_completes_gang``: (newly added pod, its group's members, their count, whether the
-group has enough members).
+"""A cached result of ``_completes_gang``. The items are the newly added pod, its group's members, the number
+of members, and the result.
 """
 _NO_POD: Final[_Joined] = None, {}, 0, False
 
@@ -133,7 +133,9 @@ class GangScheduling:
 
     @staticmethod
     def _group_change_may_help(pod: Pod, old: PodGroup | None, new: PodGroup) -> bool:
-        """Returns whether the pod's own group was added or its spec changed, which may lower ``minCount``."""
+        """Returns whether the pod's PodGroup was created or its spec changed. A changed spec may have a lower
+        ``minCount``.
+        """
         is_changed = old is None or old.spec != new.spec
         return is_changed and meta_namespace_key(new) == pod_group_key(pod)
 

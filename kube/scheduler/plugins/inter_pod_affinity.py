@@ -67,8 +67,8 @@ class InterPodAffinity(VectorPlugin):
         return SUCCESS
 
     def sign_pod(self, pod: PodInfo) -> Any:
-        """Returns a signature that is equal for pods that have the same affinity terms and are matched by the
-        same terms of existing pods.
+        """Returns the pod's signature. Two pods get the same signature if they have the same affinity terms
+        and match the same terms of existing pods.
         """
         known = self._terms
         if pod.pod.spec.affinity is None and not known.by_label:
@@ -175,9 +175,9 @@ class InterPodAffinity(VectorPlugin):
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod | None, new: Pod | None) -> bool:
-        """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable: the assigned
-        pod now satisfies its affinity, or no longer violates anti-affinity. Deleting a matching pod may help
-        too, because a pod with affinity to its own labels can go to any node once no matching pod is left.
+        """Returns whether a change to an assigned pod may make the pending ``pod`` schedulable. It may if the
+        assigned pod now satisfies the affinity or no longer violates the anti-affinity. A deletion may also
+        help: a pod with affinity to its own labels can go anywhere once no matching pod is left.
         """
         before, after = self._satisfies_affinity(pod, old), self._satisfies_affinity(pod, new)
         return (
@@ -207,7 +207,7 @@ class InterPodAffinity(VectorPlugin):
         """Returns whether the node joined a topology domain, or left a domain that the pod must avoid."""
         terms = self._terms.get_pod_terms(pod)
         if terms is None:
-            # The pod was rejected by other pods' anti-affinity, and a new node has no pods.
+            # A new node may help, because it has no pods whose anti-affinity could reject this pod.
             return old is None
         before, after = {} if old is None else old.metadata.labels, new.metadata.labels
         changed = {

@@ -18,8 +18,8 @@ class TopologyDomainCounts:
     """A count for each domain of a topology key. Nodes without the key are in domain 0, whose count is always
     0.
 
-    When a domain's count changes to or from 0, other nodes are reported as affected only if the domain has at
-    least ``reach`` nodes.
+    ``add`` reports that other nodes are affected if a domain's count changes to or from 0 and the domain has
+    at least ``reach`` nodes.
     """
 
     def __init__(self, column: LabelColumn, reach: int) -> None:
@@ -40,8 +40,8 @@ class TopologyDomainCounts:
         return (not before or not after) and self._column.sizes[domain] >= self._reach
 
     def add_weighted_pod_counts(self, rows: Mapping[int, int], weight: int) -> None:
-        """For each node in ``rows``, which maps node indexes to pod counts, adds ``weight`` times the pod
-        count to the node's domain.
+        """Adds ``weight`` times each node's pod count to that node's topology domain. ``rows`` maps node
+        indexes to pod counts.
         """
         size = len(rows)
         domains = self.of_row[np.fromiter(rows, np.int64, size)]
@@ -50,7 +50,7 @@ class TopologyDomainCounts:
 
 
 Contribution = tuple[TopologyDomainCounts, int]
-"""The ``TopologyDomainCounts`` that an existing pod is counted in, and the weight that it adds to its domain."""
+"""(counts, weight): an existing pod adds this weight to its topology domain in these counts."""
 
 
 class AffinityCounts:
@@ -70,12 +70,12 @@ class AffinityCounts:
         self.liked: dict[str, TopologyDomainCounts] = {}
         """Sums the weights of the preferred terms that match."""
         self._of_selected: list[tuple[tuple[ParsedAffinityTerm, ...], list[Contribution]]] = []
-        """Pairs terms of the pod being scheduled with the counts to update for an existing pod that matches
-        all of those terms.
+        """(terms, counts) pairs. The terms belong to the pod being scheduled. An existing pod that matches
+        all the terms is added to the counts.
         """
         self._of_owners: dict[Key, list[Contribution]] = {}
-        """The counts to update for existing pods whose own terms match the pod being scheduled, keyed by
-        those terms.
+        """The counts to update for an existing pod whose affinity terms match the pod being scheduled. The
+        key identifies the existing pod's terms.
         """
         terms = known.get_pod_terms(pod)
         self._matches_itself = terms is not None and known.all_match_pod(terms.affinity, pod)
@@ -93,8 +93,8 @@ class AffinityCounts:
 
     @property
     def is_first_self_affine_pod(self) -> bool:
-        """Whether the pod matches its own required affinity and no existing pod does. Such a pod may go to
-        any node that has the topology keys.
+        """Whether the pod is the first to match its own required affinity. Such a pod may go to any node that
+        has the topology keys.
         """
         return self._matches_itself and not any(each.numbers.any() for each in self.wanted.values())
 
@@ -103,8 +103,8 @@ class AffinityCounts:
     ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
-            # ``is_first_self_affine_pod`` depends on the counts of all domains, so a change to ``wanted``
-            # affects other nodes even in a one-node domain.
+            # A change to ``wanted`` always affects other nodes, even if the domain has only one node, because
+            # ``is_first_self_affine_pod`` reads the counts of all domains.
             reach = 1 if by_key is self.wanted else _NEVER if by_key is self.liked else 2
             by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight
@@ -134,7 +134,7 @@ class AffinityCounts:
     def _matching_pod_counts_by_node(
         self, terms: tuple[ParsedAffinityTerm, ...]
     ) -> Iterable[Mapping[int, int]]:
-        """Yields a mapping from node index to pod count for each group of pods that matches all of these terms."""
+        """Yields {node index: pod count} for each group of pods that matches all of these terms."""
         first, groups = terms[0], self._columns.groups
         names = groups.namespaces if first.namespace_selector.selectable else first.namespaces
         for namespace in names:

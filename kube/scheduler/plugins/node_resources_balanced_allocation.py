@@ -1,8 +1,9 @@
 """NodeResourcesBalancedAllocation: prefers the nodes on which adding the pod evens out the usage of the
 different resources.
 
-The balance is 100 minus the standard deviation of the usage percentages. The change in balance is scaled to
-the range 50 to 100. Semantics: pkg/scheduler/framework/plugins/noderesources/balanced_allocation.go.
+A node's balance is 100 minus the standard deviation of its resources' usage percentages. The score is the
+change in balance that the pod would cause, scaled to the range 50 to 100. Semantics:
+pkg/scheduler/framework/plugins/noderesources/balanced_allocation.go.
 """
 
 import math
@@ -65,8 +66,8 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
         return self._score_nodes_general_case(state, pod, view)
 
     def _refresh_balance_without_pod(self, rows: list[int] | None) -> None:
-        """Precomputes the part of each node's score that does not depend on the pod: a constant minus the
-        node's current balance.
+        """Precomputes ``_HALF`` minus each node's current balance score. This part of the final score is the
+        same for all pods.
         """
         usage = self._usage
         if rows is None:
@@ -82,8 +83,8 @@ class NodeResourcesBalancedAllocation(VectorPlugin):
             )
 
     def _score_nodes_fast_path(self, facts: PodSchedulingProperties, view: RowView) -> Ints:
-        """Scores the nodes from the cached usage. Requires that every node has all scored resources, and that
-        they are scored even for pods that don't request them.
+        """Scores the nodes from the cached usage. This is valid only if every node has all the scored
+        resources, and the set of scored resources does not depend on the pod.
         """
         rows = view.rows
         after = []

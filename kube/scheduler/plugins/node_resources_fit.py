@@ -37,8 +37,8 @@ _PODS_BIT: Final = 1
 _UNRESOLVABLE_BIT: Final = 2
 _FIRST_REQUEST_BIT: Final = 4
 _BITS: Final = 61
-"""A rejection code has one bit per requested resource, and this many fit in a 64-bit integer. For a pod that
-requests more resources, the codes are Python integers.
+"""The number of resources that fit in a 64-bit rejection code, at one bit per resource. If a pod requests
+more resources, Python integers are used instead.
 """
 _FIRST: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _NODE: Final = ClusterEvent(Resource.NODE, ActionType.ADD | ActionType.UPDATE_NODE_ALLOCATABLE)
@@ -85,8 +85,8 @@ class NodeResourcesFit(VectorPlugin):
     reads_only_amounts = True
 
     def __init__(self, args: NodeResourcesFitArgs | None = None, devices: Container[str] = ()) -> None:
-        """``devices`` names the extended resources that DRA devices can provide. If a node has no allocatable
-        amount of such a resource, the DynamicResources plugin checks it instead.
+        """``devices`` names the extended resources that DRA devices can provide. On nodes that don't list
+        such a resource as allocatable, this plugin leaves the check to DynamicResources.
         """
         self._devices = devices
         self._args = args or NodeResourcesFitArgs()
@@ -122,8 +122,9 @@ class NodeResourcesFit(VectorPlugin):
         return rejected
 
     def codes_of(self, state: CycleState, pod: PodInfo, view: RowView) -> AnyArray:  # noqa: ARG002  # required by the interface
-        """Returns a rejection bitmask per node: one bit if the node has too many pods, one if the pod would
-        not fit even on the empty node, and one for each insufficient resource.
+        """Returns a rejection bitmask for each node. One bit means that the node has too many pods. Another
+        means that the pod would not fit even if the node were empty. Each insufficient resource has a bit
+        too.
         """
         columns, rows = view.columns, view.rows
         requests = self._non_ignored_requests(pod.facts)
@@ -293,8 +294,8 @@ class NodeResourcesFit(VectorPlugin):
         )
 
     def _pod_change_may_help(self, pod: Pod, old: Pod, new: Pod | None) -> bool:
-        """Returns whether a change to an assigned pod may make room for the pending ``pod``. A deletion
-        always may. A scale-down may if it frees a resource that ``pod`` requests.
+        """Returns whether a change to an assigned pod may make room for the pending ``pod``. This is true for
+        any deletion, and for a scale-down of a resource that ``pod`` requests.
         """
         if new is None:
             return True

@@ -31,7 +31,7 @@ MISMATCH: Final = "node(s) didn't match pod topology spread constraints"
 _STATUSES: Final = (SUCCESS, unresolvable(f"{MISMATCH} (missing required label)"), unschedulable(MISMATCH))
 _MISSING, _SKEWED = 1, 2
 _IGNORED: Final = -1
-"""The score of a node without a topology key, before normalization."""
+"""The raw score for a node that lacks a topology key."""
 
 _ASSIGNED_POD: Final = ClusterEvent(
     Resource.ASSIGNED_POD, ActionType.ADD | ActionType.DELETE | ActionType.UPDATE_POD_LABEL
@@ -51,7 +51,7 @@ class SpreadCounts:
     def __init__(
         self, constraint: ParsedSpreadConstraint, namespace: str, columns: NodeColumns, counted: Bools
     ) -> None:
-        """``counted`` is a mask of the nodes whose pods count toward their domain."""
+        """``counted`` is a mask of the nodes whose pods are counted."""
         self.constraint = constraint
         self._namespace = namespace
         self._counted = counted
@@ -69,12 +69,12 @@ class SpreadCounts:
         """The number of pods in each domain."""
         exists = np.bincount(domains, minlength=number) > 0
         self._sizes = Counter(self.pods[exists].tolist())
-        """Maps each pod count to the number of domains with that count. Domains without a counted node are
-        excluded from the minimum.
+        """Maps each pod count to the number of domains that have that many pods. Only domains with an
+        eligible node are included.
         """
         self._least: int | None = None
-        """The minimum pod count over all domains. It is None if there are fewer domains than minDomains, in
-        which case the minimum counts as 0.
+        """The lowest pod count of any domain. None if there are fewer domains than minDomains, in which case
+        0 is used.
         """
         if constraint.is_hard:
             if self._sizes.total() >= constraint.min_domains:
@@ -93,7 +93,7 @@ class SpreadCounts:
 
     @property
     def _max_pods_per_domain(self) -> int:
-        """The most matching pods that a domain may already have and still accept the pod being scheduled."""
+        """The pod being scheduled fits in a domain only if the domain has at most this many matching pods."""
         return self.constraint.max_skew + (self._least or 0) - self.constraint.matches_itself
 
     def _compute_filter_codes(self) -> Ints:
@@ -127,8 +127,8 @@ class SpreadCounts:
         if self._least is not None and (after < self._least or self._least not in sizes):
             self._least = after
         now = self._max_pods_per_domain
-        # The maximum allowed count moves by at most one. So another domain's result can change only if its
-        # pod count equals the larger of the old and new maximum.
+        # The maximum allowed count changes by at most one. Another domain is affected only if its pod count
+        # equals the higher of the old and the new maximum.
         if now != most and max(now, most) in sizes:
             old, self.verdicts = self.verdicts, self._compute_filter_codes()
             changed = np.flatnonzero(old != self.verdicts).tolist()

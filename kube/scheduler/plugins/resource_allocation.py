@@ -33,8 +33,8 @@ def collect_scored_resource_columns(
 ) -> list[tuple[int, Ints, Ints, int]]:
     """Returns (weight, allocatable column, requested column, pod's request) for each scored resource.
 
-    Extended resources count only if the pod requests them. Unless ``use_requested`` is true, a container
-    without CPU or memory requests counts with default amounts.
+    Extended resources are included only if the pod requests them. If ``use_requested`` is false, default
+    amounts stand in for missing CPU and memory requests.
     """
     found = []
     for spec in resources:
@@ -70,8 +70,8 @@ def scored_resource_memoryviews(
 def floor_percentage(part: Ints, whole: Ints, *, exact: bool) -> Ints:
     """Returns ``part`` as a percentage of ``whole``, rounded down.
 
-    ``exact`` means that all amounts are below EXACT_LIMIT. Float division then gives the same result as
-    integer division, and is four times as fast.
+    Pass ``exact`` only if all amounts are below EXACT_LIMIT. It selects float division, which is four times
+    as fast as integer division and gives the same result in that range.
     """
     if exact:
         return (part * 100 / whole).astype(np.int64)

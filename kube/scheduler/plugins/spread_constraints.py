@@ -48,8 +48,8 @@ class PodTopologySpreadArgs(Struct, frozen=True):
 
 
 class ParsedSpreadConstraint(Struct, frozen=True):
-    """A parsed spread constraint. ``matches_itself`` is true if the selector matches the pod that has the
-    constraint.
+    """A parsed spread constraint. ``matches_itself`` is true if the selector matches the constraint's own
+    pod.
     """
 
     topology_key: str

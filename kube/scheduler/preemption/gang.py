@@ -1,8 +1,7 @@
 """Preemption for a whole PodGroup: finds victims on any nodes so that enough pods of the group fit.
 
-All lower-priority pods are removed first, and the group is placed. The removed pods are then reprieved one by
-one, unless that would stop a pod of the group from fitting on its node. Semantics:
-pkg/scheduler/framework/preemption/podgrouppreemption.go.
+The algorithm removes all lower-priority pods and places the group. It then puts each removed pod back if the
+group's pods still fit on their nodes. Semantics: pkg/scheduler/framework/preemption/podgrouppreemption.go.
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -48,7 +48,9 @@ class PreemptionUnitFinder:
         self._cache = cache
 
     def units_for_pods(self, pods: Iterable[Pod]) -> list[PreemptionUnit]:
-        """Returns the distinct units that these assigned pods belong to, including the units' pods on other nodes."""
+        """Returns the distinct preemption units of these assigned pods. A unit may include pods on other
+        nodes.
+        """
         found: list[PreemptionUnit] = []
         whole = set[str]()
         for pod in pods:
@@ -108,8 +110,8 @@ def reprieve_units(
 def select_victims_on_node(
     trial: PreemptionDryRun, row: int, units: PreemptionUnitFinder, budgets: Sequence[PodDisruptionBudget]
 ) -> PreemptionCandidate | Status:
-    """Selects victims on one node as DefaultPreemption does, but keeps the pods of each ``PreemptionUnit``
-    together, because some PodGroups must be evicted as a whole.
+    """Selects victims on one node, like DefaultPreemption. The pods of a ``PreemptionUnit`` are evicted
+    either all together or not at all.
     """
     priority, row_of = trial.info.pod.spec.priority or 0, trial.cache.columns.row_of
     lower = [unit for unit in units.units_for_pods(trial.pods_on_node(row)) if unit.priority < priority]

@@ -15,7 +15,7 @@ every event requeues that pod.
 """
 
 Listeners = tuple[tuple[str, ClusterEventWithHint], ...]
-"""The (plugin name, event with hint) pairs that are registered for an event."""
+"""The queueing hints registered for an event, each paired with its plugin's name."""
 
 
 class QueueingHints:
@@ -45,8 +45,8 @@ class QueueingHints:
         )
 
     def hints_for_event(self, scheduler: str, rejectors: frozenset[str], event: ClusterEvent) -> Listeners:
-        """Returns the hints that the ``rejectors`` plugins registered for the event. An empty result means
-        that the event can't help the pods that those plugins rejected.
+        """Returns the queueing hints that the plugins in ``rejectors`` registered for the event. If there are
+        none, the event can't help a pod that these plugins rejected.
         """
         key = scheduler, rejectors, event
         found = self._listeners.get(key)
@@ -72,7 +72,9 @@ class QueueingHints:
 
     @staticmethod
     def _run_hint(each: ClusterEventWithHint, plugin: str, pod: Pod, old: Any, new: Any) -> bool:
-        """Runs one hint. If it raises, the pod is requeued so that it does not wait forever."""
+        """Runs one queueing hint. If the hint raises, the pod is requeued, so that it does not wait
+        forever.
+        """
         if each.hint is None:
             return True
         try:

@@ -8,9 +8,9 @@ from kube.scheduler.queue.queued_pod import QueuedPod
 
 
 class PodHeap:
-    """A heap of pods with lazy deletion. Each entry carries the pod's ticket number. A pod gets a new ticket
-    when it moves within the scheduling queue, and entries with an old ticket are dropped when they reach the
-    top.
+    """A heap of pods with lazy deletion. Each entry stores the pod's ``ticket``, a number that changes
+    whenever the pod moves within the scheduling queue. Entries with an outdated ticket are dropped when they
+    reach the top.
     """
 
     def __init__(self, pods: Mapping[str, QueuedPod]) -> None:

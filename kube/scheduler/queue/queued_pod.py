@@ -44,7 +44,7 @@ class QueuedPod(Struct, eq=False):
     with this error.
     """
     events: int = 0
-    """The number of events that the queue had seen when the attempt began."""
+    """The queue's count of cluster events at the start of the pod's scheduling attempt."""
     rejectors: frozenset[str] = frozenset()
     """The plugins that rejected the pod in the last attempt, plus the PreEnqueue plugin that gates the pod, if any."""
     pending: frozenset[str] = frozenset()

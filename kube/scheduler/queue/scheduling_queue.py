@@ -33,17 +33,17 @@ INITIAL_BACKOFF: Final = 1.0
 MAX_BACKOFF: Final = 10.0
 MAX_IN_UNSCHEDULABLE: Final = 300.0
 MAX_EARLY_REJECTIONS: Final = 100
-"""An idle scheduler pops pods before their back-off expires, but only until this many pods have been rejected
-since the last cluster event. Without this limit, each event would retry all waiting pods, which takes
+"""An idle scheduler pops pods before their back-off expires. It stops doing so after this many rejections,
+until the next cluster event. Without this limit, each event would retry all waiting pods, which takes
 quadratic time.
 """
 _MAX_EVENTS: Final = 256
-"""The number of recent cluster events that are kept. If more events arrive during a pod's attempt, the pod is
-retried after its back-off without consulting the hints.
+"""The number of recent cluster events to keep. If more events arrive during one scheduling attempt, the pod
+skips the queueing hints and goes straight to back-off.
 """
 _MAX_EVENT_BYTES: Final = 64 << 10
-"""To save memory, an event is not kept if its old object exceeds this many bytes. Pods that are being
-scheduled at that time are retried after their back-off without consulting the hints.
+"""To save memory, an event is dropped if its old object is larger than this many bytes. Any pod that is being
+scheduled at the time then skips the queueing hints and goes straight to back-off.
 """
 
 _PARKED: Final = (UNSCHEDULABLE, GATED)
@@ -80,7 +80,7 @@ class SchedulingQueue:
         self._tickets = count(1)
         self._events = 0
         self._recent: deque[tuple[ClusterEvent, Any, Any]] = deque(maxlen=_MAX_EVENTS)
-        """The most recent events that arrived while a pod was in flight."""
+        """The most recent cluster events that arrived while a pod was being scheduled."""
         self._rejections = 0
         """The number of rejections since the last event."""
         self.counts = dict.fromkeys(SubQueueName, 0)

@@ -1,6 +1,6 @@
 """The pods that wait for an event in the cluster, grouped by the plugins that rejected them.
 
-An event is compared with each group once, and only the groups that it may help are searched.
+An event is checked once per group of pods, so that groups that it can't help are skipped entirely.
 """
 
 from collections.abc import Iterator, Mapping

@@ -63,8 +63,8 @@ class FaultInjectionState:
         fault = self.fault
         if fault is None or fault.action not in READ_ACTIONS or self.began_at is not None:
             return None
-        # Also match earlier step numbers: if the test runs faster than usual, the read happens after a later
-        # step.
+        # Also match the names with earlier step numbers, because the test may be further along than it was in
+        # the baseline runs.
         if all(fault.target != self._names.describe_read(read, step) for step in range(read.step + 1)):
             return None
         self.mark_started()
@@ -93,16 +93,15 @@ class FaultInjectionState:
         self.stage = FaultStage.HOLDING
 
     def start_stale_reads(self) -> None:
-        """Starts serving ``old_revision`` to lists that accept cached data, and delays the watches that
-        follow those lists.
+        """Starts the ``stale`` fault. Lists that accept cached data now return ``old_revision``, and the
+        watches started from those lists are delayed.
         """
         self.serves_old_lists = self.was_killed = True
 
     def end_staleness_on_conflict(self, write: RecordedWrite) -> bool:
-        """Stops serving stale data for a kind after the operator gets a conflict on that kind, because the
-        operator would otherwise be stuck. Real caches also catch up one kind at a time. Kinds that the test
-        writes stay stale, because an outdated spec is what triggers bugs. Returns whether the kind is no
-        longer stale.
+        """Stops serving stale data for a kind once the operator gets a conflict on it, because the operator
+        would otherwise be stuck. The exception is a kind that the test writes: it stays stale, because an
+        outdated spec is what triggers bugs. Returns whether the kind is now up to date.
         """
         kind = write.ref.kind
         is_conflict = write.by == "operator" and write.status == 409 and write.is_conditional
@@ -114,8 +113,8 @@ class FaultInjectionState:
         return True
 
     def end_fault(self, *, lags_again: bool = False) -> None:
-        """Ends the fault so that the operator can continue. With ``lags_again``, later events of the lagging
-        kinds are still delayed.
+        """Ends the fault so that the operator can continue. If ``lags_again`` is true, future events of the
+        kinds in ``lagging`` are still delayed.
         """
         self.stage, self.serves_old_lists, self.hidden = FaultStage.NOTHING, False, None
         if not lags_again:

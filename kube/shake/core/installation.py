@@ -96,12 +96,12 @@ def prepare_operator_deployment(
     workload, container = found[0]
     pod, original = workload["spec"]["template"]["spec"], dict(container)
     workload["spec"]["replicas"] = 1
-    # Remove the probes. Otherwise the kubelet would restart an operator killed by a fault, and each trial
-    # would wait for the probe delays.
+    # Remove the probes. They would slow down each trial, and make the kubelet restart an operator that a
+    # fault has killed.
     for probe in ("startupProbe", "livenessProbe", "readinessProbe"):
         container.pop(probe, None)
-    # Declare the ports that appear in the container's arguments. Only declared ports are remapped to free
-    # host ports, and generated manifests often don't declare the metrics port.
+    # Declare the ports that appear in the container's arguments, because only declared ports are remapped to
+    # free host ports. Generated manifests often omit the metrics port.
     words = [*(container.get("command") or ()), *(container.get("args") or ())]
     named = {int(address[1]) for word in words if (address := _LISTEN_ADDRESS.search(str(word)))}
     ports = list(container.get("ports") or ())

@@ -26,7 +26,7 @@ class Difference(Struct, frozen=True):
     """One way in which a trial's outcome differs from the runs without faults."""
 
     what: str
-    """What differs, worded so that it is the same for every occurrence of a bug."""
+    """A description of the difference. The wording is the same each time the same bug occurs."""
     detail: str = ""
     """The values that differ, which may vary between occurrences."""
 
@@ -127,8 +127,8 @@ def find_cluster_state_differences(
 
 
 def _condition_history_paths(fields: Fields) -> Iterator[Path]:
-    """Yields the paths of condition lists that contain the same condition type twice. Such a list is a
-    history, so a fault may change it without there being a bug.
+    """Yields the paths of condition lists that contain the same condition type twice. Such a list is a log of
+    past conditions, so it is expected to differ after a fault.
     """
     for path, values in fields.items():
         if len(values) > 1 and path[-3:-2] == (".conditions",) and path[-1] == ".type":
@@ -136,8 +136,8 @@ def _condition_history_paths(fields: Fields) -> Iterator[Path]:
 
 
 def _merge_object_fields(objects: Sequence[Fields], left_out: Collection[Path]) -> Fields:
-    """Merges the field values of several objects. Objects with generated names can't be paired up, so they
-    are compared as a group.
+    """Merges the field values of several objects. This is used for objects with generated names, which can't
+    be matched one-to-one between runs.
     """
     paths = {path for fields in objects for path in fields}
     paths -= {path for path in paths for each in left_out if path[: len(each)] == each}
@@ -153,8 +153,8 @@ def _field_differences(
     def nearest_common_ancestor_path(path: Path) -> Path:
         return next((path[:end] for end in range(len(path), 0, -1) if path[:end] in common), ())
 
-    # Treat the keys of a map or list as random if each baseline run has a key there that some other baseline
-    # run lacks.
+    # Find the maps and lists whose keys are random. Keys count as random if every baseline run has a key that
+    # is missing from another run.
     random = set.intersection(
         *({nearest_common_ancestor_path(path) for path in each - common} for each in branches)
     )
@@ -177,17 +177,17 @@ def _format_values_redacted(values: Sequence[str], secrets: Collection[str]) -> 
 
 
 def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun) -> Iterator[Difference]:
-    """Yields a difference for each object that was needlessly deleted or recreated. Objects with generated
-    names, and objects that the baseline runs lack, are skipped: an operator with a stale cache may
-    legitimately create an extra object and then delete it.
+    """Yields a difference for each object that was needlessly deleted or recreated. Skips objects with
+    generated names and objects that no baseline run has, because an operator with a stale cache may
+    legitimately create and delete an extra object.
     """
     learned = _truncate_baseline_runs(trial, learned)
     names = GeneratedNameNormalizer(learned)
 
     def count_creations_per_object(run: RecordedRun) -> Counter[ObjectRef]:
-        """Counts how often each object was created since the last checkpoint at which it did not exist.
-        Earlier creations are skipped, because an operator with a stale cache may briefly recreate the child
-        of a deleted owner.
+        """Counts how often each object was created. Creations before a checkpoint at which the object was
+        absent are skipped, because an operator with a stale cache may briefly recreate the child of a deleted
+        owner.
         """
         states = [(len(each.writes), {ref for ref, _ in each.objects}) for each in run.checkpoints]
         return Counter(
@@ -199,8 +199,8 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
         )
 
     def count_early_deletions(run: RecordedRun) -> Counter[ObjectRef]:
-        """Counts the operator's deletions before the test's last write. After that write, the operator and
-        the garbage collector may race to clean up.
+        """Counts the deletions that the operator made before the test's last write. Later deletions vary
+        between runs, because the operator races with the garbage collector to clean up.
         """
         last = max((at for at, write in enumerate(run.writes) if write.by == "test"), default=0)
         own = (write for write in run.writes[:last] if write.by == "operator" and write.changed)
@@ -215,7 +215,7 @@ def _find_needless_deletions(learned: Sequence[RecordedRun], trial: RecordedRun)
     recreated = (count_creations_per_object(trial) - usual_creations).keys() & lasting
     deleted = (count_early_deletions(trial) - usual_deletions).keys() & (lasting | created)
     for ref in sorted(recreated | deleted):
-        # Endpoints are deleted with their Service but have no owner reference.
+        # Skip Endpoints: they are deleted along with their Service, although they have no owner reference.
         if not ref.has_generated_name and ref.kind != "Endpoints":
             what = "was deleted and created again" if ref in recreated else "was deleted by the operator"
             yield Difference(f"{ref} {what}", "without faults it is left alone")

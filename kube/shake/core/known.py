@@ -5,8 +5,8 @@ import msgspec
 from kube.shake.core.report import ShakeResult
 
 KnownFindings = dict[str, list[str]]
-"""Maps each trial to its accepted differences. The trial is part of the key because many different bugs show
-up as ``the test fails``.
+"""Maps each trial name to its accepted differences. Differences are accepted per trial, because many
+unrelated bugs produce the same difference, ``the test fails``.
 """
 
 
@@ -32,7 +32,9 @@ def encode_known_findings(known: KnownFindings, result: ShakeResult) -> bytes:
 
 
 def mark_known_findings(known: KnownFindings, result: ShakeResult) -> None:
-    """Marks each finding as known if the file accepts its differences for every trial that produced the finding."""
+    """Marks a finding as known if the file of known findings accepts it for every trial in which it
+    occurred.
+    """
     for finding in result.findings:
         whats = {each.what for each in finding.differences}
         finding.is_known = all(whats <= {*known.get(trial, ())} for trial in finding.trials)

@@ -5,8 +5,8 @@
 A write moves DOUBTING back to SETTLING. At a checkpoint, SETTLED moves back to TESTING.
 
 A slow host must not fail a trial. The state machine therefore measures time in ticks, and its clock nearly
-stops while the server or a process is busy. A trial ends after a short period without writes only if the
-cluster state matches the baseline.
+stops while the server or a process is busy. If the cluster state matches the baseline, a trial ends after a
+short period without writes. Otherwise it waits longer.
 """
 
 from enum import Enum, auto
@@ -20,30 +20,28 @@ from kube.shake.core.records import OperatorTiming
 _TICKS_PER_QUIET_PERIOD: Final = 10
 """The number of ticks per ``quiet`` interval."""
 _BUSY_TICK_FRACTION: Final = 0.1
-"""While the server or a process is busy, the clock advances by only this fraction of a tick. It is not zero,
-so that a run finishes even if the operator is never idle.
+"""While the API server or a process is busy, each tick advances the clock by only this fraction. The clock
+must not stop entirely, or a run with a constantly busy operator would never end.
 """
 _MAX_PAUSE_SECONDS: Final = 3.0
-"""Seconds after which a killed operator is restarted and held events are delivered, even if the cluster is
-not quiet. The operator's polling period is added to this.
+"""The maximum seconds until a killed operator is restarted and withheld events are delivered. The operator's
+polling period is added to this limit.
 """
 _MAX_TOTAL_LAG_SECONDS: Final = 10.0
-"""Limit on the total seconds that watches are delayed between two writes of the test, because the test has
-its own timeouts.
+"""The maximum total delay of watches between two writes by the test, in seconds. Longer delays could make the
+test time out.
 """
 _MAX_HIDDEN_LIFETIMES: Final = 10.0
-"""The longest time that the ``hide`` fault conceals an object state, as a multiple of the state's usual
-lifetime. Without a limit, a test that waits for the operator could time out and move on.
+"""The longest time that the ``hide`` fault conceals an object state, as a multiple of how long that state
+normally lasts. Hiding it for longer could make the test time out.
 """
 _MAX_HIDDEN_LIFETIMES_IDLE: Final = 1.5
-"""The longest time an object state is hidden while the test is not running, as a multiple of the state's
-usual lifetime.
-"""
+"""The same limit as ``_MAX_HIDDEN_LIFETIMES``, for when the test is not running."""
 _MAX_PERIOD_SEARCH_SECONDS: Final = 30.0
 """The maximum extra seconds that a baseline run waits to confirm a newly measured polling period."""
 _TEST_TIMEOUTS: Final = 10
-"""The limit on the test's total duration, as a multiple of the configured timeout. The test is stopped sooner
-if no object changes during one such timeout.
+"""The limit on the test's total duration, as a multiple of the configured timeout. The test is also stopped
+if no object changes for the length of one timeout.
 """
 _MAX_RESTARTS: Final = 5
 _MAX_CHANGES: Final = 10_000
@@ -52,8 +50,8 @@ _ENDLESS: Final = "the test does not end"
 UNSETTLED: Final = "the cluster never settles"
 TEST_FAILS: Final = "the test fails"
 GAVE_UP: Final = "the test gives up while a state is hidden"
-"""The failure message for a test that failed after a long ``hide`` fault, possibly because it timed out. It
-is not reported as a finding; the trial is repeated with ``Fault.is_brief`` set.
+"""The failure message for a test that may have timed out because of a long ``hide`` fault. This is not a
+finding. The trial is repeated with ``is_brief`` set on the fault.
 """
 
 
@@ -67,8 +65,8 @@ class TrialPhase(Enum):
     SETTLING = auto()
     """Waiting for a short period without writes."""
     DOUBTING = auto()
-    """The cluster state differs from the baseline. Waiting for a long period without writes, because the
-    operator may be backing off or a timer may be pending.
+    """The cluster state differs from the baseline. The trial waits for a long period without writes, in case
+    the operator is backing off or a timer is pending.
     """
     SETTLED = auto()
 
@@ -86,7 +84,9 @@ class TrialCommand(Enum):
     COMPARE = auto()
     """Compare the cluster state with the baseline, and call ``record_baseline_comparison`` with the result."""
     CHECKPOINT = auto()
-    """Record the cluster state. Then let the test's deletion proceed, unless the trial has failed."""
+    """Record the cluster state. Then, unless the trial has failed, release the delete request that the test
+    is blocked on.
+    """
     FINISH = auto()
 
 
@@ -172,13 +172,13 @@ class TrialStateMachine:
                 raise RunFailedError(UNSETTLED)
 
     def record_baseline_comparison(self, *, is_usual: bool, timers: float = 0.0, period: float = 0.0) -> None:
-        """Records the result of a comparison with the baseline. ``timers`` is how long the cluster's own
-        timers may still run, and ``period`` is the polling period measured in this run.
+        """Records the result of a comparison with the baseline. ``timers`` is the number of seconds until the
+        cluster's pending timers expire. ``period`` is the operator's polling period as measured in this run.
         """
         self.phase = TrialPhase.SETTLED if is_usual else TrialPhase.DOUBTING
         self._period = max(self._period, period)
-        # A period is measured from the last change, which may have come in the middle of the operator's
-        # pause. A newly measured period may therefore be too short.
+        # A newly measured polling period may be too short, because the measurement may have started in the
+        # middle of the operator's pause. Wait longer to confirm the period.
         is_new = self._period > 1.5 * self._checked_period
         self._timers = max(
             timers, min(3 * self._period, _MAX_PERIOD_SEARCH_SECONDS) if is_new else period / 4
@@ -283,8 +283,8 @@ class TrialStateMachine:
         return TrialCommand.RESTART
 
     def _restart_after_crash(self, ending: str) -> TrialCommand:
-        """Restarts an operator that exited after a fault. Such an exit is not a bug, because Kubernetes would
-        restart the operator too.
+        """Restarts an operator that exited after a fault. The exit is not reported as a bug, because a real
+        cluster would simply restart the operator.
         """
         self._restarts += 1
         if self._injection.began_at is None or self._restarts > _MAX_RESTARTS:

@@ -32,7 +32,7 @@ _ALWAYS_IGNORED: Final = (
     "*.nodeName",
     f"*.{SELECTED_NODE}",
     "PersistentVolume:spec.nodeAffinity.*.values",
-    "ControllerRevision:metadata.annotations",  # copied from the owner at an unpredictable moment
+    "ControllerRevision:metadata.annotations",  # copied from the owner, so they depend on timing
     "apiVersion",
     "metadata.managedFields",
     "metadata.generation",
@@ -46,7 +46,7 @@ _UID: Final = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
 _TIME: Final = r"\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?"
 _ADDRESS: Final = (
     r"(?<![\d.])\d{1,3}(?:\.\d{1,3}){3}(?!\d)"
-    r"|(?<!\d)\d{1,3}(?:-\d{1,3}){3}(?=\.)"  # in the DNS name of a pod
+    r"|(?<!\d)\d{1,3}(?:-\d{1,3}){3}(?=\.)"  # an IPv4 address with dashes, as in a pod's DNS name
     r"|(?<![\w:])[0-9a-f]{1,4}(?::[0-9a-f]{0,4}){2,7}"
 )
 _VARYING: Final = re.compile(

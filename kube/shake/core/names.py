@@ -21,8 +21,8 @@ class GeneratedNameNormalizer:
         self._has_random_namespaces = all(each - self._stable_namespaces for each in spaces)
         placed = [set(map(self._normalize_namespace, refs)) for refs in seen]
         self._stable = set.intersection(*placed)
-        # Treat the names of a kind in a namespace as random only if each run has an object there that some
-        # other run lacks.
+        # Find the (kind, namespace) pairs whose objects have random names. Names count as random if every run
+        # has a name that is missing from another run.
         self._random = set.intersection(
             *({(ref.kind, ref.namespace) for ref in refs - self._stable} for refs in placed)
         )
@@ -43,17 +43,17 @@ class GeneratedNameNormalizer:
         return f"{write.verb} {self.normalize(write.ref)}/{write.subresource}".rstrip("/")
 
     def describe_read(self, read: RecordedRead, step: int = 0) -> str:
-        """Returns a description of the read, such as ``get Site default/blog after step 2``, or ``list Pod
-        default (empty)`` if it found nothing.
+        """Returns a description of the read, such as ``get Site default/blog after step 2``. The description
+        contains ``(empty)`` if the read found nothing.
         """
         ref = self.normalize(read.ref) if read.ref.name else self._normalize_namespace(read.ref)
         return f"{read.verb} {ref}" + " (empty)" * (not read.has_found) + f" after step {step}" * (step > 0)
 
 
 class FaultInjectionPointNamer:
-    """Gives each write in a run a name that is stable across runs, called an injection point. For example,
-    ``create Pod default/web-*#2`` is the second such Pod that the operator creates. Only writes that change
-    an object are counted. Writes by other clients are prefixed with ``test`` or ``cluster``.
+    """Gives each write a name that is the same in every run. These names are called injection points. For
+    example, ``create Pod default/web-*#2`` is the operator's second creation of a ``web-*`` Pod. Only writes
+    that change an object are counted. The names of other clients' writes start with ``test`` or ``cluster``.
     """
 
     def __init__(self, names: GeneratedNameNormalizer) -> None:

@@ -1,5 +1,5 @@
-"""Two checks from Acto that need no injected fault. They verify that the cluster state depends only on a
-custom resource's current spec, not on earlier specs.
+"""Two checks from the Acto operator testing tool, which inject no fault. They verify that the cluster state
+depends only on a custom resource's current spec, not on earlier specs.
 """
 
 import re
@@ -24,7 +24,7 @@ HISTORY_PATTERNS: Final = (
     "status.conditions[*].reason",
     "status.conditions[*].message",
 )
-"""``VolatileFieldMasks`` patterns for the objects and fields that record history by design."""
+"""``VolatileFieldMasks`` patterns for the objects and fields that are meant to keep a history of changes."""
 AFTER_REVERT_PREFIX: Final = "after taking it back: "
 _REJECTION_KEYWORDS: Final = re.compile(
     rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
@@ -34,9 +34,9 @@ _CONDITION: Final = re.compile(r" differs in status\.conditions\[")
 
 
 class SpecChangeRuns(Struct, frozen=True, kw_only=True):
-    """The runs that test one change. ``changed`` applies the change to the sample and then reverts it, with a
-    checkpoint before each step. ``fresh`` creates the changed sample from scratch; it is None if the server
-    rejected the change or the new object.
+    """The two runs that test one spec change. In ``changed``, the sample is changed and then reverted, with a
+    checkpoint before each step. In ``fresh``, the sample is created with the change already in place.
+    ``fresh`` is None if the server rejected the change or the new object.
     """
 
     sample: ObjectRef
@@ -59,8 +59,8 @@ class HistoryIndependenceChecker:
     def find_differences(
         self, experiments: Sequence[SpecChangeRuns], beside: Sequence[SpecChangeRuns] = ()
     ) -> list[Difference]:
-        """Returns the differences common to all ``experiments``, which test the same change. The experiments
-        in ``beside`` only contribute expected states.
+        """Returns the differences that occur in all ``experiments``, which test the same spec change.
+        ``beside`` holds further experiments that are used only as a reference for comparison.
         """
         found = [
             list(self._compare_changed_and_fresh_runs(each, [*experiments, *beside])) for each in experiments
@@ -95,9 +95,8 @@ class HistoryIndependenceChecker:
     def _compare_states(
         self, expected: Sequence[RecordedRun], reached: RecordedRun, noise: Collection[str]
     ) -> Iterator[Difference]:
-        """Yields the state differences in objects that the operator or the test wrote. Other objects are
-        skipped because built-in controllers keep old ReplicaSets, PVCs and so on by design. Pods are covered
-        by their workload's status.
+        """Yields the differences in the objects that the operator or the test wrote. Other objects are
+        skipped, because built-in controllers deliberately keep leftovers such as old ReplicaSets and PVCs.
         """
         name = self._names.normalize
         own = {name(each.ref) for run in (*expected, reached) for each in run.writes if each.by != "cluster"}
@@ -106,13 +105,13 @@ class HistoryIndependenceChecker:
             objects = frozenset((name(ref), encoded) for ref, encoded in run.objects if name(ref) in own)
             return replace(run, objects=objects, writes=(), is_complete=True)
 
-        # If pods fail to start even in the expected runs, a rollout stalls regardless of what the operator
-        # does.
+        # If pods fail to start even in the reference runs, a stalled rollout is not the operator's fault.
         is_stalled = any(map(_count_unready_pods, expected))
         for each in find_cluster_state_differences(
             [*map(keep_written_objects, expected)], keep_written_objects(reached), self._masks
         ):
-            # An extra condition is expected, because conditions are not removed once set.
+            # An extra condition is not a bug, because operators usually keep a condition once they have set
+            # it.
             is_history = _CONDITION.search(each.what) and each.detail.endswith(" instead of nothing")
             is_rollout = is_stalled and " differs in status." in each.what
             if not (is_history or is_rollout or each.what in noise):
@@ -172,8 +171,8 @@ def is_change_reverted(experiment: SpecChangeRuns) -> bool:
 
 
 def _fails_on_fresh_object(sample: ObjectRef, changed: RecordedRun, fresh: RecordedRun) -> bool:
-    """Returns whether the changed spec fails even on a fresh object. In that case the operator may
-    legitimately keep the previous state.
+    """Returns whether the changed spec also fails on a newly created object. If so, the operator is right to
+    keep the previous state.
     """
 
     def sample_has_dependents(run: RecordedRun) -> bool:

@@ -11,11 +11,11 @@ import msgspec
 from kube.shake.core.records import ObjectRef, OperatorTiming, RecordedRun
 
 _UNDECLARED_DELAY_SECONDS: Final = 30.0
-"""Seconds allowed for delays that objects don't declare, such as simulated container delays, probe periods
-and back-offs.
+"""The seconds allowed for delays that can't be read from the objects, such as simulated container delays,
+probe periods and back-offs.
 """
 _MAX_DECLARED_DELAY_SECONDS: Final = 60.0
-"""Declared delays longer than this many seconds are not waited for."""
+"""A trial does not wait for a delay declared in an object if it exceeds this many seconds."""
 
 
 def slowest_operator_timing(runs: Sequence[RecordedRun]) -> OperatorTiming:
@@ -26,51 +26,50 @@ def slowest_operator_timing(runs: Sequence[RecordedRun]) -> OperatorTiming:
 
 
 def has_longer_polling_period(pace: OperatorTiming, other: OperatorTiming, margin: float) -> bool:
-    """Returns whether ``pace`` has a longer polling period than ``other``, beyond measurement noise. Periods
-    shorter than ``margin`` are ignored, because every run waits at least that long.
+    """Returns whether ``pace`` has a clearly longer polling period than ``other``. Periods shorter than
+    ``margin`` are ignored, because every run waits at least that long.
     """
     return pace.period > 1.5 * other.period + margin
 
 
 def drop_premature_runs(runs: Sequence[RecordedRun], margin: float) -> list[RecordedRun]:
-    """Drops the baseline runs that did not wait long enough, because they started before the operator's
-    timing was known. Such a run may have missed some of the operator's work, and the gap would be mistaken
-    for normal variation. The run with the slowest timing is always kept, so that later runs use that timing.
+    """Drops the baseline runs that ended too early because the operator's timing was not known yet. Such a
+    run may have missed some of the operator's work, which would then look like normal variation. The run with
+    the slowest timing is always kept, so that later runs use that timing.
     """
     pace = slowest_operator_timing(runs)
-    if pace.start > margin:  # unlike the trials, these runs started the test before the operator was active
+    if pace.start > margin:  # the operator starts so slowly that these runs began the test too early
         return [max(runs, key=lambda run: (run.pace.period, run.pace.start))]
     return [run for run in runs if not has_longer_polling_period(pace, run.pace, margin)]
 
 
 class OperatorTimingMeter:
-    """Measures how long the operator stays idle before sending a request that no change has triggered.
+    """Measures the operator's timers: how long it stays idle before it sends a request on its own initiative.
 
     ``known`` is the operator timing measured in earlier runs, or None in the first run.
 
     A pause counts as a polling period if the operator does work after it, or if a pause of the same length
-    recurs. An ever-growing back-off, such as for an unreachable database, therefore does not count. A pause
-    that starts at another client's write is never counted as recurring, because it covers only part of the
-    operator's timer.
+    occurs again. This excludes exponential back-off. Pauses that start at another client's write are ignored
+    when looking for equal lengths, because they are shorter than the real period.
     """
 
     def __init__(self, quiet: float, known: OperatorTiming | None) -> None:
         self.pace = OperatorTiming()
         self.elapsed = 0.0
-        """Seconds since the operator started, excluding time in which a process was busy."""
+        """Seconds since the operator started. Time in which a process was busy is not counted."""
         self.pauses: list[float] = []
         self._whole_pauses: list[float] = []
         self._is_whole = True
         self._last_pause = 0.0
-        """The length of the pause before the operator's current activity, or 0 if another client's write may
-        have triggered that activity.
+        """The length of the pause before the operator's current activity. It is 0 if the operator may be
+        reacting to another client's write.
         """
         self._quiet = quiet
         self._known = known
         self._active_at = 0.0
         self._idle_ticks = 0.0
-        """The idle time since the last activity, as the sum of the nominal tick lengths. If this process
-        stalls, the stall counts as a single tick and is not mistaken for a pause of the operator.
+        """The idle time since the last activity. It is counted in ticks rather than real time, so that a
+        stall of this process does not look like a pause of the operator.
         """
         self._has_called = self._has_begun = False
 
@@ -92,8 +91,8 @@ class OperatorTimingMeter:
 
     def record_request(self) -> None:
         if self._idle_ticks >= self._quiet / 2:
-            # Runs with a known startup delay start the test after that delay. A pause that ends later is
-            # therefore not part of the operator's startup.
+            # If earlier runs measured the operator's startup delay, a pause that ends after that delay is not
+            # part of the startup.
             may_be_start = self._known is None or self.elapsed <= self._known.start + self._quiet
             if not self._has_called or (may_be_start and not self._has_begun):
                 self.pace = OperatorTiming(start=self.elapsed, period=self.pace.period)
@@ -116,10 +115,10 @@ class OperatorTimingMeter:
 
 
 def estimate_pending_timer_seconds(objects: Iterable[tuple[ObjectRef, bytes]]) -> float:
-    """Returns the seconds for which the cluster's own timers may still change these objects, or 0.
+    """Returns how many more seconds the cluster's built-in timers may take to change these objects, or 0.
 
-    The result is estimated from the objects. The cluster's actual timers would not help, because heartbeats,
-    probes and periodic syncs are always pending.
+    The estimate is based on the objects' fields. The cluster's real timers can't be used, because some of
+    them, such as heartbeats, are always pending.
     """
     delays = (
         _DELAYS[ref.kind](obj.get("metadata", {}), obj.get("spec", {}), obj.get("status", {}))

@@ -57,7 +57,9 @@ class PlannedFault(Struct, frozen=True):
     action: Action
     target: str
     is_brief: bool = False
-    """For ``hide``: conceal the state only briefly, because the test fails if the operator never sees it."""
+    """Whether a ``hide`` fault conceals the state only briefly. This is needed if the test can't pass unless
+    the operator sees that state.
+    """
 
     def __str__(self) -> str:
         return f"{self.action}:{self.target}"
@@ -94,8 +96,7 @@ def plan_faults(
     faults = [fault for fault in ranks[0] if all(fault in each for each in ranks)]
     left_out = Counter(reason for _, reason in candidates[0] if isinstance(reason, str))
     left_out["at requests that only some runs have"] = len(ranks[0]) - len(faults)
-    # Among faults of equal rank, try those at the first occurrence of a write before those at its
-    # repetitions.
+    # Within a rank, try a write's first occurrence before its repetitions.
     faults.sort(key=lambda fault: (ranks[0][fault], int(fault.target.partition("#")[2] or 1)))
     return FaultTrialPlan(tuple(faults), dict(+left_out))
 
@@ -147,7 +148,9 @@ def filter_and_shard_plan(
 def _iter_candidate_faults(
     run: RecordedRun, names: GeneratedNameNormalizer, masks: VolatileFieldMasks
 ) -> Iterator[tuple[PlannedFault, int | str]]:
-    """Yields each possible fault with either its rank (0 is the highest priority) or the reason to skip it."""
+    """Yields (fault, rank) for each possible fault, where rank 0 is tried first. For a fault that must be
+    skipped, the rank is replaced by the reason.
+    """
     for kind in sorted(run.watches):
         is_changed = any(write.changed and write.ref.kind == kind for write in run.writes)
         yield PlannedFault("hold", kind), 1 if is_changed else "at watches that get no events"
@@ -180,9 +183,9 @@ def _iter_candidate_faults(
 def _iter_read_failure_faults(
     run: RecordedRun, names: GeneratedNameNormalizer
 ) -> Iterator[tuple[PlannedFault, int]]:
-    """Yields the faults that fail a read, with their ranks. Reads that find an object are tried first,
-    because an operator that mistakes the error for "not found" does harm there. Those reads get one fault per
-    test step, because updates and deletions run different operator code.
+    """Yields (fault, rank) for the faults that make a read fail. Reads that find an object rank first,
+    because mistaking the error for "not found" is harmful only then. Such a read is failed once in each test
+    step, because each step may run different operator code.
     """
     ranks: dict[str, int] = {}
     for read in sorted(run.reads, key=lambda each: not each.has_found):
@@ -211,21 +214,21 @@ def _iter_faults_for_operator_write(
     previous = next((each.by for each in reversed(before) if each.by != "cluster"), None)
     following = next((each.by for each in after if each.by != "cluster"), None)
     ranks = {
-        "kill": 0 if following == "operator" else 1,  # the operator is in the middle of a sequence of writes
+        "kill": 0 if following == "operator" else 1,  # best between two writes by the operator
         "lose-answer": 0 if write.ref.has_generated_name else 2 if write.created or write.is_deletion else 3,
     }
     for action in _applicable_fault_actions(write):
         yield PlannedFault(action, point), ranks.get(action, 3)
-    # Stale data is harmful if it makes the operator create or delete objects, or if it has a spec that the
-    # test has since changed.
+    # Stale data matters most if the operator creates or deletes objects based on it, or if the test has just
+    # changed the spec.
     if write.is_deletion or write.created or previous == "test":
         rank = 0 if write.is_deletion else 2
         yield PlannedFault("stale", point), rank if run.accepts_stale_lists else NO_OLD_STATES
 
 
 def _rank_hidden_state_fault(write: RecordedWrite, after: Sequence[RecordedWrite]) -> int | str:
-    """Returns the rank of a ``hide`` fault at this write, or the reason to skip the fault. An object state
-    can be hidden only if a client other than the operator replaces it.
+    """Returns the rank of a ``hide`` fault at this write, or the reason to skip the fault. The fault applies
+    only if another client, not the operator, overwrites the written object.
     """
     ends = [at for at, each in enumerate(after) if each.ref == write.ref and each.by != "operator"]
     if not ends and not write.is_deletion:

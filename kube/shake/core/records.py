@@ -33,8 +33,8 @@ class RecordedWrite(Struct, frozen=True, kw_only=True):
     """The HTTP status code, or 0 if the client received no response."""
     created: bool = False
     is_orphan: bool = False
-    """Whether the write created an object whose owners were already deleted, so that the garbage collector
-    will delete it.
+    """Whether the write created an object whose owners no longer exist. The garbage collector will delete
+    such an object.
     """
     changed: bool = True
     """Whether the write changed the object. Changes to masked fields don't count."""
@@ -59,7 +59,7 @@ class RecordedRead(Struct, frozen=True):
     ref: ObjectRef
     has_found: bool
     step: int = 0
-    """The number of writes by the test that changed an object before this read."""
+    """How many of the test's writes had changed an object by the time of this read."""
 
 
 class OperatorTiming(Struct, frozen=True, kw_only=True):
@@ -75,15 +75,15 @@ class RecordedRun(Struct, frozen=True, kw_only=True):
     writes: tuple[RecordedWrite, ...] = ()
     """The writes in response order. Writes by cluster components are included only if they changed an object."""
     times: tuple[float, ...] = ()
-    """The time of each write, excluding time in which a process was busy."""
+    """The time of each write. The clock excludes time in which a process was busy."""
     reads: tuple[RecordedRead, ...] = ()
     """The operator's distinct reads, in order of first occurrence."""
     pace: OperatorTiming = OperatorTiming()
     objects: frozenset[tuple[ObjectRef, bytes]] = frozenset()
     """The final cluster state, with each object as JSON."""
     checkpoints: tuple["RecordedRun", ...] = ()
-    """Snapshots of the run, taken each time the test starts deleting objects. The final state alone is not
-    enough, because the test's cleanup deletes the objects that would show a bug.
+    """Copies of the run's record, taken each time the test starts deleting objects. They preserve evidence of
+    bugs that the test's cleanup would remove from the final state.
     """
     is_complete: bool = True
     """False if the run stopped before the test finished, because of a failure or of differences at a checkpoint."""

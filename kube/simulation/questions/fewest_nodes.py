@@ -69,8 +69,8 @@ def _instance_type(node: Node) -> str:
 
 
 def _node_count_lower_bound(nodes: Sequence[Node], pods: Sequence[Pod]) -> tuple[int, str]:
-    """Returns a lower bound on the node count, and the resource that determines the bound. The bound is how
-    many nodes, largest first, are needed to cover the total requests for that resource.
+    """Returns a lower bound on the node count, and the resource that determines it. The bound is the number
+    of nodes needed to cover all requests for that resource, taking the largest nodes first.
 
     DaemonSet pods and mirror pods are subtracted from their node's allocatable resources instead of being
     counted as requests.

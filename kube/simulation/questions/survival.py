@@ -18,8 +18,8 @@ from kube.simulation.scenario.result import Result
 _BLOCKED: Final = "blocked drain of"
 _FAILURE_AT: Final = 30
 _RECOVERY_SECONDS: Final = 900
-"""Seconds allowed for detecting a lost node, for the default five-minute toleration to expire, and for
-replacement pods to start.
+"""The seconds allowed for recovering from a lost node. This covers detecting the loss, the default
+five-minute toleration, and starting replacement pods.
 """
 _EVICTION_SECONDS_PER_NODE: Final = 10
 """Seconds that the node controller takes per node when evicting pods (--node-eviction-rate)."""

@@ -28,8 +28,8 @@ def overall_outcome(outcomes: Iterable[Outcome]) -> Outcome:
 def check_expectations(
     expectations: Sequence[ScenarioResultLimits], names: Sequence[str], result: Result
 ) -> Iterator[ExpectationResult]:
-    """Yields the result of each check of each expectation. ``names`` holds the workload that each expectation
-    applies to, named as in ``result``.
+    """Yields a result for each check in the expectations. ``names`` gives the name of each expectation's
+    workload, as it appears in ``result``.
     """
     for expectation, name in zip(expectations, names, strict=True):
         concerned = [
@@ -82,8 +82,8 @@ def _check_replica_expectations(
     if (downtime := expectation.max_downtime) is not None:
         yield check_limit(
             f"maxDowntime {format_duration(downtime)}",
-            # Dropping to zero ready replicas counts as downtime even if a replacement is ready instantly,
-            # because a real replacement would need time to start.
+            # Reaching zero ready replicas always counts as downtime. A simulated replacement can be ready
+            # instantly, but a real one would need time to start.
             lambda each: (
                 each.downtime <= downtime
                 and (downtime > 0 or each.lowest > 0)

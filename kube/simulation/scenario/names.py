@@ -24,8 +24,8 @@ def find_object_by_reference(
     """Returns the object that the reference ``text`` names. The kind may be any alias that kubectl accepts,
     and the namespace may be omitted if that is unambiguous.
 
-    Raises LookupError unless exactly one object matches. The error message uses ``what`` as the noun for the
-    objects, and suggests the most similar name from ``objects`` and ``others``.
+    Raises LookupError unless exactly one object matches. The error message calls the objects ``what``. It
+    suggests the most similar name from ``objects`` and ``others``.
     """
     known = {object_reference(obj): obj for obj in objects}
     parts = text.split("/")

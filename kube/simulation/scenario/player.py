@@ -36,8 +36,8 @@ _INVALID: Final = (400, 422)
 
 
 class _ReportingNodeFailureInjector(NodeFailureInjector):
-    """Injects node failures, and reports a power loss to the measurements without waiting for the API to show
-    it. Clients of the node's pods would notice the loss immediately.
+    """Injects node failures. A power loss is recorded in the measurements immediately, because clients of the
+    node's pods would notice it long before the API shows it.
     """
 
     def __init__(self, cluster: Cluster, report: Callable[[str, Finding | None], None]) -> None:
@@ -98,7 +98,8 @@ class ScenarioPlayer:
             for obj in filterfalse(_is_crd, loaded.objects[workload.name]):
                 with self._translate_validation_errors(("workloads", index, "manifest"), workload.manifest):
                     await client.create(obj, dry_run=True)
-        # Skip steps that modify an object the scenario creates later, since they can't be validated yet.
+        # Validate only the step that first creates each object. A later change can't be dry-run, because the
+        # object does not exist yet.
         known = {object_reference(obj) for objects in loaded.objects.values() for obj in objects}
         for index, pairs in sorted(
             loaded.applied.items(), key=lambda item: loaded.scenario.steps[item[0]].at

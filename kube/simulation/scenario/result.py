@@ -88,8 +88,8 @@ class WorkloadResult(_CamelCaseStruct, frozen=True, kw_only=True):
     obstacle: str = ""
     """The kubelet's most common message for the ``stuck`` pods."""
     unready: int = 0
-    """The number of pods that were unready for at least a second, either while running or while their node
-    was not ready.
+    """The number of pods that were unready for at least a second. This counts running pods and pods on an
+    unready node.
     """
     unready_seconds: float = 0.0
     """The total time for which pods were unready, in seconds."""
@@ -103,15 +103,15 @@ class NodeRow(_CamelCaseStruct, frozen=True, kw_only=True):
     """A heat map row, for one node or a group of adjacent nodes."""
 
     names: tuple[str, ...]
-    """The names of the row's nodes."""
+    """The names of the nodes in this heat map row."""
     zone: str
-    """The zone of the row's nodes, or an empty string."""
+    """The zone of the nodes in this heat map row, or an empty string."""
     fullness: tuple[float, ...]
     """For each period, the requested fraction of the node's scarcest resource."""
     readiness: tuple[float, ...]
-    """For each period, the fraction of the time for which the row's nodes were ready."""
+    """For each period, the fraction of the time that the nodes in this heat map row were ready."""
     presence: tuple[float, ...] = ()
-    """For each period, the fraction of the row's nodes that exist."""
+    """For each period, the fraction of the nodes in this heat map row that exist."""
 
 
 class Outage(_CamelCaseStruct, frozen=True, kw_only=True):
@@ -144,7 +144,7 @@ class AvailabilityGap(_CamelCaseStruct, frozen=True, kw_only=True):
     ready: int
     """The number of ready replicas when the ratio of ready to desired replicas was lowest."""
     desired: int
-    """The number of desired replicas at that same moment."""
+    """The number of desired replicas when the ratio of ready to desired replicas was lowest."""
     downtime: float
     """The seconds of the gap during which no replica was ready."""
     causes: tuple[Cause, ...]
@@ -175,7 +175,9 @@ class Availability(_CamelCaseStruct, frozen=True, kw_only=True):
     desired: int
     """The number of desired replicas at the end of the run."""
     fewest: int
-    """The minimum number of ready replicas during any gap, or the final number if there was no gap."""
+    """The lowest number of ready replicas during an availability gap. Without any gap, the number at the end
+    of the run.
+    """
     lowest: float
     """The lowest ratio of ready to desired replicas."""
     downtime: float
@@ -264,7 +266,9 @@ class StepResult(_CamelCaseStruct, frozen=True, kw_only=True):
     node: str = ""
     """The drained node, in the per-node entries of a node-by-node drain."""
     impacts: tuple[DrainImpact, ...] = ()
-    """The effect on each workload, in the per-node entries of a node-by-node drain."""
+    """The drain's effect on each workload. Set only in the entry for a single node of a node-by-node
+    drain.
+    """
 
 
 class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):
@@ -310,8 +314,8 @@ class Result(_CamelCaseStruct, frozen=True, kw_only=True):
     pods: Mapping[str, tuple[float, ...]]
     """The number of pods in each lifecycle stage over time."""
     wait: Mapping[str, tuple[float, ...]]
-    """Each workload's 95th percentile scheduling wait over time. Each value covers the pods created in a
-    window of about 5% of the run, centered on the period.
+    """Each workload's 95th percentile scheduling wait over time. Each value covers the pods created around
+    that period, in a window of about 5% of the run.
     """
     decisions: tuple[float, ...]
     """Pods scheduled per second."""

@@ -46,7 +46,7 @@ EPOCH: Final = 1_767_225_600.0
 PROGRESS_REPORTS: Final = 1000
 """The number of progress reports per run."""
 _STEP_POLL_SECONDS: Final = 30
-"""How often, in seconds, a run with ``ends_with_steps`` checks whether its steps have finished."""
+"""Seconds between checks of whether all steps have finished. Used only with ``ends_with_steps``."""
 
 
 class Progress(Struct, frozen=True, kw_only=True):
@@ -164,7 +164,8 @@ class ScenarioRun:
         loaded, scenario, origin = self.loaded, self.loaded.scenario, self.loaded.origin
         controllers, snapshot = ("*",), None
         if origin is not None:
-            # Pass the nodes separately from the snapshot, so that they can be configured to skip heartbeats.
+            # Remove the nodes from the snapshot and pass them as ``nodes``, which allows turning off their
+            # heartbeats.
             snapshot = Snapshot(replace(origin.snapshot.contents, nodes=()))
             controllers = controllers if origin.is_dump else snapshot.settings.get("controllers", controllers)
         return (VirtualCluster if is_virtual else Cluster)(
@@ -267,8 +268,8 @@ _EFFECTS: Final[dict[FailureKind, str]] = {
 
 
 def _scheduled_outages(scenario: Scenario, end: float) -> tuple[Outage, ...]:
-    """Returns the node failures to mark in the charts. Only failures that happen once, on all their nodes at
-    the same time, are marked.
+    """Returns the node failures to mark in the charts. These are the one-time failures that hit all their
+    nodes simultaneously.
     """
     return tuple(
         [

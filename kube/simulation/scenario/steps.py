@@ -35,7 +35,9 @@ _REPLACING_CONTROLLERS: Final = ("Job", "ReplicaSet", "ReplicationController", "
 
 
 class AdminActionRunner:
-    """Executes steps. ``results`` has an entry for each started step, and one per node for steps that set ``each``."""
+    """Executes a scenario's steps. ``results`` has one entry for each step that has started. A step that sets
+    ``each`` also has an entry for each node.
+    """
 
     def __init__(
         self,
@@ -191,8 +193,8 @@ class AdminActionRunner:
     # Node-by-node drains
 
     async def _drain_one_by_one(self, nodes: Sequence[Node], step: AdminAction) -> bool:
-        """Drains the nodes one at a time. Returns False if a drain fails with ``each: uncordon``. With
-        ``each: remove``, a node that can't be removed is not a failure.
+        """Drains the nodes one at a time. With ``each: uncordon``, returns False if a drain fails. With
+        ``each: remove``, failed drains are tolerated.
         """
         removes, completed = step.each == "remove", True
         for node in sorted(nodes, key=self._removal_sort_key) if removes else nodes:
@@ -229,8 +231,8 @@ class AdminActionRunner:
         if removes and is_drained and is_recovered:
             await self._remove_node(name)
         else:
-            # Report the missing replicas as the obstacle. If a PodDisruptionBudget blocked further evictions,
-            # they are the underlying cause.
+            # Report the missing replicas as the obstacle. Even if a PodDisruptionBudget blocked the drain,
+            # the missing replicas are the root cause.
             if removes and not is_recovered:
                 short = (f"{each.name}: {each.cause}" for each in impacts if not each.recovered)
                 self._update_step_result(entry, obstacle=next(short, "Other nodes have no room for its pods"))
@@ -276,8 +278,8 @@ def _is_evicted_by_drain(pod: Pod) -> bool:
 
 
 def _would_not_be_recreated(pod: Pod) -> bool:
-    """Returns whether nothing would recreate the pod if its node were removed. This includes static control
-    plane pods.
+    """Returns whether the pod would be gone for good if its node were removed. This is true for static
+    control plane pods, among others.
     """
     owner = controller_of(pod.metadata)
     if is_mirror_pod(pod):

@@ -37,7 +37,7 @@ or stops.
 
 class VirtualCluster(Cluster):
     """A cluster that skips work to simulate faster. It stores only Warning Events, which help explain
-    availability gaps, and no scheduler Events, because pod conditions carry the same information. Its
+    availability gaps. It drops scheduler Events, because pod conditions carry the same information. Its
     components' watches never time out, so they need no bookmarks.
     """
 
@@ -69,11 +69,11 @@ class _EventFilteringTransport:
 
 
 def virtual_kubelet_configs(loaded: LoadedScenario) -> Iterator[KubeletConfig]:
-    """Yields the scenario's kubelet configurations. To save time, nodes that never fail send no heartbeats,
-    unless the scenario creates an object (such as an admission policy) that could notice.
+    """Yields the scenario's kubelet configurations. To save time, nodes that never fail send no heartbeats.
+    Heartbeats stay on if the scenario creates an object that could observe them, such as an admission policy.
 
-    Objects from a cluster dump are assumed not to interfere, because heartbeats worked with them in the
-    original cluster.
+    Objects from a cluster dump are not considered, because they did not block heartbeats in the original
+    cluster.
     """
     is_observed = any(map(_needs_node_heartbeats, loaded.created_objects()))
     for node in loaded.initial_kubelet_configs():

@@ -18,7 +18,7 @@ _MIN_VALUE_BYTES: Final = 200
 """Values smaller than this many bytes are not worth compressing."""
 _FORMAT: Final = -zlib.MAX_WBITS
 _DICTIONARY_BYTES: Final = 32_000
-"""Approximately the size of Deflate's window; a larger dictionary would not be used."""
+"""The dictionary size. Deflate's window is about this large, so it can't use more."""
 _MIN_VALUES_PER_DICTIONARY: Final = 256
 """The minimum number of values compressed with one dictionary. Each dictionary stays in memory for as long as
 a value uses it.
@@ -52,8 +52,8 @@ class CompressedValue(Struct, frozen=True, gc=False, eq=False):
 class _PrefixCompressor:
     """Compresses the values under one key prefix with a shared dictionary.
 
-    A value that compresses poorly becomes part of the dictionary for later values, and pushes the oldest
-    content out of that dictionary.
+    A value that compresses poorly is added to the dictionary, so that similar values compress better. The
+    dictionary's oldest content is dropped to make room.
     """
 
     def __init__(self, value: bytes) -> None:
@@ -83,7 +83,7 @@ class Compressor:
         self._kinds: LruCache[bytes, _PrefixCompressor] = LruCache(_MAX_KINDS)
 
     def compress(self, kv: KeyValue) -> bool:
-        """Compresses the value in place, for everyone who shares ``kv``. Returns whether compression was attempted."""
+        """Compresses the value of ``kv`` in place. Returns whether compression was attempted."""
         value = kv.content
         if type(value) is not bytes or len(value) < _MIN_VALUE_BYTES:
             return False

@@ -1,8 +1,7 @@
 """Hashes a keyspace at a revision, so that replicas can compare their data (etcd's HashKV).
 
-The hash is computed on demand from the stored key versions, because a hash updated on each write would not
-detect memory corruption. It is the sum of the versions' hashes, so it does not depend on the order in which
-the versions are stored.
+The hash is computed on demand from the stored data, so that it detects memory corruption. It is the sum of
+the hashes of all key versions, so their order does not matter.
 """
 
 from struct import Struct
@@ -16,15 +15,17 @@ from kube.store.mvcc.kvstore import KVStore
 STEP = 1 << 20
 """The number of bytes hashed per step, chosen to block the event loop for at most about two milliseconds."""
 _VERSION_WORK = 1024
-"""The fixed cost of hashing one key version, as an equivalent number of bytes. It is added to the size of the value."""
+"""The fixed cost of hashing one key version, expressed in bytes. The total cost is this plus the size of the
+value.
+"""
 _MASK = (1 << 64) - 1
 
 _header = Struct("<qqqqQ").pack
 
 
 def _hash_version(kv: KeyValue) -> int:
-    """Returns a 64-bit hash of one key version. The CRC is scrambled with a nonlinear function, because the
-    hashes are summed, and two errors could cancel out in a sum of plain CRCs.
+    """Returns a 64-bit hash of one key version. The hash is a CRC passed through a nonlinear function. With
+    plain CRCs, two errors could cancel out when the hashes are summed.
     """
     head = crc32(_header(kv.create_revision, kv.mod_revision, kv.version, kv.lease, len(kv.key)))
     body = crc32(kv.value, crc32(kv.key, head))
@@ -56,7 +57,7 @@ class IncrementalKeySpaceHasher:
         self._keys: list[bytes] = []
         """The keys whose value at the compact revision has not been hashed yet."""
         self._changes = 0
-        """The number of changes after the compact revision that have been hashed."""
+        """How many of the changes since the last compaction have been hashed."""
         if kv.compact_revision > 0:
             self._keys.extend(kv.live)
             self._keys.extend(kv.dead)
@@ -64,8 +65,8 @@ class IncrementalKeySpaceHasher:
     def step(self, work: int = STEP) -> HashKV | None:
         """Hashes the next batch. Returns the result when finished, otherwise None.
 
-        ``work`` is a budget in value bytes, plus a fixed cost per version. Raises CompactedError if
-        ``revision`` has been compacted in the meantime.
+        ``work`` limits how many bytes this step hashes. Raises CompactedError if ``revision`` has been
+        compacted since the last step.
         """
         if self._kv.compact_revision != self._compact_revision:
             self._reset()

@@ -21,7 +21,7 @@ class KeyIndex:
         self._present = present
         self._chunks: list[list[bytes]] = []
         self._firsts: list[bytes] = []
-        """For each chunk, a lower bound on its keys that is greater than every key in the previous chunk."""
+        """A lower bound on the keys of each chunk. All keys in the previous chunk are below this bound."""
         self._dirty: dict[bytes, None] = {}
         self.stale = bool(present)
         """Whether the next query must rebuild the whole index. While this is true, ``mark_dirty`` does nothing."""

@@ -73,9 +73,9 @@ def iter_batches(items: Iterable[T], size: int) -> Iterator[list[T]]:
 class KVSnapshot(msgspec.Struct, frozen=True):
     """A keyspace as of ``revision``. It shares its data with the store that it was taken from.
 
-    ``changes`` holds every change from ``base_revision`` on, in order. ``bases`` holds the versions that were
-    written before ``base_revision`` and still current at it. Together they yield the current content.
-    ``base_revision`` is the compact revision, or an earlier revision while pruning is in progress.
+    ``bases`` holds each key's version as it was just before ``base_revision``. ``changes`` holds every change
+    from then on, in order. Applying ``changes`` to ``bases`` gives the current content. ``base_revision`` is
+    the compact revision, or an earlier revision while pruning is in progress.
     """
 
     revision: int
@@ -97,7 +97,9 @@ class KVStore:
         self.live: dict[bytes, KeyValue] = {}
         """The current version of each key that exists."""
         self.dead: dict[bytes, KeyValue] = {}
-        """The tombstone of each key that was deleted after the compact revision and has not been recreated."""
+        """The tombstones of the keys that are currently deleted. Only deletions after the last compaction are
+        kept.
+        """
         self.older: dict[bytes, Sequence[KeyValue]] = {}
         """Each key's superseded versions and tombstones, oldest first; see ``_archive_version``."""
         self.changes = ChangeLog()
@@ -117,9 +119,9 @@ class KVStore:
         self.size_in_use = 0
         """The size in bytes of the existing keys and their current values."""
         self.twins: Mapping[bytes, KeyValue] | None = None
-        """The current key versions of another replica in this process, which usually applies each write
-        first. This replica reuses those objects instead of creating equal copies. That saves 88 bytes per key
-        and replica, or two thirds of an extra replica's memory in ``kube bench store/memory``.
+        """The current key versions of another replica in this process, usually the leader. This replica
+        reuses those objects instead of creating copies. That saves 88 bytes per key, or two thirds of this
+        replica's memory in ``kube bench store/memory``.
         """
         self._index = KeyIndex(self.live)
         self._dead_index = KeyIndex(self.dead)
@@ -128,8 +130,8 @@ class KVStore:
         self._to_prune = 0
 
     def history_bytes(self, replicas: int = 1) -> int:
-        """Estimates the memory that the history uses for ``replicas`` in-process replicas, which share keys,
-        values and versions.
+        """Estimates the total memory that the history uses in ``replicas`` in-process replicas. The replicas
+        share their keys, values and versions.
         """
         changes = len(self.changes)
         own = _PLACE_BYTES * changes + _OLDER_BYTES * len(self.older) + _DEAD_BYTES * len(self.dead)
@@ -168,8 +170,8 @@ class KVStore:
     def _archive_version(self, kv: KeyValue) -> None:
         """Appends a superseded version to its key's older versions.
 
-        Short histories, the common case, are stored as tuples, which the garbage collector does not need to
-        track.
+        Short histories are stored as tuples rather than lists, because the garbage collector can stop
+        tracking a tuple.
         """
         older = self.older.get(kv.key)
         if older is None:
@@ -278,7 +280,7 @@ class KVStore:
             if not full:
                 yield from merged
                 return
-            last = min(full)  # a list that hit the size limit may lack keys after its last key
+            last = min(full)  # a truncated list is complete only up to its last key
             yield from merged[: bisect_right(merged, last)]
             key = last + b"\0"
 
@@ -306,8 +308,8 @@ class KVStore:
         )
 
     def _version_before(self, key: bytes, revision: int) -> KeyValue | None:
-        """Returns the key's last version from a revision before ``revision``. Earlier writes within
-        ``revision`` itself, by the same transaction, are skipped.
+        """Returns the key's last version before ``revision``. Versions written in ``revision`` itself are
+        skipped.
         """
         older = self.older.get(key)
         if older is None:
@@ -332,7 +334,9 @@ class KVStore:
 
     @property
     def remaining_prune_work(self) -> int:
-        """The remaining work for ``prune``, measured in changes. Four keys count as one change."""
+        """The remaining work for ``prune``, as a number of changes. Scanning four keys costs as much as
+        pruning one change.
+        """
         if self._pruning is not None:
             return self._to_prune
         if self.base_revision == self.compact_revision:
@@ -406,7 +410,7 @@ class KVStore:
         changes.drop_changes_before(changes.position_of_revision(floor))
 
     def _prune_key_revisions(self, key: bytes, floor: int) -> None:
-        """Drops the key's versions that are older than its newest version at or below ``floor``."""
+        """Drops the key's versions up to revision ``floor``, except for the newest of them."""
         older = self.older.get(key)
         current = self.live.get(key)
         if current is None:
@@ -479,7 +483,7 @@ class KVStore:
         return store
 
     def _replay_changes(self, changes: Iterable[KeyValue]) -> None:
-        """Applies the changes to the current content."""
+        """Applies the changes to the keyspace, in order."""
         live, dead, retire = self.live, self.dead, self._archive_version
         for change in changes:
             key = change.key

@@ -18,8 +18,8 @@ _SORT_KEYS: dict[SortTarget, Callable[[KeyValue], Any]] = {
 def execute_range(kv: KVStore, request: Range) -> RangeResult:
     """``count`` in the result is the number of keys in the range, before filters and limit.
 
-    As in etcd, the limit is applied after sorting if a sort order is given, and before sorting if only a sort
-    target is given. Raises CompactedError or FutureRevisionError.
+    As in etcd, the limit is applied after sorting if a sort order is given. With only a sort target, the
+    limit is applied before sorting. Raises CompactedError or FutureRevisionError.
     """
     kv.check_revision(request.revision)
     revision = request.revision

@@ -23,15 +23,15 @@ class _PrefixNode(Generic[T]):
 class WatchIndex(Generic[T]):
     """An index of items by key range [key, range_end).
 
-    A lookup costs one hash lookup and one binary search, plus one comparison for each range that is neither a
-    single key nor a prefix.
+    A lookup costs one dict access and one binary search. Watched ranges other than single keys and prefixes
+    are scanned linearly.
     """
 
     def __init__(self) -> None:
         self._keys: dict[bytes, dict[T, None]] = {}
         self._prefixes: list[bytes] = []
-        """The sorted prefixes. For any key, the last entry that sorts at or before the key either is the
-        key's longest indexed prefix or starts with that prefix.
+        """The watched prefixes, sorted. A binary search for a key finds the last entry at or before the key.
+        That entry starts with the key's longest watched prefix, if there is one.
         """
         self._nodes: list[_PrefixNode[T]] = []
         """The nodes in the order of ``_prefixes``."""

@@ -1,9 +1,8 @@
 """Watches on a keyspace. A watch receives history first and then each new change, in batches (etcd's
 ``watchableStore``).
 
-Watches on the same range form a group, so each change is matched and converted to an event only once. If a
-group is large and its watches allow deferred delivery (``patient``), it is served in batches after the
-writers have received their responses.
+Watches on the same range form a group, so each change is matched and converted to an event only once. A large
+group of ``patient`` watches gets its events later, in batches, so that writers don't have to wait.
 """
 
 from bisect import bisect_left
@@ -19,8 +18,8 @@ from kube.store.mvcc.kvstore import KVStore
 from kube.store.mvcc.watch_index import WatchIndex
 
 MAX_IMMEDIATE_WATCHES = 64
-"""The largest group of watches that is served immediately. Delivery to a larger group is deferred if its
-watches allow that (``patient``).
+"""A group of more than this many ``patient`` watches gets its events later, through
+``serve_deferred_watches``.
 """
 MAX_UNINDEXED_CHANGES = 64
 """If there are at most this many changes, each watch scans all of them, which is cheaper than building an index."""
@@ -30,11 +29,11 @@ _PUT, _DELETE = EventType.PUT, EventType.DELETE
 
 
 class _WatchGroup(Struct, eq=False):
-    """A group of watches that receive the same events. A nonzero ``floor`` is the future revision at which
-    they start.
+    """A group of watches that receive the same events. If the watches start at a future revision, ``floor``
+    is that revision; otherwise it is 0.
 
-    During incremental delivery, ``batch`` is being sent and ``unserved`` lists the watches still waiting for
-    it. ``pending`` holds the events for the next batch.
+    While a batch is delivered in several steps, ``batch`` holds it and ``unserved`` lists the watches that
+    have not received it yet. ``pending`` holds the events for the next batch.
     """
 
     key: bytes
@@ -84,7 +83,9 @@ class WatchableStore:
         self.touched: dict[_WatchGroup, None] = {}
         """The groups with new events since the last flush."""
         self.crowds: dict[_WatchGroup, None] = {}
-        """The large groups that are waiting to be served by ``serve_deferred_watches``."""
+        """The large groups of watches whose events were postponed. ``serve_deferred_watches`` delivers these
+        events.
+        """
         self._through = kv.revision
         """The revision up to which changes have been collected for the existing watches."""
         self._groups: dict[_GroupName, _WatchGroup] = {}
@@ -161,12 +162,13 @@ class WatchableStore:
                 self._deliver_history(watch, known[watch.unwanted], self.kv.revision)
 
     def _needs_catch_up(self, watch: RangeWatcher) -> bool:
-        """Returns whether the watch must first catch up on history. A watch that is up to date is added to
-        its group, and a watch whose start revision is compacted is failed.
+        """Returns whether the watch must first catch up on history. As side effects, adds an up-to-date watch
+        to its group, and fails a watch whose start revision is compacted.
         """
         if not watch.active or watch.group is not None:
             return False
-        # Flush first, or this watch would get the pending events twice: from history and from its group.
+        # Deliver the pending events before adding the watch to its group. Otherwise the watch would get them
+        # twice, because it has already read them from the history.
         self.deliver_collected_events()
         kv = self.kv
         if watch.next_revision < kv.compact_revision:
@@ -281,7 +283,7 @@ class WatchableStore:
     def queue_journal_as_watch_events(self, notes: Mapping[bytes, object] | None = None) -> None:
         """Converts the changes of an applied request into pending events for the matching groups.
 
-        ``notes`` maps keys to the objects that the writer passes to in-process watches.
+        ``notes`` maps keys to extra objects from the writer, which are passed on to in-process watches.
         """
         journal = self.kv.journal
         if not journal:
@@ -302,8 +304,8 @@ class WatchableStore:
     def deliver_collected_events(self) -> None:
         """Delivers the collected events as one batch per watch. Call this after applying a batch of requests.
 
-        Delivery to large groups is left to ``serve_deferred_watches`` if their watches allow that
-        (``patient``).
+        Delivery to a large group of ``patient`` watches is postponed until ``serve_deferred_watches`` is
+        called.
         """
         while self.touched:
             touched, self.touched = self.touched, {}
@@ -321,7 +323,9 @@ class WatchableStore:
                     self._deliver_batch_to_watch_group(group, len(group.unserved))
 
     def serve_deferred_watches(self, limit: int) -> bool:
-        """Serves up to ``limit`` watches from the deferred large groups. Returns whether more are waiting."""
+        """Delivers postponed events to at most ``limit`` watches. Returns whether more watches are
+        waiting.
+        """
         while self.crowds and limit > 0:
             group = next(iter(self.crowds))
             if group.batch is None:
@@ -355,8 +359,8 @@ class WatchableStore:
         return served
 
     def _deliver_unseen_events(self, watch: RangeWatcher, batch: WatchBatch) -> None:
-        """Delivers the events in the batch that the watch has not received yet. The watch may already have
-        some of them if it joined its group late or requested a progress notification.
+        """Delivers the batch to the watch, skipping events that the watch already has. That happens if the
+        watch joined its group late or requested a progress notification.
         """
         first = watch.next_revision
         if batch.events[0].kv.mod_revision < first:

@@ -1,8 +1,8 @@
 """Applies a membership change to a Raft configuration (Raft dissertation §4.1; etcd-io/raft's
 ``confchange``).
 
-A change adds or removes at most one voter, so every old majority overlaps every new majority. This store
-never changes more than one voter at a time, so it needs no joint consensus.
+A change adds or removes at most one voter, so every old majority overlaps every new majority. Joint consensus
+is therefore not needed.
 """
 
 from kube.store.raft.messages import NO_NODE, ConfChange, ConfChangeType, ConfState

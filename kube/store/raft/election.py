@@ -9,8 +9,8 @@ from kube.store.raft.state import RaftState, Role
 def campaign(raft: RaftState, *, transfer: bool = False) -> None:
     """Starts an election.
 
-    Does nothing on a leader or a non-voter. Also does nothing while a snapshot or a committed configuration
-    change is unapplied, because the member does not know the current voters yet.
+    Does nothing on a leader or a non-voter. Also does nothing until any pending snapshot or committed
+    configuration change is applied, because either may change the voters.
     """
     if raft.role is Role.LEADER or raft.id not in raft.voters.voters:
         return
@@ -37,13 +37,13 @@ def become_candidate(raft: RaftState, *, transfer: bool = False) -> None:
 def become_leader(raft: RaftState) -> None:
     raft.become_role(Role.LEADER, raft.term, raft.id)
     last = raft.log.last_index
-    # The unapplied entries may contain a configuration change. Rather than search for it, the leader accepts
-    # no new configuration change until all those entries are applied.
+    # The unapplied entries may contain a configuration change, and only one may be pending at a time. Block
+    # new configuration changes until all these entries are applied.
     raft.pending_conf_index = last
     raft.update_progress_map(last + 1)
     raft.progress[raft.id].recent_active = True
-    # Append the empty entry that starts the term. The leader counts toward its quorum only once the entry is
-    # persisted (see ``on_leader_log_persisted``).
+    # Append the empty entry that starts the term. The leader's own copy counts toward the quorum only once it
+    # is persisted (see ``on_leader_log_persisted``).
     append_and_broadcast(raft, None)
 
 
@@ -106,10 +106,11 @@ def reject_vote(raft: RaftState, message: RequestVote) -> None:
 
 
 def _adopt_peer_commit_index(raft: RaftState, message: RequestVote | VoteResponse) -> None:
-    """Advances the commit index to the peer's commit index, if this log contains that entry.
+    """Advances the commit index to a peer's commit index, provided that the local log contains the peer's
+    last committed entry.
 
-    A candidate steps down if the newly committed entries include a configuration change, because it may have
-    requested votes from the wrong voters. It can campaign again once the change is applied.
+    If the newly committed entries include a configuration change, a candidate steps down, because the voters
+    may have changed. It can campaign again once the change is applied.
     """
     log = raft.log
     if raft.role is Role.LEADER or not log.match_term(message.commit, message.commit_term):

@@ -35,8 +35,8 @@ def on_append(raft: RaftState, message: AppendEntries) -> None:
         return
     entries = message.entries
     if not prev and not raft.conf.voters:
-        # The initial members are not recorded in the log. Replaying only the log would give this member the
-        # wrong configuration, so it needs a snapshot first.
+        # Ask for a snapshot first. The log does not record the initial members, so the log alone would give
+        # this member the wrong configuration.
         raft.messages.append(
             AppendResponse(message.from_, raft.id, raft.term, prev, rejected=True, unconfigured=True)
         )
@@ -59,8 +59,8 @@ def on_heartbeat(raft: RaftState, message: Heartbeat) -> None:
 
 
 def on_snapshot(raft: RaftState, message: InstallSnapshot) -> None:
-    """Handles a snapshot. A new member may receive a snapshot that predates its addition; the addition then
-    follows in the log.
+    """Handles a snapshot. The snapshot may not list this member yet. In that case, the entry that adds the
+    member follows in the log.
 
     The snapshot's configuration takes effect only when the snapshot is applied, because the caller may still
     be applying earlier entries.

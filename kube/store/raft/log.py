@@ -97,8 +97,8 @@ class RaftLog:
         """Returns the highest index up to ``index`` whose term is at most ``term``, and the term at that
         index.
 
-        After an append at ``index`` is rejected, no entry beyond the returned index can match, so the leader
-        can skip probing those entries. The returned term is 0 if the index is compacted.
+        After a rejected append, this lets the leader skip the entries that can't match. The returned term is
+        0 if the index is compacted.
         """
         index = min(index, self.last_index)
         while index > 0:
@@ -196,7 +196,7 @@ class RaftLog:
             return
         self.unstable_start = index + 1
         if self.ready_end <= index:
-            # The entries were overwritten, and then overwritten again with the same entries that were
+            # These entries were replaced, but later replaced again by the original entries, which are already
             # persisted.
             self.ready_end = index + 1
 

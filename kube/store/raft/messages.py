@@ -30,9 +30,9 @@ class Entry(msgspec.Struct, frozen=True, array_like=True):
 class HardState(msgspec.Struct, frozen=True):
     """The state that must be in stable storage before a message that depends on it is sent (Raft figure 2).
 
-    ``commit`` may lag behind the real commit index, but must be as durable as the entries stored with it.
-    Otherwise, a member could forget that a configuration change was committed. It would then campaign in the
-    old configuration, whose majorities may not overlap with those of the newest configuration.
+    ``commit`` may lag behind the real commit index, but it must be synced along with the entries. Otherwise,
+    a member could forget that a configuration change was committed, and win an election among outdated
+    voters.
     """
 
     term: int = 0
@@ -119,8 +119,8 @@ class RequestVote(_Message, frozen=True, tag=True):
 class VoteResponse(_Message, frozen=True, tag=True):
     """The response to a RequestVote. As in raft-rs, a rejection includes the voter's last committed entry.
 
-    This helps a candidate that has the entry but does not know that it is committed. If the entry removed
-    this voter from the configuration, the candidate can then win without this vote.
+    The candidate may have that entry without knowing that it is committed. If the entry removed this voter,
+    the candidate learns that it no longer needs this vote.
     """
 
     rejected: bool

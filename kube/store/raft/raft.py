@@ -89,8 +89,8 @@ class Raft(RaftState):
             self.urged = False
             election.campaign(self, transfer=True)
         elif self.election_elapsed >= self.election_timeout:
-            # If this member can't campaign, its election timer stays expired. An expired timer is what allows
-            # the member to vote for other candidates.
+            # The election timer is not reset here. If this member can't campaign, the timer must stay expired
+            # so that the member can vote for others.
             election.campaign(self)
 
     def campaign(self) -> None:
@@ -98,8 +98,8 @@ class Raft(RaftState):
         election.campaign(self)
 
     def propose(self, items: Sequence[tuple[object, int]]) -> int:
-        """Appends one entry per (data, size in bytes) pair, as a single batch. Returns the index of the first
-        entry, which is valid in the current term.
+        """Appends a batch of entries, one for each (data, size in bytes) pair. Returns the index of the first
+        entry. The index is valid only in the current term.
 
         Configuration changes go through ``RawNode.propose_conf_change`` instead. Raises ProposalDroppedError.
         """
@@ -206,8 +206,8 @@ class Raft(RaftState):
 
     def _step_older_term(self, message: Message) -> None:
         if isinstance(message, (AppendEntries, Heartbeat, InstallSnapshot)):
-            # The sender is a stale leader, which may not have learned the current term because of pre-vote or
-            # the leader lease. This response carries the current term and makes the sender step down.
+            # The sender is an outdated leader. With pre-vote or leader leases, it might otherwise never learn
+            # the current term. Respond with the current term, so that it steps down.
             self.messages.append(AppendResponse(message.from_, self.id, self.term, 0))
         elif isinstance(message, RequestVote) and message.pre:
             election.reject_vote(self, message)

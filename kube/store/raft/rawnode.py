@@ -28,9 +28,9 @@ class Ready(msgspec.Struct, frozen=True):
        call
        ``RawNode.apply_conf_change`` at that point in the sequence.
 
-    ``hard_state`` is None unless the term or vote changed, or new entries come with a new commit index. A new
-    commit index alone is persisted only after a ConfChange, because a member that forgot the change would
-    request votes from removed members. ``read_states`` holds the results of ``read_index``.
+    ``hard_state`` is set if the term or vote changed, or if new entries come with a new commit index. It is
+    also set after a ConfChange is applied, so that a restarted member does not request votes from removed
+    members. ``read_states`` holds the results of ``read_index``.
     """
 
     hard_state: HardState | None
@@ -49,15 +49,17 @@ class RawNode:
     """
 
     def __init__(self, config: Config, storage: Storage, rng: random.Random, applied: int = 0) -> None:
-        """``applied`` is the index that the state machine has already applied, and the storage's ConfState
-        must correspond to it. A member that joins an existing cluster starts with an empty ConfState and
-        learns the configuration from the leader.
+        """``applied`` is the last index that the state machine has applied. The storage's ConfState must be
+        the configuration at that index. A member that joins an existing cluster starts with an empty
+        ConfState and learns the configuration from the leader.
         """
         self.raft = Raft(config, storage, rng, applied)
         self._term, self._vote, self._commit = self.raft.term, self.raft.vote, self.raft.log.committed
         self._outstanding: Ready | None = None
         self.changed = False
-        """Whether a ConfChange has been applied whose commit index has not yet been persisted through a Ready."""
+        """Whether the commit index must be persisted with the next Ready, because a ConfChange has been
+        applied.
+        """
 
     # ---- inputs
 
@@ -144,7 +146,8 @@ class RawNode:
             self._term, self._vote, self._commit = raft.term, raft.vote, committed
             self.changed = False
             hard_state = HardState(raft.term, raft.vote, committed)
-        # Give the Ready its own lists, because inputs may arrive while it is outstanding.
+        # Don't share these lists with the Ready, because Raft may append to them before the Ready has been
+        # processed.
         if messages:
             raft.messages = []
         else:

@@ -1,8 +1,8 @@
 """Membership changes (Raft dissertation §4): the leader proposes them, and every member applies them.
 
-As in etcd-io/raft, a change takes effect when it is applied, not when it is appended. For safety, the leader
-proposes a change only after applying the previous change, and a member with a committed but unapplied change
-does not campaign.
+As in etcd-io/raft, a change takes effect when it is applied, not when it is appended. Two rules keep this
+safe. The leader proposes a change only after applying the previous one. A member does not campaign until it
+has applied all committed changes.
 """
 
 from kube.store.raft.confchange import ConfChangeError, compute_new_conf

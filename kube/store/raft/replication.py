@@ -43,8 +43,8 @@ def send_append(raft: RaftState, to: int, progress: Progress, *, if_empty: bool 
     entries: tuple[Entry, ...] = ()
     try:
         prev_term = log.term(prev)
-        # With a full window, send an empty append. Its response restarts replication if all in-flight appends
-        # were lost.
+        # If the in-flight window is full, send an empty append. The follower's response restarts replication
+        # in case all in-flight appends were lost.
         if progress.state is not _REPLICATE or not progress.is_full():
             entries = log.entries_from(prev + 1, config.max_entries_per_message, config.max_size_per_message)
     except LogCompactedError:
@@ -66,7 +66,7 @@ def send_pending_appends(raft: RaftState, to: int, progress: Progress) -> None:
 
 
 def broadcast_deferred_entries(raft: RaftState, but: int = NO_NODE) -> None:
-    """Sends the entries held back in ``thrifty`` mode to all peers except ``but``."""
+    """Sends the entries that ``thrifty`` mode has deferred. The peer ``but`` is skipped."""
     last = raft.log.last_index
     for member, progress in raft.peers:
         if progress.next <= last and member != but:
@@ -154,8 +154,8 @@ def on_leader_log_persisted(raft: RaftState, index: int, term: int) -> None:
     matched, own = raft.matched, raft.id
     if term == raft.term and index > matched.get(own, index):
         matched[own] = index
-        # With several voters, skip the commit check until a follower has also acknowledged an uncommitted
-        # entry.
+        # If there are several voters, nothing new can be committed until a follower has also acknowledged an
+        # uncommitted entry.
         committed = raft.log.committed
         if index > committed and (len(matched) == 1 or raft.acknowledged > committed):
             maybe_commit(raft)

@@ -153,8 +153,8 @@ class RaftState:
         a time.
         """
         self.uncommitted_size = 0
-        """The size in bytes of the entries proposed after ``counted_commit``, which is an upper bound on the
-        size of the uncommitted entries.
+        """An upper bound on the size of the uncommitted entries, in bytes. It counts all entries after index
+        ``counted_commit``.
         """
         self.counted_commit = 0
 

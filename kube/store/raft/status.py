@@ -1,4 +1,4 @@
-"""A member's status, for operators (etcd-io/raft's ``Status``)."""
+"""A member's status, for monitoring (etcd-io/raft's ``Status``)."""
 
 import msgspec
 

@@ -53,8 +53,9 @@ class StableStorage(Storage, Protocol):
         """Stores the hard state and the entries, replacing any existing entries from the first new index on.
         If ``hard_state`` is None, the stored hard state is kept.
 
-        If ``must_sync`` is set, both must be durable before any message is sent. The commit index may refer
-        to the new entries, so a crash that loses any of them must also lose the hard state.
+        If ``must_sync`` is set, the hard state and the entries must be durable before any message is sent.
+        The hard state must not survive a crash without the entries, because its commit index may refer to
+        them.
         """
         ...
 

@@ -29,8 +29,8 @@ def transfer_leadership(raft: RaftState, target: int) -> bool:
 def step_down_after_removal(raft: RaftState) -> None:
     """Steps down after the leader has been removed from the voters.
 
-    The commit index is broadcast first, because a member that doesn't know the change is committed would
-    request this member's vote. If a voter is fully caught up, it is told to start an election immediately.
+    The commit index is broadcast first, so that the other members learn of the removal and don't ask this
+    member for votes. A fully caught-up voter, if there is one, is told to start an election immediately.
     """
     log = raft.log
     broadcast_heartbeat(raft, 0)

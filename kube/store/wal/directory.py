@@ -1,8 +1,8 @@
 """The store's data directory, with one subdirectory for each member in this process.
 
-``store.json`` identifies the store and lists its members, whose logs and snapshots are in ``member-1`` and so
-on. The file is written before the members are created and again afterwards, so the next start can detect an
-interrupted creation and redo it.
+``store.json`` identifies the store and lists its members. Their logs and snapshots are in ``member-1``,
+``member-2`` and so on. ``store.json`` is written both before and after the members are created, so that the
+next start can detect an interrupted creation and redo it.
 """
 
 import contextlib
@@ -81,16 +81,16 @@ class StoreDirectory:
         self._on_close = on_close
 
     def would_exhaust_follower_disk(self, pending: int) -> bool:
-        """Returns whether writing ``pending`` bytes on the leader could use up the disk space that the
-        followers need. If it did, the followers could not store any more entries, so even deletions could not
-        be committed.
+        """Returns whether writing ``pending`` bytes on the leader could leave no disk space for the
+        followers. That must be avoided, because nothing, not even a deletion, can be committed without the
+        followers.
         """
         if not self._shared:
             return False
         if any(storage.is_disk_full for storage in self.storages.values()):
             return True
         allocation = next(iter(self.storages.values())).options.wal.allocation
-        if pending < allocation // 4:  # each member has already preallocated enough space for this
+        if pending < allocation // 4:  # this fits in the space that each member has preallocated
             return False
         try:
             return shutil.disk_usage(self.path).free < (pending + allocation) * len(self.storages)

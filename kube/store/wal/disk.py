@@ -195,7 +195,7 @@ if sys.platform == "win32":
     def _try_lock(descriptor: int) -> bool:
         import msvcrt  # noqa: PLC0415  # Windows only
 
-        # Lock a byte beyond the PID, so that other processes can still read it.
+        # Lock a byte far past the PID in the file, so that other processes can still read the PID.
         os.lseek(descriptor, 1 << 20, os.SEEK_SET)
         try:
             msvcrt.locking(descriptor, msvcrt.LK_NBLCK, 1)
@@ -273,7 +273,7 @@ class OsDisk:
     def create(self, name: str) -> OsFile:
         flags = _READ_WRITE | os.O_CREAT | os.O_TRUNC
         if self._descriptor < 0:
-            self._descriptor = _open_directory(self._directory)  # for sync_dir
+            self._descriptor = _open_directory(self._directory)  # used by sync_dir
         return OsFile(name, os.open(self._directory / name, flags, 0o600))
 
     def rename(self, old: str, new: str) -> None:

@@ -1,9 +1,8 @@
 """The write-ahead log: a sequence of segment files, of which only the last is appended to.
 
 ``flush`` writes and syncs all appended records together. It blocks, so it should run in a thread. A new
-segment is created under a temporary name, synced and renamed, so after a crash it is either complete or
-absent. Space is preallocated, so that a full disk is detected while there is still room for Raft's own
-records.
+segment is written under a temporary name and then renamed, so a crash can't leave a partial segment. Disk
+space is preallocated, so that Raft can still write its own records when the disk fills up.
 """
 
 import contextlib
@@ -40,9 +39,9 @@ _log = get_logger(__name__)
 
 
 class WalOptions(Struct, frozen=True, kw_only=True):
-    """The sizes of the write-ahead log, in bytes. A segment's disk space is preallocated in steps of
-    ``allocation``. When the disk is full, half a step remains available for delete requests. The last
-    ``reserve`` bytes are kept for Raft's own records, and even delete requests can't use them.
+    """The sizes of the write-ahead log, in bytes. Disk space is preallocated ``allocation`` bytes at a time.
+    When the disk is full, half of that amount is still available for delete requests. The last ``reserve``
+    bytes are only for Raft's own records.
     """
 
     segment_bytes: int = 64 << 20
@@ -137,9 +136,9 @@ class Wal:
         """Returns whether ``size`` more bytes fit, apart from the space that ``WalOptions.reserve`` keeps for
         Raft's own records.
 
-        Preallocates the space, plus headroom of half an ``allocation``. If the data fits but the headroom
-        does not, returns True but sets ``full``, to warn callers early. Raises LogFailedError, or OSError for
-        errors other than lack of space.
+        Preallocates the space, plus half an ``allocation`` of headroom. If only the headroom does not fit,
+        returns True but sets ``full`` as an early warning. Raises LogFailedError, or OSError for errors other
+        than lack of space.
         """
         options = self._site.options
         needed = self._end + size + FRAME_BYTES + options.reserve
@@ -155,8 +154,8 @@ class Wal:
                 self.full = False
                 _log.info("the disk has space again, and writes continue", directory=self._disk.path)
             return True
-        # There is no headroom, but a delete request may still fit. Try to allocate just the needed space,
-        # because a restart or a segment rotation releases preallocated space.
+        # The disk is nearly full, but a delete request may still fit. Try to allocate only the space that is
+        # needed. Preallocated space may have been released by a restart or a segment rotation.
         return needed <= self._allocated or self._try_preallocate_segment(needed)
 
     def _try_preallocate_segment(self, size: int) -> bool:
@@ -185,9 +184,8 @@ class Wal:
         call blocks.
 
         ``hard_state`` is the last appended hard state, and ``next_index`` is the index of the next entry.
-        Raises OSError. If the disk was full, the call can be retried. After any other error, the log accepts
-        no more records, because the disk contents are unknown: a failed fsync may discard data and the next
-        fsync may still succeed.
+        Raises OSError. If the disk was full, the call can be retried. Any other error is permanent, because a
+        failed fsync may have discarded data even if the next fsync succeeds.
         """
         data = b"".join(self._buffer)
         try:

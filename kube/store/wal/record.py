@@ -23,7 +23,7 @@ _FRAME = struct.Struct("<4sIII")
 FRAME_BYTES = _FRAME.size
 _MAX_SEARCH_FACTOR = 64
 _SPREAD = 0x9E3779B1
-"""A multiplier that spreads adjacent offsets over all bits of the CRC seed."""
+"""A multiplier that scrambles a record's offset, so that nearby offsets give very different CRC seeds."""
 
 
 class DamagedFileError(CorruptError):
@@ -36,7 +36,7 @@ class DamagedFileError(CorruptError):
 
 
 class WalRecord(Struct, frozen=True):
-    """``end`` is the offset after the record."""
+    """A record in the write-ahead log. ``end`` is the offset just past the record."""
 
     offset: int
     end: int
@@ -56,8 +56,8 @@ def _head_crc(length: int, synced: int, *, offset: int, salt: int) -> int:
 
 
 def read_record_at(data: memoryview, offset: int, salt: int) -> tuple[WalRecord, int] | None:
-    """Returns the record at ``offset`` and the synced byte count from its frame, or None if the record is not
-    intact.
+    """Returns the record at ``offset`` and the number of bytes that had been synced when it was written.
+    Returns None if the record is damaged.
     """
     start = offset + FRAME_BYTES
     head = data[offset:start]
@@ -98,8 +98,8 @@ def count_torn_tail_bytes(
 ) -> int:
     """Returns the number of torn bytes to truncate after ``end``, the end of the segment's intact records.
 
-    The first ``synced`` bytes are known to have reached the disk. If the segment is ``sealed`` (another
-    segment follows), all of its bytes have. Raises DamagedFileError if any of those bytes are corrupt.
+    The first ``synced`` bytes are known to be on disk. A ``sealed`` segment, which has a successor, is on
+    disk in full. Raises DamagedFileError if bytes that are known to be on disk are corrupt.
     """
     if end < synced:
         raise DamagedFileError(
@@ -117,10 +117,11 @@ def count_torn_tail_bytes(
 
 
 def _find_intact_record_after(data: memoryview, end: int, salt: int) -> int | None:
-    """Returns the offset of a later intact record that proves more than ``end`` bytes were synced, or None.
+    """Searches for a later intact record whose synced byte count is above ``end``. Returns its offset, or
+    None.
 
-    A client's value may contain many fake frames that each claim a long payload. The search therefore reads
-    at most ``_MAX_SEARCH_FACTOR`` times the segment size, and then treats the rest as torn.
+    The search reads at most ``_MAX_SEARCH_FACTOR`` times the segment size, and then treats the rest as a torn
+    write. Without this limit, a stored value that imitates many long records could make the search very slow.
     """
     whole = bytes(data)
     left = _MAX_SEARCH_FACTOR * len(whole)

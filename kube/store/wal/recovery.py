@@ -1,7 +1,7 @@
 """Recovers a member from its directory, using the newest intact snapshot and the log after it.
 
-Recovery returns everything that was ever synced, and possibly some unsynced data. If it can't, it fails with
-the location of the corruption.
+Recovery returns all data that was synced, and possibly some that was not. If synced data is damaged, recovery
+fails and reports where.
 """
 
 from collections.abc import Callable
@@ -30,7 +30,7 @@ from kube.store.wal.snapshots import SharedKeyValues, list_snapshots, load_snaps
 _log = get_logger(__name__)
 
 Intern = Callable[[list[Entry]], list[Entry]]
-"""Replaces entries with equal entries that are already in memory."""
+"""A function that saves memory by replacing log entries with equal entries that are already loaded."""
 
 
 class RecoveredLog(Struct):
@@ -227,8 +227,8 @@ def _replay_record(
 
 
 def _reconcile_with_snapshot(snapshot: Snapshot, tail: RecoveredLog) -> None:
-    """Reconciles the log with a leader's snapshot that was written to disk, but not recorded in the log,
-    before a crash.
+    """Repairs the log after a crash that happened between saving a leader's snapshot and recording that
+    snapshot in the log.
     """
     if tail.start_term and tail.start_term != snapshot.term:
         tail.entries = []  # these entries conflict with the snapshot
@@ -254,7 +254,7 @@ def _check_log_consistency(disk: WalDisk, snapshot: Snapshot, tail: RecoveredLog
 def _rewrite_last_segment(site: WalSettings, segments: list[Segment], last: _LoadedSegment) -> Wal:
     """Rewrites the last segment's intact bytes in place and syncs them.
 
-    Writing in place is safe if it is interrupted by a crash, and needs no extra disk space.
+    The same bytes are written again, so a crash in the middle does no harm. No extra disk space is needed.
     """
     file = site.disk.open(segments[-1].name)
     try:

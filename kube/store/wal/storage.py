@@ -1,8 +1,8 @@
 """Stores a member's log, hard state and snapshots both in memory, where Raft reads them, and on disk.
 
 ``save`` and ``apply_snapshot`` update memory and queue the same change for the disk. ``sync_to_disk`` writes
-and syncs the change; until then, the member must not send messages that depend on it. A new snapshot is
-written whenever the log has grown by the size of the state. Each byte is therefore written about twice, and
+and syncs the change. Until then, the member must not send messages that depend on it. A new snapshot is
+written whenever the log has grown as large as the state. As a result, each byte is written about twice, and
 startup reads about twice the size of the state.
 """
 
@@ -39,8 +39,8 @@ _log = get_logger(__name__)
 
 
 class StorageOptions(Struct, frozen=True, kw_only=True):
-    """A snapshot is written when the log has grown by ``snapshot_bytes`` since the last snapshot, or by the
-    size of the state if that is larger.
+    """A snapshot is written once the log has grown by more than both ``snapshot_bytes`` and the size of the
+    state.
     """
 
     wal: WalOptions = WalOptions()
@@ -52,7 +52,7 @@ class InternPool:
     """Deduplicates equal KeyValue objects and log entries across in-process members while their directories
     are loaded.
 
-    Running in-process members share these objects in the same way.
+    At run time, members in one process share these objects too.
     """
 
     def __init__(self) -> None:
@@ -96,7 +96,9 @@ class WalStorage(MemoryStorage):
         self._logged = tail.size
         """The approximate size in bytes of the log since the snapshot on disk."""
         self._abandoned: list[tuple[list[SnapshotWriter], Syncer]] = []
-        """The writers of interrupted snapshots, each with the syncer whose thread may still be using that writer."""
+        """The writers of interrupted snapshots. Each is stored with its syncer, because the syncer's thread
+        may still be using the writer.
+        """
         self._disk_index = snapshot.index
         self._state_bytes = tail.snapshot_size
         """The size in bytes of the snapshot on disk."""
@@ -207,8 +209,9 @@ class WalStorage(MemoryStorage):
     async def sync_to_disk(self, syncer: Syncer) -> None:
         """Waits until everything that was saved is durable.
 
-        If the disk is full and the file system does not support preallocation, this waits for free space,
-        because Raft has already accepted the writes. After an OSError, ``failed`` is set.
+        If the disk is full, this waits for free space instead of failing, because Raft has already accepted
+        the writes. That can happen only on file systems without preallocation. After an OSError, ``failed``
+        is set.
         """
         incoming = self._incoming
         if incoming is not None:
@@ -261,12 +264,12 @@ class WalStorage(MemoryStorage):
             self._request_snapshot_write()
 
     def reclaim_disk_space(self, state_bytes: int) -> None:
-        """Frees space on a full disk by requesting a new snapshot, if that would be smaller than the snapshot
-        on disk.
+        """Frees space on a full disk by requesting a new snapshot. Does nothing unless the new snapshot would
+        be smaller than the current one.
 
-        ``state_bytes`` is the new snapshot's approximate size. Two snapshots are kept on disk. To make room,
-        the older snapshot and the log between the two are deleted first, which frees at least the size of the
-        newer snapshot.
+        ``state_bytes`` is the new snapshot's approximate size. Two snapshots are normally kept on disk. To
+        make room for the new one, the oldest snapshot and the log that follows it are deleted first, up to
+        the current snapshot.
         """
         if state_bytes < self._state_bytes:
             self._request_snapshot_write(make_room=True)

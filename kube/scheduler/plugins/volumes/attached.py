@@ -39,7 +39,7 @@ class AttachedVolumeTracker:
         self._pods = handle.columns.volumes
         self._stale = self._pods.track_changed_nodes()
         self._names: list[str] = []
-        """Maps each node index to the name of the node that had this index when it was last counted."""
+        """The name of the node at each index, as of the last count."""
         self._by_pods: dict[int, Volumes] = {}
         """Maps each node index to the volumes that the node's pods use."""
         self._counted: dict[int, dict[str, int]] = {}
@@ -68,8 +68,8 @@ class AttachedVolumeTracker:
         return self._get_count_array(driver) if driver in self._totals else None
 
     def _get_count_array(self, driver: str) -> Ints:
-        """Returns the driver's per-node volume counts. The array is grown here to cover all nodes, because
-        adding a node without volumes does not grow it.
+        """Returns the driver's volume count for each node. The array is first extended to cover any nodes
+        that were added since it was built.
         """
         total = self._totals.get(driver)
         if total is None or len(total) < self._columns.capacity:

@@ -48,7 +48,9 @@ class VolumeBinding(VectorPlugin):
     # Filtering
 
     def sign_pod(self, pod: PodInfo) -> tuple[str, ...] | None:
-        """Lets pods share cached results if all their PVCs get newly provisioned volumes of the same StorageClasses."""
+        """Returns the pod's signature. Pods can share cached results if all their PVCs need new volumes from
+        the same StorageClasses.
+        """
         if not pod.facts.uses_storage:
             return ()
         classes: list[str] = []
@@ -92,8 +94,7 @@ class VolumeBinding(VectorPlugin):
         return SKIP if verdict is None or not verdict.options else SUCCESS
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
-        # The filter result may be missing, because a profile can enable Score without this plugin's other
-        # extension points.
+        # There is no filter result if the profile enables only this plugin's Score extension point.
         verdict: VolumeFilterResult | None = state.data.get(self.name)
         return None if verdict is None else self._known.score_nodes(verdict, view.columns)[view.rows]
 
@@ -119,9 +120,8 @@ class VolumeBinding(VectorPlugin):
         return SUCCESS
 
     def _get_bindable_volumes_per_pvc(self, verdict: VolumeFilterResult, pod: Pod) -> Options:
-        """Returns the existing volumes that each of the pod's PVCs can bind to. A ``verdict`` is shared
-        between pods only if all their PVCs get new volumes, so in that case there are no existing volumes to
-        return.
+        """Returns the existing volumes that each of the pod's PVCs can bind to. There are none if ``verdict``
+        was computed for another pod, because pods share a verdict only if all their PVCs need new volumes.
         """
         if verdict.pod.metadata.uid == pod.metadata.uid:
             return verdict.options

@@ -47,27 +47,27 @@ _AFFINITY, _NOT_FOUND, _NO_VOLUME, _NO_ROOM = (bit for bit, _ in REASONS)
 Options = list[tuple[PersistentVolumeClaim, list[tuple[PersistentVolume, Bools]]]]
 
 _Bucket = tuple[str, str, str]
-"""An index key: the StorageClass, and the namespace and name of the PVC that a volume is reserved for (empty
-if it is free).
+"""An index key: (StorageClass, PVC namespace, PVC name). The PVC is the one that the volume is reserved for.
+For a free volume, the last two are empty.
 """
 
 
 class VolumeFilterResult(Struct, eq=False):
-    """The filter result for ``pod`` and equivalent pods: a rejection code per node (0 if it fits), and the
-    volume options of its PVCs.
+    """The filter result for ``pod``, which equivalent pods reuse. It holds a rejection code for each node (0
+    if the pod fits) and the candidate volumes for each PVC.
     """
 
     pod: Pod
     codes: Ints
     options: Options = field(default_factory=list)
-    """For each unbound PVC, the existing volumes that it could bind to, each with a mask of the nodes on
-    which that volume is chosen. On all other nodes, a new volume is provisioned.
+    """For each unbound PVC, a list of (existing volume, mask of the nodes that would use it). Nodes outside
+    all masks would get a newly provisioned volume.
     """
 
 
 class VolumeMatcher:
-    """Matches PVCs to volumes, using the cached PVCs, PersistentVolumes and StorageClasses and the
-    scheduler's own decisions that have not reached the caches yet.
+    """Matches PVCs to volumes. It uses the cached PVCs, PersistentVolumes and StorageClasses, plus the
+    scheduler's recent decisions that the caches don't show yet.
     """
 
     def __init__(self, handle: FrameworkHandle) -> None:
@@ -93,8 +93,8 @@ class VolumeMatcher:
             self._buckets.setdefault(_volume_index_key(new), {})[new.metadata.name] = new
 
     def will_provision_volume(self, claim: PersistentVolumeClaim) -> bool:
-        """Returns whether the PVC will get a newly provisioned volume. This requires that the PVC has no
-        volume or selected node, that no existing volume is available, and that the driver reports no capacity
+        """Returns whether the PVC is certain to get a newly provisioned volume. For that, the PVC must have
+        no volume and no selected node, no existing volume may match, and the driver must not report capacity
         limits.
         """
         metadata, storage_class = claim.metadata, self.classes.get("", get_pvc_storage_class_name(claim))
@@ -121,8 +121,8 @@ class VolumeMatcher:
         for claim in claims:
             if claim not in waiting:
                 self._check_bound_pvc(verdict, claim, columns)
-        # A node is rejected for the first PVC that can't get a volume there. PVCs with a selected node are
-        # checked first.
+        # Check the PVCs that already have a selected node first. The first PVC that fails on a node
+        # determines that node's rejection reason.
         nodes = [(claim, self._selected_node(claim)) for claim in waiting]
         for _, name in nodes:
             if name:
@@ -135,8 +135,8 @@ class VolumeMatcher:
         return verdict
 
     def score_nodes(self, verdict: VolumeFilterResult, columns: NodeColumns) -> Ints:
-        """Returns each node's score. If any PVC would bind to an existing volume on a node, that node's score
-        ignores the volumes to be provisioned.
+        """Returns each node's score. On a node where any PVC can bind to an existing volume, only the
+        existing volumes are scored.
         """
         existing, new = StorageUtilization(columns.size), StorageUtilization(columns.size)
         for claim, options in verdict.options:
@@ -175,8 +175,8 @@ class VolumeMatcher:
         columns: NodeColumns,
         taken: dict[str, Bools],
     ) -> None:
-        """Evaluates an unbound PVC. ``taken`` maps each volume name to the nodes on which another PVC of the
-        same pod already gets that volume.
+        """Evaluates an unbound PVC. ``taken`` maps each volume name to the nodes on which that volume is
+        already chosen for another PVC of the same pod.
         """
         options: list[tuple[PersistentVolume, Bools]] = []
         left = verdict.codes & (_NOT_FOUND | _NO_ROOM) == 0
@@ -199,9 +199,8 @@ class VolumeMatcher:
     def _candidate_volumes(self, claim: PersistentVolumeClaim) -> Sequence[PersistentVolume]:
         """Returns the volume reserved for the PVC, or else the free volumes, smallest first.
 
-        If a volume was already chosen for this PVC while scheduling another pod, it counts as reserved even
-        before the cache shows the binding. Otherwise, two pods that share the PVC could each choose a
-        different volume.
+        A volume that was chosen for this PVC while scheduling another pod counts as reserved. This keeps two
+        pods that share the PVC from choosing different volumes.
         """
         uid = claim.metadata.uid
         found = [

@@ -1,5 +1,6 @@
 """NodeVolumeLimits: rejects a node if the pod's volumes would exceed a driver's limit in the node's CSINode.
-Also rejects a node that lacks a needed driver with ``preventPodSchedulingIfMissing`` (KEP-5030).
+Also rejects a node that lacks a needed driver, if that driver sets ``preventPodSchedulingIfMissing``
+(KEP-5030).
 
 Semantics: pkg/scheduler/framework/plugins/nodevolumelimits.
 """
@@ -25,8 +26,8 @@ from kube.scheduler.plugins.volumes.hints import pvc_event_with_hint
 _NO_LIMIT: Final = 1 << 31
 _FULL: Final = 1
 _MISSING: Final = 2
-"""The rejection code for a node that lacks the pod's first required driver. The second driver uses this code
-plus one, and so on.
+"""The rejection code for a node that lacks a required driver is this value plus the driver's index in the
+pod's list of required drivers.
 """
 
 

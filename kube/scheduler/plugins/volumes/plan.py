@@ -19,15 +19,16 @@ WAIT: Final = Status(Code.WAIT)
 
 
 class VolumeBindingPlan(Struct, eq=False):
-    """A pod's chosen node and its unbound PVCs, each with the chosen volume, or None if a new volume is provisioned."""
+    """A pod's chosen node and its unbound PVCs. Each PVC is paired with its chosen volume, or with None if it
+    needs a new volume.
+    """
 
     pod: Pod
     node: str
     chosen: list[tuple[PersistentVolumeClaim, PersistentVolume | None]]
     held: list[tuple[dict[str, str], str]] = field(default_factory=list)
     """The (mapping, key) entries that this pod added to ``VolumeMatcher.selected`` and
-    ``VolumeMatcher.taken``, which Unreserve removes again. If pods share a PVC, only the first pod adds an
-    entry.
+    ``VolumeMatcher.taken``. Unreserve removes them. If pods share a PVC, only the first pod adds an entry.
     """
     versions: dict[str, str] = field(default_factory=dict)
     """The resource versions that PreBind wrote, by PVC key or volume name."""

@@ -33,7 +33,7 @@ _DISK, _CLAIM = _STATUSES
 
 
 class _ExclusivePvcState(Struct):
-    """The names of the pod's ReadWriteOncePod PVCs, and how many times other pods use those PVCs."""
+    """The names of the pod's ReadWriteOncePod PVCs, and the number of uses of these PVCs by other pods."""
 
     names: frozenset[str]
     users: int
@@ -127,8 +127,8 @@ def _pvc_names(pod: Pod) -> Iterable[str]:
 
 
 def _disk_keys_and_shareability(volume: Volume) -> list[tuple[Any, bool]]:
-    """Returns (key, is shareable) pairs that identify the disk behind the volume. A disk is shareable between
-    pods on a node if it is mounted read-only.
+    """Returns (key, is shareable) pairs that identify the disk behind the volume. Pods on the same node can
+    share a disk only if it is mounted read-only.
 
     Two RBD disks are the same if they share any monitor, so an RBD disk has one identity per monitor.
     """

@@ -1,4 +1,4 @@
-"""Scores nodes by how much free space a pod's PVCs leave in their volumes, or in the storage for new volumes.
+"""Scores nodes by the free storage that would remain after placing the pod's PVCs.
 
 Semantics: Score of pkg/scheduler/framework/plugins/volumebinding with its default shape; KEP-4049.
 """
@@ -16,7 +16,7 @@ Sizes = NDArray[np.float64]
 
 
 class StorageUtilization:
-    """The storage that a pod's PVCs request and the capacity that they get on each node, by StorageClass."""
+    """The requested storage and the available capacity for a pod's PVCs, per node and StorageClass."""
 
     def __init__(self, rows: int) -> None:
         self._rows = rows
@@ -25,7 +25,7 @@ class StorageUtilization:
     def add(
         self, storage_class: str, rows: Bools, requested: int, size: int | Sizes, *, is_shared: bool
     ) -> None:
-        """Adds a PVC's request. Shared capacity counts only once, however many PVCs use it."""
+        """Adds a PVC's request. Capacity that several PVCs share is counted only once."""
         if storage_class not in self._classes:
             count = self._rows
             self._classes[storage_class] = np.zeros(count, np.bool_), np.zeros(count), np.zeros(count)
@@ -35,8 +35,8 @@ class StorageUtilization:
         np.copyto(sizes, size if is_shared else sizes + size, where=rows)
 
     def compute_free_storage_scores(self) -> tuple[Ints, Bools]:
-        """Returns each node's percentage of free storage, averaged over the StorageClasses, and a mask of the
-        nodes for which any PVC was added.
+        """Returns each node's percentage of free storage, averaged over the StorageClasses. Also returns a
+        mask of the nodes on which at least one PVC was counted.
         """
         total, count = np.zeros(self._rows, np.int64), np.zeros(self._rows, np.int64)
         for used, requests, sizes in self._classes.values():

@@ -28,8 +28,8 @@ LABELS: Final = {
     ZONE_LABEL: ZONE_LABEL,
     REGION_LABEL: REGION_LABEL,
 }
-"""Maps each topology label of a volume to its current name, which is checked on nodes that lack the
-deprecated beta label.
+"""Maps each volume topology label to its current name. If a node lacks a deprecated beta label, the current
+name is checked instead.
 """
 
 Zones = tuple[str, frozenset[str]]
@@ -46,7 +46,9 @@ class VolumeZone(VectorPlugin):
         self._classes: Lister[StorageClass] = handle.lister(StorageClass)
 
     def sign_pod(self, pod: PodInfo) -> tuple[()] | None:
-        """Lets pods without bound PVCs share cached results, because only bound PVCs restrict a pod's zone."""
+        """Returns the pod's signature. Pods without bound PVCs have no zone restrictions, so they can share
+        cached results.
+        """
         return () if not pod.facts.uses_storage or self._pod_volume_zones(pod.pod) == [] else None
 
     def pre_filter(self, state: CycleState, pod: PodInfo) -> tuple[None, Status]:

@@ -22,7 +22,7 @@ class TracePodBatch(Struct, frozen=True, kw_only=True, gc=False):
 
 
 ONCE: Final = TracePodBatch(at=0.0)
-"""The only arrival of a workload that has no ``arrivals`` field: one copy at time 0."""
+"""The default for a workload without an ``arrivals`` field: one copy, created at time 0."""
 
 
 def generate_arrivals(

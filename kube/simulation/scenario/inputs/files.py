@@ -84,9 +84,8 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         )
 
     def resolve_node_failures(self, machine: KubeletConfig) -> list[NodeFailure]:
-        """Returns the scenario's node failures with their selectors resolved against this node. If the node
-        comes from a cluster dump, the selectors use the labels of its Node object, because its kubelet
-        configuration has no labels.
+        """Returns the scenario's node failures, with their selectors evaluated for this node. For a node from
+        a cluster dump, the labels come from its Node object, because its kubelet configuration has none.
         """
         name = machine.node_name
         node = self.origin and self.origin.stored.get(
@@ -108,8 +107,8 @@ class LoadedScenario(Struct, frozen=True, kw_only=True):
         return [*(self.origin.stored.values() if self.origin else ()), *self.created_objects()]
 
     def without_objects(self, unwanted: Callable[[Any], bool], why: str) -> "LoadedScenario":
-        """Returns a copy of the scenario without the unwanted objects, with a note that gives ``why`` and
-        lists them.
+        """Returns a copy of the scenario without the unwanted objects. The copy gets a note with the reason
+        (``why``) and the objects' names.
         """
         names = [object_reference(obj) for obj in self.all_objects() if unwanted(obj)]
         if not names:
@@ -286,7 +285,7 @@ def _find_object_by_reference(
 
 
 def _resolve_step_and_expect_targets(loaded: LoadedScenario) -> LoadedScenario:
-    """Returns the scenario with the objects that its steps and expectations refer to resolved."""
+    """Returns the scenario with the object references in its steps and expectations resolved."""
     nodes = [
         (obj.metadata.name, obj.metadata.labels) for obj in loaded.all_objects() if isinstance(obj, Node)
     ]

@@ -29,8 +29,8 @@ def read_manifests(
     table: ResourceTable,
     mistake: FieldErrorFactory,
 ) -> tuple[dict[config_files.Path, ObjectPairs], list[str]]:
-    """Returns the objects keyed by their manifest's field path, and the custom kinds that were skipped
-    because they have no CRD.
+    """Returns the objects, keyed by the scenario field that names their manifest. Also returns the custom
+    kinds that were skipped for lack of a CRD.
 
     Adds the resources defined by CRDs to ``table``. Raises ConfigFileError.
     """

@@ -73,8 +73,8 @@ def get_workload_pod_spec(obj: Any) -> PodSpec | None:
 
 
 def find_invalid_annotation(obj: Any, steps: config_files.Path = ()) -> tuple[config_files.Path, str] | None:
-    """Returns the field path and error message of the first invalid simulation annotation, which would keep
-    the pod's containers from starting. Returns None if all are valid.
+    """Returns the field path and error message of the first invalid simulation annotation, or None. Such an
+    annotation would keep the pod's containers from starting.
     """
     if isinstance(obj, Pod | PodTemplateSpec):
         containers = [container.name for container in all_containers(obj.spec)]
@@ -102,7 +102,9 @@ def _with_name(obj: Any, name: str) -> Any:
 
 
 def _transform_pod_template(obj: Any, change: Callable[[Any], Any]) -> Any:
-    """Returns the object with ``change`` applied to it if it is a pod, or otherwise to its pod template."""
+    """Applies ``change`` to a pod, or to the pod template of any other object, and returns the resulting
+    object.
+    """
     if isinstance(obj, Pod | PodTemplateSpec):
         return change(obj)
     name = _template_field_name(obj)

@@ -21,8 +21,8 @@ from kube.store.kv import KeyValue
 T = TypeVar("T")
 
 _AUTOSCALERS_OFF: Final = "Switched off these autoscalers"
-"""The prefix of the note that says that loading a cluster dump disabled its autoscalers. Scenarios enable the
-autoscalers again, so they omit that note.
+"""The prefix of the note that a cluster dump's autoscalers were disabled. Scenarios omit this note, because
+they enable the autoscalers again.
 """
 
 

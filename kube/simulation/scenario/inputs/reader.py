@@ -10,8 +10,8 @@ from kube.simulation.scenario.inputs.definition import Scenario
 def read(data: bytes, source: str) -> Scenario:
     """Parses and validates a scenario. Raises ConfigFileError, with ``source`` as the file name."""
     scenario = config_files.decode_file(data, source, Scenario, values.decode_custom_value)
-    # A scenario that starts from a cluster dump is checked for unmatched node selectors later, once the
-    # dump's nodes are loaded.
+    # If the scenario starts from a cluster dump, its node selectors are checked later, once the dump's nodes
+    # are loaded.
     failures = (
         []
         if scenario.origin

@@ -36,8 +36,8 @@ _KIND_BY_REFERENCE_FIELD: Final = {
     "claimRef": "PersistentVolumeClaim",
     "service": "Service",
 }
-"""Maps each field whose ``name`` subfield refers to an object to that object's kind. Other references have an
-explicit ``kind``.
+"""Maps each reference field to the kind of object that its ``name`` refers to. References that state their
+own ``kind`` are not listed.
 """
 _FREE_FORM_MAPS: Final = (
     "annotations",
@@ -48,8 +48,8 @@ _FREE_FORM_MAPS: Final = (
     "selector",
     "stringData",
 )
-"""The fields that are maps with user-defined keys. In these maps, a key such as ``namespace`` is not a
-reference to an object.
+"""The fields that are maps with user-defined keys. A key such as ``namespace`` in these maps is not an object
+reference.
 """
 _KINDS_WITH_SELECTOR: Final = ("DaemonSet", "Deployment", "PodDisruptionBudget", "ReplicaSet", "StatefulSet")
 

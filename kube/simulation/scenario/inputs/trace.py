@@ -57,8 +57,8 @@ _DAY: Final = 86400
 _MIN_UNIX_TIMESTAMP: Final = 1e9
 """Times at or above this value are treated as Unix timestamps."""
 _MAX_TIMESTAMP_SECONDS: Final = 1e11
-"""Times at or above this value (the year 5138 in seconds) are assumed to be in milliseconds, microseconds or
-nanoseconds.
+"""Timestamps at or above this value are assumed to be in milliseconds, microseconds or nanoseconds. In
+seconds, they would be in the year 5138 or later.
 """
 _MIN_MEMORY_BYTES: Final = 1 << 20
 
@@ -104,9 +104,9 @@ def _parse_table(table: CsvTable, required: str = "time") -> WorkloadTrace:
 
 
 def _guess_time_unit(table: CsvTable, rows: list[tuple[int, dict[str, CsvCell]]]) -> str:
-    """Returns "d" (days) if the times look like spreadsheet serial dates: all are in ``_SERIAL_DAYS``, and
-    any long fractional part equals a whole number of seconds. Otherwise, the times are read as seconds. Adds
-    a warning if the times are in that range, because the guess may be wrong.
+    """Guesses the unit of the times: "d" (days) for spreadsheet serial dates, and seconds otherwise. Serial
+    dates must all be in ``_SERIAL_DAYS``, and any long fraction must equal a whole number of seconds. Adds a
+    warning if the times are in that range, because the guess may be wrong.
     """
     fractions = []
     for cell in (cells[name] for _, cells in rows for name in ("time", "end") if name in cells):

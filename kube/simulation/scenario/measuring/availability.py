@@ -47,7 +47,9 @@ class GapRecord(Struct, kw_only=True):
     fewest: int
     ready: int = 1
     desired: int = 1
-    """``ready`` and ``desired`` are the counts at the moment when their ratio was lowest."""
+    """``ready`` and ``desired`` are the replica counts at the worst moment of the gap, when ready / desired
+    was lowest.
+    """
     downtime: float = 0.0
     has_lost: bool = False
     """Whether a ready replica was lost, as opposed to new replicas not being ready yet."""
@@ -107,7 +109,7 @@ class WorkloadAvailabilityStats:
             self.gap, gap.end = None, now
             if (
                 now - gap.begin < MIN_UNREADY_SECONDS
-            ):  # the desired count may have been stale, as it is for DaemonSets
+            ):  # a very short gap may only reflect a stale desired count, as with DaemonSets
                 gap.ready, gap.desired = gap.fewest, desired
             if gap.lowest_ready_ratio < 1 and (gap.has_lost or gap.causes.keys() - STARTUP_REASONS):
                 self._record_availability_gap(gap, now)
@@ -150,7 +152,7 @@ class AvailabilityTracker:
     """Tracks the availability of all workloads. ``now`` arguments are seconds since the start of the run."""
 
     def __init__(self, length: float, tasks: Collection[str] = ()) -> None:
-        """``length`` is the seconds per point of the time series. ``tasks`` names the scenario workloads
+        """``length`` is the length of a time series period in seconds. ``tasks`` names the scenario workloads
         whose bare pods are short-lived.
         """
         self.workloads: dict[str, WorkloadAvailabilityStats] = {}
@@ -179,8 +181,8 @@ class AvailabilityTracker:
             replicas.initial = replicas.ready
 
     def on_controller_change(self, now: float, old: Any, new: Any) -> None:
-        """Handles the creation (``old`` is None), update or deletion (``new`` is None) of an object whose
-        kind is in CONTROLLERS.
+        """Handles a change to an object of a kind in CONTROLLERS. ``old`` is None for a creation, and ``new``
+        is None for a deletion.
         """
         obj = new or old
         if not is_long_running_workload(obj):
@@ -215,15 +217,15 @@ class AvailabilityTracker:
         else:
             replicas.unready[uid] = pod
         desired = replicas.desired
-        if replicas.kind == "Pod":  # a bare pod counts as a desired replica unless the user deleted it
+        if replicas.kind == "Pod":  # a bare pod stays a desired replica until the user deletes it
             desired = int(not is_leaving or has_condition(pod.status.conditions, DISRUPTION_TARGET))
         self._update_counts(now, replicas, replicas.ready + is_ready - was_ready, desired)
         if was_ready and not is_ready:
             self._record_ready_replica_loss(now, replicas, pod)
 
     def set_node_loss(self, now: float, name: str, loss: Finding | None) -> None:
-        """Records that a node lost power or was removed, as ``loss`` describes, or that it recovered
-        (``loss`` is None).
+        """Records that a node was lost. ``loss`` says whether the node lost power or was removed, and is None
+        if the node has recovered.
         """
         if self._lost_nodes.get(name) == loss:
             return
@@ -267,8 +269,8 @@ class AvailabilityTracker:
             self.unexplained[replicas] = None
 
     def _record_ready_replica_loss(self, now: float, replicas: WorkloadAvailabilityStats, pod: Pod) -> None:
-        """Records the loss of a ready replica. The initial cause is derived from the pod's last known state,
-        because the pod may be deleted before ``kube why`` can diagnose it.
+        """Records that a replica is no longer ready. A preliminary reason is taken from the pod's last known
+        state, in case the pod is deleted before ``kube why`` can diagnose it.
         """
         gap = replicas.gap
         if gap is None:

@@ -135,7 +135,7 @@ class StatsCollector:
             None if old is None else classify_pod_stage(old),
             None if new is None else classify_pod_stage(new),
         )
-        if old is None and not self.has_begun:  # the pod comes from a snapshot, so its history is not counted
+        if old is None and not self.has_begun:  # the pod existed before the run, so don't count its history
             old = pod
             self._update_node_requests(now, None, pod)
             if after is PodStage.WAITING:

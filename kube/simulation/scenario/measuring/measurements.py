@@ -20,7 +20,9 @@ _TRACKED_KINDS: Final = (
     "ReplicationController",
     "StatefulSet",
 )
-"""Kinds whose warning Events are skipped, because their problems already show up as availability gaps."""
+"""Warning Events for these kinds are skipped, because the same problems are already reported as availability
+gaps.
+"""
 _TRANSIENT_REASONS: Final = (
     "FailedComputeMetricsReplicas",
     "FailedGetResourceMetric",
@@ -29,8 +31,8 @@ _TRANSIENT_REASONS: Final = (
 )
 """Warning reasons that are normal until a new workload and its pods exist."""
 _PERSISTENT_WARNING_COUNT: Final = 8
-"""A warning that is usually transient is reported after it has occurred this many times. An HPA reaches this
-count in two minutes.
+"""A warning that is usually transient is reported only after this many occurrences. For an HPA warning, that
+takes two minutes.
 """
 
 

@@ -74,7 +74,7 @@ def compute_numeric_axis_ticks(end: float, most: int) -> list[float]:
 
 def draw_stacked_chart(series: Series, scale: ChartScale, palette: str = "c") -> str:
     """Draws a stacked area chart with the first series at the bottom. ``palette`` is the prefix of the CSS
-    color classes; the prefix ``l`` avoids the warning colors.
+    color classes. Pass ``l`` for a palette without warning colors.
     """
     base = [0.0] * max(map(len, series.values()), default=0)
     shapes = []

@@ -124,8 +124,8 @@ def format_cost_summary(result: Result) -> str:
 
 
 def describe_non_availability_problems(result: Result) -> Iterator[str]:
-    """Yields notes on problems that the availability gaps don't cover: warnings, problems of other pods, and
-    objects that the API server rejected.
+    """Yields notes on problems other than availability gaps: warnings, problems of other pods, and objects
+    that the API server rejected.
     """
     told = {each.workload or OTHER for each in result.availability if each.gaps}
     causes = " ".join(cause.text for each in result.availability for gap in each.gaps for cause in gap.causes)

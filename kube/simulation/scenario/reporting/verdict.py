@@ -89,7 +89,8 @@ def find_scarcest_resource(result: Result) -> str:
     missed = sorted({name for text in texts for name in parse_insufficient_resources(text)})
 
     def peak_and_mean_requested(name: str) -> tuple[float, float]:
-        values = result.requested.get(name) or (1.0,)  # no pod that requests this resource was scheduled
+        # A resource without recorded requests counts as fully used.
+        values = result.requested.get(name) or (1.0,)
         return round(max(values), 2), sum(values) / len(values)
 
     return max(missed or result.requested, key=peak_and_mean_requested, default="")
@@ -112,8 +113,8 @@ def _is_batch_workload(workload: str, result: Result) -> bool:
 
 
 def sort_workloads_by_severity(result: Result) -> list[tuple[str, Availability]]:
-    """Returns (name, availability) pairs, worst first. If a scenario workload has only one tracked object,
-    the pair uses the workload's name instead of the object's.
+    """Returns (name, availability) pairs, worst first. The name is the object's name, or the scenario
+    workload's name if the workload has only one such object.
     """
     sizes = Counter(each.workload for each in result.availability)
     ordered = sorted(

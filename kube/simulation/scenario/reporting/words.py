@@ -11,8 +11,8 @@ def format_duration(seconds: float) -> str:
 
 
 def format_duration_or_moment(seconds: float) -> str:
-    """Formats a duration, but says "a moment" below one second, because simulated pods can start instantly
-    and real pods can't.
+    """Formats a duration. Below one second, returns "a moment", because exact simulated times that short
+    would be unrealistic.
     """
     return format_duration(seconds) if seconds >= 1 else "a moment"
 
