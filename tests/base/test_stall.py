@@ -107,7 +107,7 @@ async def test_it_never_runs_backwards_and_stands_still_when_stopped():
 
 
 def test_a_limit_is_positive():
-    with pytest.raises(ValueError, match="turn"):
+    with pytest.raises(ValueError, match="event loop iteration"):
         StallTolerantClock(FakeClock(), limit=0)
 
 

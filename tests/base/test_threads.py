@@ -53,10 +53,10 @@ def type_given_to_msgspec(call: ast.Call) -> str | None:
 def test_msgspec_prepares_no_type_while_a_thread_may_use_it() -> None:
     """It fills the table of a Struct's fields at the first use, and a second thread would crash at an empty one."""
     unprepared = [
-        f"{module}:{call.lineno} needs serializer.prepared({kind})"
+        f"{module}:{call.lineno} needs serializer.ensure_decoder({kind})"
         for module, call in calls(r"msgspec\.(\w+\.)?(decode|convert|Decoder)")
         if (kind := type_given_to_msgspec(call)) not in (None, "dict[str, Any]")
-        and "prepared(" not in kind
+        and "ensure_decoder(" not in kind
         and not module.startswith("apiserver/authentication/")  # its own types, and only on the loop
     ]
     assert unprepared == []

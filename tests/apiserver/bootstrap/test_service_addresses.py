@@ -142,7 +142,7 @@ async def test_repairs_go_on_after_the_watches_have_ended_during_one(instance, m
         await may_write.wait()
         return await write(*given)
 
-    monkeypatch.setattr(services.strategy.ips, "write", slowly)
+    monkeypatch.setattr(services.strategy.ips, "create_ip_address", slowly)
     await client.delete(IPAddress, IP)
     await is_writing.wait()
     services.storage._watchers.close()

@@ -60,7 +60,7 @@ def test_documents_of_v3_are_made_in_a_thread(monkeypatch):
     make = documents.dialects.build_document
     monkeypatch.setattr(
         documents.dialects,
-        "document",
+        "build_document",
         lambda *given: makers.append(threading.current_thread()) or make(*given),
     )
     assert ask(

@@ -28,7 +28,7 @@ async def main(folder, number, own, other):
     await node.start()
     ips = await network.connect(node, number)
     assert ips == nodes
-    pod_network = PodNetwork(node, lambda cidrs: network.route(cidrs, ips))
+    pod_network = PodNetwork(node, lambda cidrs: network.route_pod_cidrs(cidrs, ips))
     pod_network.set_pod_cidr(",".join(pods))
     await pod_network.attach("pod")
     tunnels = VxlanTunnels(network.router, TunnelEndpoint(own, number))
