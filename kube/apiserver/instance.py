@@ -59,7 +59,7 @@ from kube.apiserver.http.address import NetworkListener, advertised_address
 from kube.apiserver.http.messages import Handler
 from kube.apiserver.interception import ApiRequestInterceptor, InterceptedBackend, Routes
 from kube.apiserver.local import LocalTransport, field_manager_for_user
-from kube.apiserver.options import ServerOptions, options_to_flags
+from kube.apiserver.options import ServerOptions, build_component_checks, options_to_flags
 from kube.apiserver.outgoing import OutboundClients
 from kube.apiserver.pki import (
     FRONT_PROXY,
@@ -184,11 +184,7 @@ class ApiServerInstance:
             controllers=options.controllers,
             service_range=options.service_range,
             tuning=options.tuning,
-            components={"etcd-0": self._store_check.check}
-            | {
-                name: partial(_check_component_running, options, name)
-                for name in ("controller-manager", "scheduler")
-            },
+            components={"etcd-0": self._store_check.check, **build_component_checks(options)},
             prepare_ips=lambda: self._service_addresses.start(),  # noqa: PLW0108  # the controller is created later, from these stores
         )
         stored = self.table.copy()
@@ -600,7 +596,3 @@ class ApiServerInstance:
         self.health.add("etcd", self._store_check.check)
         self.health.add("etcd-readiness", self._store_check.check, "readyz")
         self.health.add("shutdown", lambda: "process is shutting down" if self._stopping else "", "readyz")
-
-
-def _check_component_running(options: ServerOptions, component: str) -> str:
-    return "" if component in options.components else "the component does not run in this process"

@@ -1,6 +1,7 @@
 """The configuration options of an API server."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from functools import partial
 from typing import TYPE_CHECKING
 
 from msgspec import Struct, field
@@ -82,6 +83,15 @@ def options_to_flags(options: ServerOptions) -> dict[str, str]:
         "service-account-issuer": _format_flag_list_value((issuer,)),
         "service-account-max-token-expiration": _format_seconds(authentication.max_token_seconds),
     }
+
+
+def build_component_checks(options: ServerOptions) -> dict[str, Callable[[], str]]:
+    """Returns the health checks for `componentstatuses`. A check returns an error message or an empty string."""
+
+    def check(component: str) -> str:
+        return "" if component in options.components else "the component does not run in this process"
+
+    return {name: partial(check, name) for name in ("controller-manager", "scheduler")}
 
 
 def _format_flag_list_value(values: tuple[str, ...]) -> str:

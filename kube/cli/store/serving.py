@@ -11,7 +11,7 @@ from kube.apimachinery.time import TimeError, duration_nanoseconds
 from kube.base.clock import Clock
 from kube.cli.errors import CommandError
 from kube.etcd.server.auto_compaction import compact_periodically, compact_revisions
-from kube.etcd.server.http2.connection import Http2Limits
+from kube.etcd.server.http2.limits import Http2Limits
 from kube.etcd.server.server import EtcdServer, EtcdServerConfig
 from kube.etcd.tls import TLSFiles
 from kube.etcd.urls import Address, AddressError, split_url, validate_url

@@ -11,8 +11,9 @@ from typing import Final, cast
 
 from kube.base.wire.pages import SingleRequestHTTPProtocol
 from kube.etcd.server.calls import Dispatcher
-from kube.etcd.server.http2.connection import Connection, Http2Limits
+from kube.etcd.server.http2.connection import Connection
 from kube.etcd.server.http2.frames import PREFACE
+from kube.etcd.server.http2.limits import Http2Limits
 from kube.etcd.server.page_router import PageRouter
 
 _HTTP1_METHODS: Final = (b"GET ", b"HEAD", b"POST", b"PUT ", b"DELE", b"OPTI")

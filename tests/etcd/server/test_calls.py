@@ -12,8 +12,9 @@ from kube.base.tasks import TaskOwner
 from kube.etcd.protobuf import messages
 from kube.etcd.server.calls import Dispatcher, GrpcMethod, RpcAdmissionHook
 from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.connection import Connection, Http2Limits
+from kube.etcd.server.http2.connection import Connection
 from kube.etcd.server.http2.hpack import encode
+from kube.etcd.server.http2.limits import Http2Limits
 
 PATH = "/etcdserverpb.KV/Put"
 HEADERS = encode([(b":method", b"POST"), (b":path", PATH.encode()), (b"content-type", b"application/grpc")])

@@ -12,11 +12,10 @@ from collections import deque
 from collections.abc import Callable
 from typing import Final
 
-from msgspec import Struct
-
 from kube.etcd.server.http2 import frames
 from kube.etcd.server.http2.frames import ConnectionFault, ErrorCode, Http2StreamError, Setting
 from kube.etcd.server.http2.hpack import Decoder, HeaderListTooLargeError, Headers, HpackError
+from kube.etcd.server.http2.limits import Http2Limits
 from kube.etcd.server.http2.stream import Stream
 
 _MAX_ENDED_STREAMS: Final = 512
@@ -34,18 +33,6 @@ congested.
 """
 _IDLE_PING: Final = 7_200.0
 """The minimum seconds between pings from a peer that has no open streams."""
-
-
-class Http2Limits(Struct, frozen=True, kw_only=True):
-    """The limits imposed on a peer. Windows and ``max_header_list`` are in bytes. ``min_ping_interval`` is in
-    seconds (etcd's --grpc-keepalive-min-time).
-    """
-
-    max_concurrent_streams: int = 10_000
-    stream_window: int = 262_144
-    connection_window: int = 4_194_304
-    max_header_list: int = 65_536
-    min_ping_interval: float = 5.0
 
 
 def _no_request_handler(stream: Stream, headers: Headers) -> None:  # noqa: ARG001  # a placeholder handler

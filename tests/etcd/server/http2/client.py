@@ -4,9 +4,10 @@ import struct
 from typing import Any
 
 from kube.etcd.server.http2 import frames
-from kube.etcd.server.http2.connection import Connection, Http2Limits
+from kube.etcd.server.http2.connection import Connection
 from kube.etcd.server.http2.frames import ErrorCode
 from kube.etcd.server.http2.hpack import Headers, encode
+from kube.etcd.server.http2.limits import Http2Limits
 from kube.etcd.server.http2.stream import Stream
 
 REQUEST = encode([(b":method", b"POST"), (b":path", b"/x"), (b":scheme", b"http")])

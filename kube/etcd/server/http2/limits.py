@@ -1,0 +1,15 @@
+"""The configurable limits of an HTTP/2 connection."""
+
+from msgspec import Struct
+
+
+class Http2Limits(Struct, frozen=True, kw_only=True):
+    """The limits imposed on a peer. Windows and ``max_header_list`` are in bytes. ``min_ping_interval`` is in
+    seconds (etcd's --grpc-keepalive-min-time).
+    """
+
+    max_concurrent_streams: int = 10_000
+    stream_window: int = 262_144
+    connection_window: int = 4_194_304
+    max_header_list: int = 65_536
+    min_ping_interval: float = 5.0
