@@ -123,7 +123,7 @@ async def _run_test_container(name: str, parent: Path | None) -> str:
     ):
         try:
             async with asyncio.timeout(_TRIAL_SECONDS):
-                return str(await module.trial(Path(folder)))
+                return str(await module.run_test_container(Path(folder)))
         except UnsupportedHostError:
             raise
         except TimeoutError:

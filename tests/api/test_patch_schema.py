@@ -33,11 +33,11 @@ def at(cls: type, *path: str):
 )
 def test_tags(cls, path, field, strategies, key):
     schema = at(cls, *path)
-    assert (schema.strategies(field), schema.merge_key(field)) == (strategies, key)
+    assert (schema.patch_strategies(field), schema.merge_key(field)) == (strategies, key)
 
 
 def test_inlined_structs_are_part_of_their_holder():
-    assert at(Pod, "spec", "volumes").child("configMap").child("items") is not UNTYPED
+    assert at(Pod, "spec", "volumes").field_schema("configMap").field_schema("items") is not UNTYPED
 
 
 @pytest.mark.parametrize("path", [("metadata", "labels"), ("kind",), ("spec", "nodeSelector")])

@@ -163,7 +163,7 @@ def test_down_without_a_cluster_succeeds(run: Run, tmp_path: Path) -> None:
 HOLDER = """
 import sys, time
 from kube.cli.clusters import NamedCluster
-NamedCluster("other").take()
+NamedCluster("other").reserve_name()
 print("taken", flush=True)
 time.sleep(60)
 """

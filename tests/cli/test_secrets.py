@@ -51,7 +51,7 @@ POD_SPEC = {
 OPERATOR = f"""
 import asyncio
 from kube import Client
-from kube.api.resources import builtin_table
+from kube.api.resources import build_builtin_resource_table
 
 async def main():
     async with Client.from_kubeconfig() as client:

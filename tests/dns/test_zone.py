@@ -165,7 +165,7 @@ def test_only_pods_that_exist_have_names_if_they_are_verified(index):
 def test_deleted_objects_leave_nothing_behind(index):
     empty = vars(ClusterDNSIndex())
     for each in tuple(index.services.values()):
-        index.service_changed(each, None)
+        index.on_service_changed(each, None)
     for name in ("shop", "kube-system"):
         index.on_namespace_changed(Namespace(metadata=ObjectMeta(name=name)), None)
     for slices in (
@@ -181,6 +181,6 @@ def test_deleted_objects_leave_nothing_behind(index):
 
 def test_an_address_keeps_its_name_when_another_service_had_it_before(index):
     old = index.services["shop", "web"]
-    index.service_changed(None, service("new", "10.96.0.1"))
-    index.service_changed(old, None)
+    index.on_service_changed(None, service("new", "10.96.0.1"))
+    index.on_service_changed(old, None)
     assert index.reverse_lookup("10.96.0.1") == ["new.shop"]

@@ -39,7 +39,7 @@ def test_only_what_matters_is_a_change(tracker) -> None:
     assert list(tracker.pop_changes()) == [WEB]
     same = endpoint_slice(endpoint("10.0.0.1"))
     tracker.endpoint_slice_changed(piece, same)
-    tracker.service_changed(service(), service(load_balancer_class="other"))
+    tracker.on_service_changed(service(), service(load_balancer_class="other"))
     assert tracker.pop_changes() == {}
     tracker.endpoint_slice_changed(same, endpoint_slice(endpoint("10.0.0.1"), of=""))
     assert addresses(tracker.pop_changes()) == [], "the slice has left the service"
@@ -48,12 +48,12 @@ def test_only_what_matters_is_a_change(tracker) -> None:
 def test_ports_come_and_go_with_their_service(tracker) -> None:
     both = service(ports=(("", "TCP", 80, 0), ("dns", "UDP", 53, 0)))
     dns = ServicePortName("default", "web", "dns", "UDP")
-    tracker.service_changed(service(), both)
+    tracker.on_service_changed(service(), both)
     assert list(tracker.pop_changes()) == [dns]
     headless = service(ip="None")
-    tracker.service_changed(both, headless)
+    tracker.on_service_changed(both, headless)
     assert tracker.pop_changes() == {WEB: None, dns: None}
-    tracker.service_changed(headless, None)
+    tracker.on_service_changed(headless, None)
     assert tracker.pop_changes() == {}
 
 

@@ -38,7 +38,7 @@ def answers(cycle, each):
     """What the scheduler finds, in the form of ``oracle.profile.Judgement``."""
     columns = cycle.cache.columns
     info = PodInfo(each, cycle.cache.facts.get_facts(each))
-    evaluation = cycle.evaluate(info)
+    evaluation = cycle.evaluate_nodes_for_pod(info)
     rows = evaluation.feasible_node_indexes()
     names = [columns.names[row] for row in rows]
     diagnosis = evaluation.diagnose()
@@ -158,7 +158,7 @@ def test_preemption_chooses_the_node_and_the_victims_of_the_description():
 def test_every_plugin_that_chooses_nodes_has_a_description():
     cluster = EquippedCluster(0)
     for _ in range(100):  # some plugins come with the first pod that needs them
-        cluster.scheduler.prepare_explain(cluster.random_pod())
+        cluster.scheduler.prepare_pod_for_explain(cluster.random_pod())
     (cycle, _) = cycles(cluster)
     framework = cycle.framework
     choosing = {plugin.name for plugin in framework.filters} | {

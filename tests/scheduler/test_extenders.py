@@ -30,7 +30,10 @@ def filtered(asked):
 
 def preempted(asked):
     return [
-        each.node for each in asyncio.run(asked.preempt(pod(), [PreemptionCandidate("a", (pod("old"),), 0)]))
+        each.node
+        for each in asyncio.run(
+            asked.filter_preemption_candidates(pod(), [PreemptionCandidate("a", (pod("old"),), 0)])
+        )
     ]
 
 

@@ -97,7 +97,7 @@ class ContainerdNode:
 make = ContainerdNode
 
 
-async def run_containerd_smoke_test(folder: Path) -> str:
+async def run_test_container(folder: Path) -> str:
     programs.require_host_executables(find_missing_executables())
     network = NodeNetwork(folder / "network")
     node = ContainerdNode(

@@ -10,7 +10,7 @@ from kube.cri.process.images import HostProgramImageService
 from kube.cri.programs.references import RUNTIME
 from kube.cri.programs.runner import HostProgramRunner
 
-trial = partial(oci.run_test_container, in_memory=True)
+run_test_container = partial(oci.run_test_container, in_memory=True)
 
 
 def make(options: NodeRuntimeOptions) -> NodeRuntime:

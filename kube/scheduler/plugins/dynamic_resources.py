@@ -100,7 +100,7 @@ class DynamicResources(VectorPlugin):
         self._allocated.on_claim_changed(old, new)
         self._planner.on_claim_changed(old, new)
 
-    def on_object_changed(self, old: Any, new: Any) -> None:
+    def object_changed(self, old: Any, new: Any) -> None:
         obj = old if new is None else new
         if isinstance(obj, ResourceSlice):
             self._pools.on_slice_changed(old, new)

@@ -85,7 +85,7 @@ async def test_a_stream_that_overflows_is_closed_until_it_is_resumed():
     assert box.pop()[0] == 0
     assert box.put(5) is False, "room alone does not mend a stream"
     assert box.pop()[0] == 1
-    assert box.reopen() == 4
+    assert box.reopen_after_overflow() == 4
     assert box.put(6) is True
 
 

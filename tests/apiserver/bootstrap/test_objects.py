@@ -78,7 +78,7 @@ async def put(server, verb, plural, obj, group=""):
 
 async def versions(server):
     found = {}
-    for row in server.table.storage_resources():
+    for row in server.table.list_storage_version_resources():
         try:
             listed = await server.client.call(Request(verb="list", resource=row))
         except (ApiError, LookupError):

@@ -86,4 +86,4 @@ def test_other_paths_are_somebody_elses(handler, target):
 
 
 def test_what_the_root_lists(handler):
-    assert handler.paths() == ["/openapi/v2", "/openapi/v3", "/openapi/v3/"]
+    assert handler.served_paths() == ["/openapi/v2", "/openapi/v3", "/openapi/v3/"]

@@ -509,7 +509,7 @@ async def test_a_lost_peer_cancels_the_watch():
     stream, handle, writer = new_stream(), Handle(), Writer()
     stream.on_watch_started(handle)
     stream.on_opened(writer, writer.finish)
-    stream.on_lost()
+    stream.on_connection_lost()
     stream.deliver([event("a")])
     await turn()
     assert (handle.cancelled, writer.frames) == (True, [])

@@ -50,7 +50,7 @@ class Calls:
     async def default_and_track_fields(self, _ctx: Context, _old: Any, new: Any) -> Any:
         return new
 
-    async def list_options(self, _: Context) -> ListOptions:
+    async def build_list_options(self, _: Context) -> ListOptions:
         return self._listed
 
     async def get(self, ctx: Context, name: str) -> Any:

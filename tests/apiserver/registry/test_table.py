@@ -28,7 +28,7 @@ def registry(factory):
 
 def test_every_row_has_the_methods_of_its_verbs(registry):
     for row in registry.table:
-        rest = registry.find(row).rest
+        rest = registry.find_handlers(row).rest
         for verb in row.verbs:
             assert hasattr(rest, METHODS.get(verb, verb)), (row.gvr, verb)
 
@@ -36,7 +36,7 @@ def test_every_row_has_the_methods_of_its_verbs(registry):
 def test_every_subresource_is_served_but_for_tokens(registry):
     missing = set()
     for row in registry.table:
-        served = registry.find(row).subresources
+        served = registry.find_handlers(row).subresources
         for sub in row.subresources:
             if sub.name not in served:
                 missing.add((row.plural, sub.name))
@@ -54,7 +54,7 @@ def test_versions_of_one_storage_share_a_store(registry):
         ("events.k8s.io", "v1", "events"),
     ):
         row = table.get(group, version, plural)
-        assert registry.find(row) is registry.find(table.storage_resource_for(row))
+        assert registry.find_handlers(row) is registry.find_handlers(table.storage_resource_for(row))
 
 
 def test_a_review_that_nobody_answers_is_an_error(factory):

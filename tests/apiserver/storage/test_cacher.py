@@ -89,7 +89,7 @@ class TestLists:
                 portions.append(len(entries))
                 yield entries, at
 
-        monkeypatch.setattr(type(etcd3), "everything", noted)
+        monkeypatch.setattr(type(etcd3), "iter_all_pages", noted)
         await cacher.start()
         assert portions == [2, 2, 1]
         assert len(cacher) == 5
@@ -419,14 +419,14 @@ class TestTrouble:
         for _ in range(3):
             clock.advance(1)
             await asyncio.sleep(0)
-        assert (cacher.ready, cacher.is_populated) == (False, True)
+        assert (cacher.ready, cacher.is_cache_populated) == (False, True)
         assert (cacher.get_cached_entry(key("a")), list(cacher.peek_all())) == (a, [a])
 
     async def test_one_that_never_had_a_state_holds_none(self, cacher, store, key):
         await store.put(key("bad"), b"{")
         with pytest.raises(ApiError, match="storage is \\(re\\)initializing"):
             await cacher.start()
-        assert not cacher.is_populated
+        assert not cacher.is_cache_populated
 
     async def test_a_store_that_closes_a_slow_stream_is_followed_from_there(self, cacher, fill, sink):
         await cacher.watch(WatchOptions(), sink)
@@ -476,7 +476,7 @@ class TestTrouble:
             await asyncio.Event().wait()
             yield [], 0
 
-        monkeypatch.setattr(type(etcd3), "everything", never)
+        monkeypatch.setattr(type(etcd3), "iter_all_pages", never)
         asked = {
             "list": lambda: cacher.get_list(ListOptions()),
             "watch": lambda: cacher.watch(WatchOptions(), sink),

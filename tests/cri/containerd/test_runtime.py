@@ -35,7 +35,10 @@ async def test_the_life_of_a_pod(pod):
     runtime.listen(events.append)
     status = await pod.status()
     assert (status.sandbox.state, status.sandbox.ips) == (SandboxState.READY, ("10.9.0.2",))
-    assert (status.find("main").state, status.find("main").image) == (ContainerState.RUNNING, BUSYBOX)
+    assert (status.find_container_status("main").state, status.find_container_status("main").image) == (
+        ContainerState.RUNNING,
+        BUSYBOX,
+    )
     assert await runtime.list_pod_sandboxes() == {"uid-1": pod.sandbox}
 
     log = pod.streams.container_log(container)
@@ -54,7 +57,7 @@ async def test_the_life_of_a_pod(pod):
 
     await until(lambda: events)
     await runtime.stop_container(container, 0)
-    status = (await pod.status()).find("main")
+    status = (await pod.status()).find_container_status("main")
     assert (status.state, status.exit_code, status.reason) == (ContainerState.EXITED, 137, "Error")
     assert not await log.wait_for_line(2)
     await runtime.stop_pod_sandbox(pod.sandbox)
@@ -119,7 +122,7 @@ async def test_a_restart_of_containerd_leaves_containers_alone(pod):
     with pytest.raises(RuntimeServiceError, match=r"^rpc error: code = Unavailable desc = "):
         await pod.status()
     await until(is_back)
-    assert (await pod.status()).find("main").state is ContainerState.RUNNING
+    assert (await pod.status()).find_container_status("main").state is ContainerState.RUNNING
     await pod.runtime.stop_container(container, 0)
 
     await until(lambda: events and events[-1].type is EventType.STOPPED)

@@ -41,7 +41,7 @@ async def test_an_archive_of_docker_save_is_imported(store, tmp_path):
     docker_archive(tmp_path / "saved.tar", image, "app:1", "quay.io/team/app:2")
     (record,) = await store.import_archive(tmp_path / "saved.tar")
     assert (record.id, record.repo_tags) == (image.id, ("docker.io/library/app:1", "quay.io/team/app:2"))
-    root = await store.rootfs("app:1")
+    root = await store.acquire_rootfs("app:1")
     assert [(each / "one").read_text() for each in root.layers] == ["1"]
     assert root.config.cmd == ("/one",)
 
@@ -61,7 +61,7 @@ async def test_archives_of_skopeo_are_imported(front, store, tmp_path, kind):
     assert (record.id, record.repo_tags) == (image.id, ("quay.io/app:3",))
     expected = (f"quay.io/app@{digest(image.manifest)}",) if kind == "oci-archive" else ()
     assert record.repo_digests == expected
-    assert len((await store.rootfs("quay.io/app:3")).layers) == 2
+    assert len((await store.acquire_rootfs("quay.io/app:3")).layers) == 2
 
 
 async def test_a_name_can_be_given(store, tmp_path):

@@ -45,7 +45,7 @@ async def collector(images, **policy):
 async def test_from_85_percent_on_the_longest_unused_images_go_until_80(others, left):
     images = Images("a", "b", "c", "d", others=others)
     gc, _ = await collector(images)
-    await gc.collect(["d"])
+    await gc.collect_unused_images(["d"])
     assert images.names == left
 
 
@@ -54,7 +54,7 @@ async def test_images_that_are_new_used_or_pinned_stay():
     gc, _ = await collector(images)
     images.names.append("new")
     with pytest.raises(ImageGCError, match=r"\(100% of 100 B used\).*\(freed 10 bytes\)") as caught:
-        await gc.collect(["used"])
+        await gc.collect_unused_images(["used"])
     assert caught.value.reason == "FreeDiskSpaceFailed"
     assert images.names == ["used", "pinned", "new"]
 
@@ -63,7 +63,7 @@ async def test_a_maximum_age_counts_without_pressure():
     images = Images("a", "b", others=0)
     gc, clock = await collector(images, max_age=1000)
     clock.advance(850)
-    await gc.collect([])
+    await gc.collect_unused_images([])
     assert images.names == ["b"]
 
 

@@ -17,7 +17,7 @@ TOP = layer(entry("gone/again"), entry("home/me/.wh..wh..opq"), entry("home/me/o
 
 async def mounted(machine, store, name):
     """Mode, owner, group and path of each file."""
-    root = await store.rootfs(name)
+    root = await store.acquire_rootfs(name)
     layers = ":".join(map(str, root.layers))
     await machine.run("mount", "-t", "overlay", "none", "-o", f"lowerdir={layers}", "/mnt")
     found = await machine.run("find", "/mnt", "-mindepth", "1", "-printf", "%m %U %G %P\n")

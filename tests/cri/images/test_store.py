@@ -32,7 +32,7 @@ async def test_an_image_is_pulled_unpacked_and_described(front, store):
     for known in (name, image.id, image.id[7:20], f"{repository}@{digest(image.manifest)}"):
         assert await store.image_status(ImageSpec(known)) == expected
     assert await ImageStore(store._folder.root).list_images() == (expected,)
-    root = await store.rootfs(image.id)
+    root = await store.acquire_rootfs(image.id)
     assert root.config.entrypoint == ("/bin/app",)
     assert root.config.stop_signal == "SIGQUIT"
     assert [sorted(each.name for each in path.iterdir()) for path in root.layers] == [["etc"], ["bin"]]
@@ -86,7 +86,7 @@ async def test_a_damaged_beginning_is_fetched_again(front, store):
     (store._folder.root / "downloads").mkdir(parents=True)
     (store._folder.root / "downloads" / digest(image.layers[0])[7:]).write_bytes(bytes(1000))
     await store.pull(f"{front.address}/app:1")
-    assert (await store.rootfs(f"{front.address}/app:1")).layers
+    assert (await store.acquire_rootfs(f"{front.address}/app:1")).layers
 
 
 async def test_the_image_for_this_machine_is_chosen(front, store, monkeypatch):
@@ -145,7 +145,7 @@ async def test_layers_stay_as_long_as_an_image_or_container_needs_them(front, st
     for tag, image in (("1", first), ("2", second)):
         await push(front.registry, "app", image, tag)
         await store.pull(f"{front.address}/app:{tag}")
-    root = await store.rootfs(first.id, "container-1")
+    root = await store.acquire_rootfs(first.id, "container-1")
     base, settings = root.layers[1], root.layers[0]
     assert {each.id: each.pinned for each in await store.list_images()} == {first.id: True, second.id: False}
 
@@ -153,13 +153,13 @@ async def test_layers_stay_as_long_as_an_image_or_container_needs_them(front, st
     await store.remove_image(ImageSpec(first.id))
     assert await store.image_status(ImageSpec(first.id)) is None
     assert settings.exists()
-    await store.release("container-1")
+    await store.release_rootfs_for_holder("container-1")
     assert not settings.exists()
     assert base.exists()
     await store.remove_image(ImageSpec(f"{front.address}/app:2"))
     assert not base.exists()
     with pytest.raises(NotFoundError):
-        await store.rootfs(first.id)
+        await store.acquire_rootfs(first.id)
 
 
 async def test_a_tag_names_one_image(front, store):

@@ -89,7 +89,10 @@ async def test_an_attached_client_talks_with_the_first_process(rig, streams):
     await streams.attach(container, client)
     assert client.output == b"got one\ngot end\n"
     log = streams.container_log(container)
-    assert [log.read_line(number).text for number in log.line_numbers()] == [b"got one\n", b"got end\n"]
+    assert [log.read_line(number).text for number in log.available_line_range()] == [
+        b"got one\n",
+        b"got end\n",
+    ]
     await rig.ended(container)
     with pytest.raises(RuntimeServiceError, match="not running"):
         await streams.attach(container, client)

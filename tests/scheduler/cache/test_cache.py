@@ -106,7 +106,7 @@ def test_sums_of_the_largest_amounts_come_back(cache):
 
     def columns():
         names = ("cpu", "memory", "example.com/x")
-        used = [cache.columns.resources.live_amount_views(name)[1][row] for name in names]
+        used = [cache.columns.resources.live_allocatable_and_requested(name)[1][row] for name in names]
         return [*used, cache.columns.non_zero_cpu.item(row), cache.columns.non_zero_memory.item(row)]
 
     for each in (*huge, small):

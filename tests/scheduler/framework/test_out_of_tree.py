@@ -171,7 +171,7 @@ class Failing:
 
 def test_the_explanation_names_a_plugin_that_fails_before_the_pod_is_queued():
     made = scheduler(Failing(), nodes=1)
-    explained = made.explain(made.prepare_explain(pod()))
+    explained = made.explain(made.prepare_pod_for_explain(pod()))
     assert explained.message == 'plugin "Failing" failed with: OSError: no licence server'
 
 

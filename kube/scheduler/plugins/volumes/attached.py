@@ -45,9 +45,9 @@ class AttachedVolumeTracker:
         self._counted: dict[int, dict[str, int]] = {}
         self._totals: dict[str, Ints] = {}
         for attachment in handle.lister(VolumeAttachment):
-            self.on_object_changed(None, attachment)
+            self.object_changed(None, attachment)
 
-    def on_object_changed(self, old: Any, new: Any) -> None:
+    def object_changed(self, old: Any, new: Any) -> None:
         """Marks the nodes affected by a changed PVC, PersistentVolume or VolumeAttachment for recounting."""
         obj = old if new is None else new
         if isinstance(obj, VolumeAttachment):

@@ -174,7 +174,7 @@ class VolumeBinding(VectorPlugin):
         forget = partial(self._known.selected.pop, metadata.uid, None)
         self._known.claims.when_reached(patched.metadata.resource_version, forget)
 
-    def on_object_changed(self, old: Any, new: Any) -> None:
+    def object_changed(self, old: Any, new: Any) -> None:
         """Indexes free volumes, and rechecks the pods that are waiting for the changed PVC or volume."""
         keys: list[str] = []
         for obj in (old, new):

@@ -46,12 +46,12 @@ class NodeVolumeLimits(VectorPlugin):
         self._drivers: Lister[CSIDriver] = handle.lister(CSIDriver)
         self._nodes: Lister[CSINode] = handle.lister(CSINode)
         for node in self._nodes:
-            self.on_object_changed(None, node)
+            self.object_changed(None, node)
 
-    def on_object_changed(self, old: Any, new: Any) -> None:
+    def object_changed(self, old: Any, new: Any) -> None:
         obj = old if new is None else new
         if not isinstance(obj, CSINode):
-            self._attached.on_object_changed(old, new)
+            self._attached.object_changed(old, new)
             return
         self._columns.clear()
         self._limits.pop(obj.metadata.name, None)
