@@ -86,6 +86,13 @@ def recover_wal_and_snapshot(
     last: _LoadedSegment | None = None
     for at in range(first, len(segments)):
         sealed = at < len(segments) - 1
+        # A segment that was truncated between two records has only valid checksums.
+        if last is not None and tail.next_index < segments[at].first_index:
+            raise DamagedFileError(
+                f"{disk.path}/{segments[at - 1].name}",
+                last.end,
+                f"the entries {tail.next_index} to {segments[at].first_index - 1} are missing at its end",
+            )
         last = _replay_segment(site, segments[at], tail, intern)
         _check_segment_tail_integrity(f"{disk.path}/{segments[at].name}", last, mark, sealed=sealed)
         _log.info("read", segment=at - first + 1, of=len(segments) - first, entries=len(tail.entries))

@@ -5,7 +5,7 @@ place.
 import random
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from kube.store.apply import StateMachine
@@ -143,6 +143,7 @@ def damage(disk: MemoryDisk, rng: random.Random) -> str:
 
 @pytest.mark.long
 @given(st.integers(0, 2**32), st.integers(1, 25), st.integers(0, 2))
+@example(seed=114765427, steps=3, unsynced=0)  # truncates an earlier segment between two records
 @settings(max_examples=600, deadline=None)
 def test_damage_anywhere_is_refused_with_its_place_or_costs_nothing_that_was_synced(
     seed: int, steps: int, unsynced: int
