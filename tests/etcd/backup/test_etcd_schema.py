@@ -20,12 +20,19 @@ from kube.etcd.backup.etcd_schema import (
 from kube.etcd.backup.key_values import encode_int_field, encode_key_value
 from kube.store.administration import Alarm, AlarmType, MemberInfo
 from kube.store.apply import StateMachine, StateSnapshot
-from kube.store.errors import CompactedError
+from kube.store.errors import CompactedError, DuplicateKeyError
 from kube.store.kv import DeleteRange, KeyValue, Put, Txn
 from kube.store.lease import LeaseSnapshot
 from kube.store.mvcc.kvstore import NEVER_COMPACTED
 from kube.store.raft.messages import ConfState, Snapshot
-from kube.store.requests import AlarmAction, AlarmRequest, Compact, LeaseGrantRequest, LeaseRevokeRequest
+from kube.store.requests import (
+    AlarmAction,
+    AlarmRequest,
+    Compact,
+    LeaseGrantRequest,
+    LeaseRevokeRequest,
+    check_txn,
+)
 from tests.etcd.backup.bolt.test_writer import Contents, read, written
 
 T = TypeVar("T")
@@ -64,10 +71,23 @@ def machine() -> StateMachine:
 NAMES = st.sampled_from([b"a", b"b", b"c", b"d"])
 PUTS = st.builds(Put, NAMES, st.binary(max_size=3), st.sampled_from([0, 0, 7, 8]))
 DELETIONS = st.builds(DeleteRange, NAMES)
+
+
+def is_accepted(txn: Txn) -> bool:
+    """The store rejects a transaction that puts and deletes the same key, so it never reaches the state machine."""
+    try:
+        check_txn(txn, 128)
+    except DuplicateKeyError:
+        return False
+    return True
+
+
 REQUESTS = st.one_of(
     PUTS,
     DELETIONS,
-    st.builds(lambda ops: Txn((), tuple(ops)), st.lists(st.one_of(PUTS, DELETIONS), max_size=4)),
+    st.builds(lambda ops: Txn((), tuple(ops)), st.lists(st.one_of(PUTS, DELETIONS), max_size=4)).filter(
+        is_accepted
+    ),
     st.builds(LeaseGrantRequest, st.sampled_from([7, 8]), st.integers(1, 100)),
     st.builds(LeaseRevokeRequest, st.sampled_from([7, 8])),
     st.builds(lambda back: ("compact", back), st.integers(0, 5)),
