@@ -28,7 +28,7 @@ def test_a_library_writes_nothing_and_configures_nobody():
         "import structlog\n"
         "assert not structlog.is_configured()\n"
         "assert (list(logging.getLogger().handlers), logging.getLogger().level) == before\n"
-        "assert [type(h).__name__ for h in logging.getLogger('kube').handlers] == ['_LastResort']\n"
+        "assert [type(h).__name__ for h in logging.getLogger('kube').handlers] == ['_LastResortLogHandler']\n"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert (done.returncode, done.stdout, done.stderr) == (0, "", "")

@@ -13,7 +13,7 @@ from kube.api.types.core_v1 import Pod
 from kube.base.callbacks import require_non_async_function
 from kube.scheduler import SUCCESS
 from kube.testing import Prepare
-from tests.docs.reference import INTERNAL, PUBLIC
+from tests.docs.reference import INTERNAL, OPAQUE, PUBLIC, SHOWN, entry
 
 
 async def callback(*_):
@@ -32,6 +32,21 @@ async def start(**settings):
         pass
 
 
+async def with_informer(cluster, use):
+    class Owner(actors.Actor):
+        async def on_start(self):
+            contexts.append(self.context)
+
+    contexts = []
+    async with actors.ActorSystem() as system:
+        await system.start(Owner, name="owner")
+        use(
+            actors.InformerFactory(contexts[0], cluster.client.transport, cluster.client.resources).informer(
+                Pod
+            )
+        )
+
+
 REFUSED = {
     "ActorSystem(stopwatch)": lambda _: actors.ActorSystem(stopwatch=callback),
     "AuthenticationOptions(changes)": lambda _: kube.AuthenticationOptions(changes=callback),
@@ -42,6 +57,12 @@ REFUSED = {
     "Context.spawn(factory)": lambda cluster: cluster.system.spawn(callback, name="a"),
     "Context.start(factory)": lambda cluster: cluster.system.start(callback, name="a"),
     "Controller(watches)": lambda _: kube.Controller("pods", callback, watches={"nodes": callback}),
+    "ActorInformer.add_handler(handler)": lambda cluster: with_informer(
+        cluster, lambda informer: informer.add_handler("a", callback)
+    ),
+    "ActorInformer.add_index(function)": lambda cluster: with_informer(
+        cluster, lambda informer: informer.add_index("a", callback)
+    ),
     "ControllerManager(initializers)": lambda cluster: actors.ControllerManager(None, {"a": callback}),
     "Informer(indexes)": lambda cluster: kube.Informer(cluster.client, Pod, indexes={"a": callback}),
     "Informer.add_index(function)": lambda cluster: kube.Informer(cluster.client, Pod).add_index(
@@ -67,12 +88,15 @@ def _parameters():
     for module in map(import_module, PUBLIC):
         for name in module.__all__:
             value = getattr(module, name)
-            functions = {name: value} if callable(value) else {}
+            is_built_by_users = name not in OPAQUE and name not in SHOWN
+            functions = {name: value} if callable(value) and is_built_by_users else {}
             if isinstance(value, type) and (hidden := INTERNAL.get(name, ())) is not ...:
                 functions |= {
                     f"{name}.{method}": function
                     for method, function in inspect.getmembers(value, inspect.isfunction)
-                    if method not in hidden and (method == "__call__" or not method.startswith("_"))
+                    if method not in hidden
+                    and (method == "__call__" or not method.startswith("_"))
+                    and f"def {method}(" in entry(module.__name__, name)[0]
                 }
             for owner, function in functions.items():
                 if hasattr(function, "__struct_fields__"):

@@ -6,7 +6,9 @@ import inspect
 import pickle
 from importlib import import_module
 from pathlib import Path
+from typing import Protocol, is_typeddict
 
+import msgspec
 import pytest
 
 import kube
@@ -15,7 +17,7 @@ from kube.api.resources import build_builtin_resource_table
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import ZERO_TIME
-from tests.docs.reference import PUBLIC
+from tests.docs.reference import OPAQUE, PUBLIC
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
 CLASSES = {
@@ -38,6 +40,9 @@ LIVE = {
     ),
     *("LoopClock", "NodeInfo", "VectorPlugin", "Store", "WatchStream", "Actor", "ActorSystem", "Context"),
     *("Controller", "ControllerManager", "Environment", "InformerFactory", "Ref", "Reply", "because"),
+    *("BlockingContext", "BlockingFaults", "BlockingRule", "BlockingStream", "ClientWatch", "TypedClient"),
+    *("ActorInformer", "EventRecorder", "Lister", "Timer", "TaskOwner", "CycleState", "PodInfo", "RowView"),
+    *("ResourceTable", "SeededRandom", "ActorInfo", "Logger"),
 }
 """They stand for tasks, connections or a running cluster, like a socket or a thread, or are only base classes."""
 KEY = store.KeyValue(b"a", b"b", 1, 2, 3, 0)
@@ -78,6 +83,19 @@ def copies(value):
     return copy.deepcopy(value), pickle.loads(pickle.dumps(value))
 
 
+def sample(cls):
+    """Returns an instance. A Struct does not check its arguments, so any value will do for a required field."""
+    if issubclass(cls, enum.Enum):
+        return next(iter(cls))
+    if issubclass(cls, msgspec.Struct):
+        required = len(cls.__struct_fields__) - len(cls.__struct_defaults__)
+        defaults = zip(
+            cls.__struct_fields__, (*[msgspec.NODEFAULT] * required, *cls.__struct_defaults__), strict=True
+        )
+        return cls(**{name: name for name, default in defaults if default is msgspec.NODEFAULT})
+    return cls()
+
+
 def state(value):
     return value if type(value).__eq__ is not object.__eq__ else (type(value), value.__getstate__())
 
@@ -110,12 +128,15 @@ def test_an_error_keeps_its_type_message_attributes_and_notes(name):
     [
         name
         for name, cls in CLASSES.items()
-        if name not in LIVE | FROM_A_CLUSTER and not issubclass(cls, Exception)
+        if name not in LIVE | OPAQUE | FROM_A_CLUSTER
+        and not is_typeddict(cls)
+        and Protocol not in cls.__bases__
+        and not issubclass(cls, Exception)
     ],
 )
 def test_a_value_of_each_public_class_equals_its_copies(name):
     cls = CLASSES[name]
-    value = next(iter(cls)) if issubclass(cls, enum.Enum) else VALUES.get(name, cls)()
+    value = VALUES[name]() if name in VALUES else sample(cls)
     assert isinstance(value, cls)
     assert [state(each) for each in copies(value)] == [state(value)] * 2
 

@@ -91,8 +91,8 @@ def test_public_signatures_show_only_public_types(package: str) -> None:
     [
         ("kube.store.kv", "list[Event]", []),
         ("kube.actors.cluster.config", "File | None", []),
-        ("kube.actors.runtime.system", "Callable[[], 'Cell']", ["Cell"]),
-        ("kube.kubelet.backoff", "Backoff", ["Backoff"]),
+        ("kube.actors.runtime.system", "Callable[[], 'ActorCell']", ["ActorCell"]),
+        ("kube.store.raft.status", "Status", ["Status"]),
     ],
     ids=["public", "alias of public types", "private in a string", "private with the name of a public type"],
 )

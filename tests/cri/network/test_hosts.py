@@ -26,7 +26,7 @@ async def main(folder, number, own, other):
     await network.start()
     node = NodeLinuxNamespaces("node", folder / "node", within=network.router)
     await node.start()
-    ips = await network.connect(node, number)
+    ips = await network.connect_node(node, number)
     assert ips == nodes
     pod_network = PodNetwork(node, lambda cidrs: network.route_pod_cidrs(cidrs, ips))
     pod_network.set_pod_cidr(",".join(pods))
@@ -70,9 +70,9 @@ async def main(folder, number, own, other):
 
     for family, address, size in ((2, "172.30.0.1", 5000), (10, "fd30::1", 1400)):
         print(len(await exchange(family, (address, 80), b"x" * size)), flush=True)
-    ping = echo(REQUEST[ICMP], 7, b"\\0\\1hello")
-    print((await exchange(2, ("172.30.0.1", 0), ping, 3, ICMP))[20:] == echo(REPLY[ICMP], 7, b"\\0\\1hello"), flush=True)
-    ping = echo(REQUEST[ICMP6], 7, b"\\0\\1hello")
+    ping = build_echo_message(REQUEST[ICMP], 7, b"\\0\\1hello")
+    print((await exchange(2, ("172.30.0.1", 0), ping, 3, ICMP))[20:] == build_echo_message(REPLY[ICMP], 7, b"\\0\\1hello"), flush=True)
+    ping = build_echo_message(REQUEST[ICMP6], 7, b"\\0\\1hello")
     print((await exchange(10, ("fd30::1", 0), ping, 3, ICMP6))[4:] == ping[4:], flush=True)
     await asyncio.to_thread(sys.stdin.readline)
     await tunnels.set_routes({})
