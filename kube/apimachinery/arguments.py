@@ -58,7 +58,8 @@ def identity_converter(value: Any) -> Any:
 def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
     """Return the value to use for an argument, or raise TypeError.
 
-    If the parameter's default is falsy, an argument of None, 0 or "" is replaced by that default.
+    If the parameter's default is falsy, and None, 0 or "" is passed where the annotation does not allow it,
+    the default is used instead.
     """
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default

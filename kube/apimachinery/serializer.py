@@ -170,8 +170,8 @@ def _normalized_body_decoder(kind: type) -> msgspec.json.Decoder[Any]:
 def decode_json_tree(
     data: bytes, mode: str = IGNORE, *, encoded: bool = False, verbatim: bool = False
 ) -> DecodeResult[JsonTree]:
-    """Decodes a body into a tree (see `jsontext.parse`) and, unless the mode is Ignore, reports its duplicate
-    fields.
+    """Decodes a body into a tree (see `jsontext.parse_json`) and, unless the mode is Ignore, reports its
+    duplicate fields.
 
     Raises DecodeError.
     """

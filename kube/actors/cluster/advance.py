@@ -68,7 +68,8 @@ async def advance_clock(
                 # Let the cluster process recent writes first, because they may set timers that the jump must
                 # include.
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
-                # This clock does not count time in which the host was stalled.
+                # Measure with the guarded clock, which most timers use. It does not count time in which the
+                # host was stalled.
                 end = guard().monotonic() + seconds
                 while (left := end - guard().monotonic()) > 0:
                     step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING

@@ -178,7 +178,9 @@ class ClusterNodes:
         await node.kill()
 
     def get_killed_config(self, name: str) -> KubeletConfig | None:
-        """Returns the configuration of a node stopped by ``kill``, or None if it was not killed or is running again."""
+        """Returns the configuration of a node stopped by ``kill_node``, or None if it was not killed or is
+        running again.
+        """
         return self._killed[name].config if name in self._killed and name not in self._nodes else None
 
     def list_running_and_killed(self) -> tuple[list[KubeletConfig], list[KubeletConfig]]:

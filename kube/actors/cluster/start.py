@@ -18,7 +18,7 @@ START_SECONDS: Final = 60.0
 """The timeout for cluster startup."""
 CHECK_INTERVAL_SECONDS: Final = 1.0
 """How often a startup step is checked. The step counts as blocked if two checks in a row find the same
-request rejected or waiting for a webhook.
+request rejected or waiting for an overdue webhook.
 """
 TIMEOUT_SECONDS: Final = 20.0
 """The total time to wait for slow startup steps. It is long enough for a dead leader's Lease to expire."""

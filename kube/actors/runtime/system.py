@@ -132,7 +132,7 @@ class ActorSystem:
                 yield cell
             stack.extend(reversed(cell.children.cells.values()))
 
-    # Callbacks used by Cell
+    # Callbacks used by ActorCell
 
     def on_root_failed(self, error: BaseException) -> None:
         """Stops all actors after a failure has reached the root. `wait` then raises the error."""

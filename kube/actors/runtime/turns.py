@@ -39,7 +39,7 @@ class InFlightMessageHandler(NamedTuple):
 
 
 class MessageDispatcherOwner(Protocol):
-    """The part of `Cell` that message dispatch depends on."""
+    """The part of `ActorCell` that message dispatch depends on."""
 
     def start_task(
         self, waiting: Awaitable[Any], name: str, done: "Callable[[asyncio.Task[Any]], None]"

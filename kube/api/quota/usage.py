@@ -206,7 +206,7 @@ def matching_quota_names(
 
 def describe_missing_resources(pod: v1.Pod, restricted: Iterable[str]) -> str:
     """Returns an error naming the containers that lack a request or limit that the quota requires, or an
-    empty string. A pod-level request or limit also counts.
+    empty string. A pod that sets pod-level resources is exempt.
     """
     if is_pod_level_resources_set(pod.spec):
         return ""

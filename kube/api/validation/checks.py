@@ -43,7 +43,9 @@ def validate_local_descending_path(target: str, field: Field) -> None:
 
 
 def validate_local_non_reserved_path(target: str, field: Field) -> None:
-    """Requires a relative path that does not start with ``..``, a prefix that volumes reserve for internal files."""
+    """Requires a relative path that has no ``..`` element and does not start with ``..``. Volumes reserve
+    that prefix for internal files.
+    """
     validate_local_descending_path(target, field)
     if target.startswith("..") and not target.startswith("../"):
         field.report_invalid(target, "must not start with '..'")

@@ -250,7 +250,7 @@ class _FailFastField(Field, frozen=True, gc=False):
 
     def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         if not values:
-            return ()  # an empty zip would be truthy, which callers don't expect
+            return ()  # a shortcut for the common empty list
         if values.__class__ in _SIZED or isinstance(values, Sized):  # isinstance() on an ABC is slow
             self.work.spend(COST_PER_ITEM * len(values))
         return zip(repeat(self), values)

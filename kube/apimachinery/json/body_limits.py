@@ -70,7 +70,8 @@ def too_many_values_error() -> ApiError:
 
 
 def enforce_body_limits(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b"") -> None:
-    """Raises ApiError (400 or 413) if the body exceeds a limit. Meant to be run through ``offload``.
+    """Raises ApiError (400 or 413) if the body exceeds a limit. Meant to be run through
+    ``run_in_thread_if_slow``.
 
     ``stored`` is the object that ``data`` replaces. If the stored object already exceeds a limit, e.g.
     because of defaulting, it can still be updated as long as it doesn't grow.
@@ -88,7 +89,9 @@ def enforce_body_limits(data: bytes, max_objects: int = MAX_OBJECTS, stored: byt
 
 
 def enforce_limits_after_patch(new: bytes, old: bytes, max_objects: int = MAX_OBJECTS) -> None:
-    """Checks the content limits on the result of a patch, if the patch made the object larger."""
+    """Checks the content limits on the result of a patch. The check is skipped if the object did not grow and
+    is no larger than ``COUNT_THRESHOLD_BYTES``.
+    """
     if len(new) > min(len(old), COUNT_THRESHOLD_BYTES):
         enforce_body_limits(new, max_objects, old)
 

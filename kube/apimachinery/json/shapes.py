@@ -1,8 +1,8 @@
 """Describes API types as Go's JSON decoder sees them, for bodies that msgspec rejects.
 
-``GoDecodeShape.normalize`` converts a tree from ``jsontext.parse_exact`` into one that msgspec accepts. It
-drops and reports unknown fields, and replaces nulls with Go's zero values. Valid bodies skip this code, so
-speed is not a concern.
+``GoDecodeShape.normalize`` converts a tree from ``text.parse_exact`` into one that msgspec accepts. It drops
+and reports unknown fields, and replaces nulls with Go's zero values. Valid bodies skip this code, so speed is
+not a concern.
 
 Sources of the behaviour and the messages: Go's encoding/json, sigs.k8s.io/json (strict decoding).
 """

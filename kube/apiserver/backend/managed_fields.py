@@ -112,8 +112,8 @@ class ManagedFieldsTracker:
         has_status = "status" in self._objects.zero.__struct_fields__
         self._resets_status = has_status and not keep(frozenset((("f:status",),)))
         self._transitions = ManagedFieldsUpdateCache()
-        """Caches the managedFields changes of pod status updates. This makes the cluster/rollout benchmark
-        12% faster.
+        """Caches how updates change managedFields. For pod status updates, this saves 12% of the time of the
+        cluster/rollout benchmark.
         """
         self._cached_entries_for_content = memoize(256)(self._managed_fields_for_new_object)
         """Caches the managedFields entries of new objects with identical content, such as the pods of one
@@ -350,8 +350,8 @@ def _without_system_fields(obj: Any) -> Any:
 
 
 def _set_empty_list_to_null(tree: JsonTree, path: ListPath) -> None:
-    """Replaces the list at ``path`` with null if it is empty. As upstream, null then marks the list as
-    unset.
+    """Replaces the list at ``path`` with null if it is empty. Upstream holds an unset list as null, which
+    differs from a list that a client explicitly sends as empty.
     """
     *parents, name = path
     for parent in parents:

@@ -1,5 +1,5 @@
-"""NamespaceLifecycle: rejects new objects in missing or terminating namespaces, and protects the system
-namespaces from deletion.
+"""NamespaceLifecycle: rejects new objects in missing or terminating namespaces, and protects default,
+kube-system and kube-public from deletion.
 
 Source of the semantics: k8s.io/apiserver/pkg/admission/plugin/namespace/lifecycle.
 """
