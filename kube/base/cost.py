@@ -1,7 +1,7 @@
 """Limits how long synchronous code may block the event loop. Async code uses `kube.base.checkpoints` instead.
 
-A computation reports its cost with `spend`. If it exceeds one time slice, it is rerun in a thread without a
-limit (see `offload`).
+A computation reports its cost with `charge_loop_work_budget`. If it exceeds one time slice, it is rerun in a
+thread without a limit (see `kube.base.offload`).
 """
 
 from collections.abc import Callable, Sequence
@@ -42,7 +42,9 @@ class EventLoopWorkBudget:
 _LOADED: Final[set[str]] = set()
 
 ON_LOOP: Final[ContextVar[EventLoopWorkBudget | None]] = ContextVar("kube_cost", default=None)
-"""The current task's work budget. It is None before the first `offload` call and in worker threads."""
+"""The current task's work budget. It is None before the first `run_in_thread_if_slow` call and in worker
+threads.
+"""
 
 IS_LENGTHY: Final[ContextVar[bool]] = ContextVar("kube_is_lengthy", default=False)
 """Whether the current request has already had a computation that was too slow for the event loop. If so, its
@@ -75,7 +77,7 @@ def charge_loop_work_budget(units: int) -> None:
 
 def import_off_loop(module: str) -> None:
     """Imports a large module. If it is not loaded yet and this runs on the event loop, raises
-    TooSlowForLoopError, so that ``offload`` reruns the computation in a thread.
+    TooSlowForLoopError, so that ``run_in_thread_if_slow`` reruns the computation in a thread.
     """
     if module not in _LOADED:
         charge_loop_work_budget(LOOP_BUDGET)

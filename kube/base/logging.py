@@ -184,4 +184,4 @@ def _quote_log_value(value: object) -> str:
 _PROCESSORS: Final = (_add_cause, _to_stdlib_logger_arguments)
 
 _FRAMES: Final = 4
-"""The number of stack frames between here and the code that logged the message."""
+"""The number of stack frames between the standard logger and the code that logged the message."""

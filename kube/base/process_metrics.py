@@ -79,7 +79,9 @@ def _read_open_file_limit() -> float:
 
 @cache
 def _read_process_start_time() -> float:
-    """Returns the process start time as Unix time."""
+    """Returns the process start time as Unix time. Fields are counted from the end of the program's name,
+    which may contain spaces.
+    """
     boot = next(line for line in Path("/proc/stat").read_text().splitlines() if line.startswith("btime"))
     ticks = int((_PROC_SELF / "stat").read_text().rpartition(")")[2].split()[19])
     return float(boot.split()[1]) + ticks / _TICKS

@@ -47,8 +47,8 @@ def decode_and_normalize_text(data: bytes | str) -> str:
 
 
 def decode_csv(data: bytes) -> tuple[str, int]:
-    """Like ``decode``, but falls back to Windows-1252, which Excel uses for CSV. Also returns the first
-    non-UTF-8 line number, or 0.
+    """Like ``decode_and_normalize_text``, but falls back to Windows-1252, which Excel uses for CSV. Also
+    returns the first non-UTF-8 line number, or 0.
     """
     try:
         return decode_and_normalize_text(data), 0

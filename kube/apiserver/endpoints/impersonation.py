@@ -145,7 +145,7 @@ async def _authorize_impersonation(
 ) -> UserInfo:
     """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises ApiError."""
     caller = request.user
-    # Keep only the keys of the caller's extras, so that all pods get the same decision.
+    # Keep only the keys of the caller's extras, so that all pods of a service account get the same decision.
     if mode.name == "associated-node":
         caller = replace(caller, extra={_ASSOCIATED: tuple(sorted(caller.extra))})
     if mode.name:

@@ -176,7 +176,9 @@ def _parse_quality(text: str) -> float:
 
 
 def wants_pretty(query: Query, user_agent: str) -> bool:
-    """Returns whether to indent JSON: if the `pretty` parameter is set, or by default for browsers, curl and Wget."""
+    """Returns whether to indent JSON. The `pretty` parameter decides. Without it, JSON is indented for
+    browsers, curl and Wget.
+    """
     asked = query.get("pretty")
     if asked and asked[0]:
         return asked[0] in ("1", "t", "T", "true", "TRUE", "True")

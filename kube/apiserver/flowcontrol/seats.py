@@ -65,7 +65,9 @@ class PriorityLevel:
         self.last_wait = -math.inf
         """The monotonic time at which a request last had to wait."""
         self.crowded_since = 0.0
-        """The process's CPU time when this level's queue last became non-empty."""
+        """The process's CPU time at the start of the current burst, that is, when a request had to wait after
+        a calm period.
+        """
 
 
 class SeatAllocator:

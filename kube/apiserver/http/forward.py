@@ -34,7 +34,9 @@ _CREDENTIALS: Final = frozenset(("authorization", "cookie"))
 _IDENTITY_HEADER_PREFIXES: Final = ("x-remote-", "impersonate-")
 """Extension servers trust headers with these prefixes, so they must not come from the client."""
 _SERVER_SET_HEADERS: Final = frozenset(("date", "server", "content-type"))
-"""Response headers that are not copied, because the API server sets them itself."""
+"""Response headers that are not copied as they are. The API server writes its own Date and Server, and passes
+the content type on separately.
+"""
 _BODILESS: Final = (204, 304)
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]

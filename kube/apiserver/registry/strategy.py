@@ -132,8 +132,8 @@ class Strategy:
     # -- update
 
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
-        """Normalizes an update before validation: keeps the old status, and increments the generation if the
-        spec changed.
+        """Normalizes an update before validation: keeps the old status, and increments the generation if
+        anything outside metadata and status changed.
         """
         if self._status_is_reset and new.status is not old.status:
             new = replace(new, status=old.status)

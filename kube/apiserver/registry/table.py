@@ -101,7 +101,9 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
     ("scheduling.k8s.io", "workloads"): traits.WorkloadStrategy,
     ("storage.k8s.io", "csidrivers"): traits.CSIDriverStrategy,
 }
-"""Strategies that are constructed from the resource alone. ``install`` builds those with further dependencies."""
+"""Strategies that are constructed from the resource alone. ``install_all_resources`` builds those with
+further dependencies.
+"""
 
 SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
     ("", "namespaces", "finalize"): NamespaceFinalizeStrategy,
@@ -193,14 +195,11 @@ def install_all_resources(
 ) -> Mapping[Name, Store]:
     """Installs every resource in the registry's table. Returns the stores, keyed by group and resource.
 
-    ``reviews`` holds the REST handlers of the review kinds.
-    ``guard`` checks for RBAC escalation, if given.
-    ``authorizer`` checks field-level permissions.
-    ``controllers`` names the running controllers, or is None if they are unknown.
-    ``components`` holds the health checks for componentstatuses.
-    ``prepare_ips`` is awaited before a cluster IP is allocated.
-    ``issuer`` signs service account tokens.
-    Raises LookupError if a resource has no handler.
+    ``reviews`` holds the REST handlers of the review kinds. ``guard`` checks for RBAC escalation, if given.
+    ``authorizer`` checks field-level permissions. ``controllers`` names the running controllers, or is None
+    if they are unknown. Creating an object that needs any other controller returns a warning. ``components``
+    holds the health checks for componentstatuses. ``prepare_ips`` is awaited before a cluster IP is
+    allocated. ``issuer`` signs service account tokens. Raises LookupError if a resource has no handler.
     """
     rows = {(row.group, row.plural): row for row in registry.table.list_storage_version_resources()}
 

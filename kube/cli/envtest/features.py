@@ -45,8 +45,8 @@ def build_feature_settings(
 
 
 def _resolve_admission_plugins(enable: Sequence[str], disable: Sequence[str]) -> tuple[set[str], set[str]]:
-    """Returns the enabled and disabled plugins. NodeRestriction is off by default here, as in a plain
-    kube-apiserver.
+    """Returns the enabled and disabled plugins. NodeRestriction is off by default, as in a plain
+    kube-apiserver, although this package's other clusters enable it.
     """
     disable = [name for name in disable if name not in _MISSING_PLUGINS]
     try:

@@ -102,7 +102,9 @@ class ReconcileWriteLog:
 
 
 def _removed_last_finalizer(metadata: ObjectMeta) -> bool:
-    """Returns whether an update removed the last finalizer and thereby deleted the object."""
+    """Returns whether an update removed the last finalizer and thereby deleted the object. The response to
+    such an update still has the resource version from before the deletion.
+    """
     return bool(metadata.deletion_timestamp) and not (
         metadata.finalizers or metadata.deletion_grace_period_seconds
     )

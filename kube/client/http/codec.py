@@ -53,7 +53,7 @@ _PARAMETERS: Final = {
     "fieldValidation": ("field_validation", _WRITE),
     "force": ("force", _WRITE),
 }
-"""Maps each query parameter to its ``Options`` field and the verbs that accept it."""
+"""Maps each query parameter to its ``RequestOptions`` field and the verbs that accept it."""
 
 
 class _ListBody(msgspec.Struct, frozen=True):

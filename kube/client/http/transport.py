@@ -61,7 +61,8 @@ SOCKS_REFUSED: Final = 5
 MAX_INFLATED: Final = 32 << 20
 MAX_RATIO: Final = 100
 """The limit on decompression: a response may expand to MAX_INFLATED bytes plus this many times its compressed
-size. A larger response is requested again without compression.
+size. A larger response is requested again without compression, so that memory is only spent on bytes that the
+server really sent.
 """
 USER_AGENT: Final = f"kube-actors/{VERSION}"
 _NO_TIMEOUT: Final = Request(verb="watch", resource=BUILTIN[0])

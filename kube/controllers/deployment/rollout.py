@@ -59,8 +59,8 @@ def plan_scaling(
     """Returns the steps that scale the active ReplicaSets to the Deployment's size. If there are several,
     they are scaled proportionally.
 
-    Every ReplicaSet gets a step, even if its size is unchanged, so that its replica annotations are updated.
-    With stale annotations, every reconcile would detect scaling, and the rollout would stall.
+    A ReplicaSet that keeps its size still gets a step, so that its replica annotations are updated. With
+    stale annotations, every reconcile would detect scaling, and the rollout would stall.
     """
     single = _find_active_or_latest(new, old)
     wanted = spec_replicas(deployment)

@@ -30,7 +30,7 @@ from kube.apiserver.registry.store import Store
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
 EXTENDED_SECONDS: Final = 365 * 86400
-"""The lifetime of the service account tokens that are mounted into pods. It exceeds the requested lifetime,
+"""The lifetime of the service account tokens that admission adds to pods. It exceeds the requested lifetime,
 so that clients that never reload their token keep working.
 """
 
