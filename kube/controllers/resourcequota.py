@@ -170,7 +170,7 @@ class ResourceQuotaController:
     ) -> bool:
         now = self._environment.now()
         extended = self._get_extended_resources(row)
-        # The ResourceClaim that this pod owns is counted based on the pod, so recount the quota.
+        # The usage of this ResourceClaim depended on the pod that owns it, so recount the quota.
         if extended.resources and get_extended_claim_owner_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN

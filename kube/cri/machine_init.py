@@ -126,7 +126,7 @@ def _stop_nested_machines() -> None:
             if int(process.name) != os.getpid() and script in (process / "cmdline").read_bytes():
                 os.kill(int(process.name), signal.SIGTERM)
                 inner.append(process)
-    # Poll until all nested init processes have exited.
+    # Poll, because the nested init processes are not necessarily children of this process.
     for _ in range(_ATTEMPTS):
         if not any(process.exists() for process in inner):
             break

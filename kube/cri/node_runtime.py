@@ -3,12 +3,12 @@ namespaces.
 
 Each runtime package (such as ``kube.cri.oci``) has a module ``node`` with two functions::
 
-    async def trial(folder: Path) -> str
+    async def run_test_container(folder: Path) -> str
         '''Runs a test container, using an empty directory for the node's files. Returns the runtime's names
         and versions.
         Raises RuntimeServiceError or OSError.'''
 
-    def make(options: NodeOptions) -> NodeRuntime
+    def make(options: NodeRuntimeOptions) -> NodeRuntime
 """
 
 from pathlib import Path

@@ -132,7 +132,7 @@ def _extract_ready_endpoints(found: EndpointSlice) -> ReadySliceEndpoints:
 
 
 def normalize_port(name: str | None, protocol: str | None, number: int | None) -> NamedPort:
-    """Builds a Port. A missing or out-of-range port number becomes 0."""
+    """Builds a NamedPort. A missing or out-of-range port number becomes 0."""
     return NamedPort(
         name or "", (protocol or "").lower(), number if number and 0 < number <= _MAX_PORT else 0
     )

@@ -61,7 +61,8 @@ class DnsServer:
 
     async def start(self, listen: Listen) -> None:
         """Starts serving on TCP and UDP. Raises OSError."""
-        # Bind TCP first. With port 0, UDP then reuses the port that was chosen for TCP.
+        # Bind TCP first, because free ports are scarcer for TCP. With port 0, UDP then uses the same port
+        # number.
         for opened in await listen(socket.SOCK_STREAM):
             self._acceptor.serve(opened)
         for opened in await listen(socket.SOCK_DGRAM):

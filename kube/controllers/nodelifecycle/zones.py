@@ -109,7 +109,9 @@ class ZoneHealthTracker:
         return node
 
     def seconds_until_next_node(self, now: float) -> float | None:
-        """Returns the seconds until the next node may be tainted, or None if the queue is empty."""
+        """Returns the seconds until the next node may be tainted, or None if the queue is empty or the rate
+        is 0.
+        """
         return self.limiter.seconds_until_token(now) if self._waiting else None
 
 

@@ -52,8 +52,8 @@ ACTIVE: Final = "ScalingActive"
 LIMITED: Final = "ScalingLimited"
 DISABLED: Final = "ScalingDisabled"
 SCALED_TO_ZERO: Final = "ScaledToZero"
-"""The condition type that marks a target as scaled to zero by the autoscaler. If a user scales a target to
-zero, it lacks this condition and autoscaling stops.
+"""The condition type that shows that the autoscaler itself scaled its target to zero. If a user scales the
+target to zero, the autoscaler lacks this condition and autoscaling stops.
 """
 _BELOW_MINIMUM: Final = "Current number of replicas below Spec.MinReplicas"
 

@@ -181,8 +181,8 @@ class StatefulSetController:
         return shortest_delay(wait, seconds_until_available(view))
 
     def _apply_replacement_backoff(self, key: str, step: StatefulSetPlan) -> float | None:
-        """Delays the replacement of pods that a kubelet rejected, by removing them from the plan during their
-        backoff. Returns the seconds until the earliest backoff expires.
+        """Delays the replacement of pods that were rejected or evicted before they ran, by removing them from
+        the plan during their backoff. Returns the seconds until the earliest backoff expires.
         """
         created = {f"{key.rpartition('/')[2]}-{ordinal}": ordinal for ordinal in step.create}
         evicted = self._evicted.get(key, set())
@@ -252,7 +252,7 @@ class StatefulSetController:
         if deletes_pvcs_on_scale_down(stateful_set):
             held = self._get_pod_pvcs(stateful_set, pod)
             if any(each is not None and is_owned_by_previous_pod(each, pod) for each in held):
-                return  # wait until the previous pod's PVC is deleted
+                return  # the deletion of the old PVC requeues the StatefulSet
         try:
             await self._create_missing_pvcs(stateful_set, pod, ordinal)
             pod = await self._client.create(pod)

@@ -96,7 +96,8 @@ def _plan_missing_pods(view: StatefulSetSnapshot, found: StatefulSetPlan, *, in_
             found.keep.append(pod)
         if in_order and not view.is_available(pod):
             return False
-        if len(found.create) == BURST:  # the rest are planned in later reconciles
+        # Billions of replicas may be wanted, so stop here. The new pods requeue the StatefulSet.
+        if len(found.create) == BURST:
             return False
     return True
 

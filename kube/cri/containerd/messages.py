@@ -79,7 +79,9 @@ def encode(message: msgspec.Struct) -> bytes:
 def _encode_field(number: int, value: Any) -> bytes:
     """Encodes one field, repeating it for lists and maps. A pair is encoded as a message with two fields."""
     match value:
-        case str():  # containerd can't pass on invalid UTF-8, so replace it
+        # containerd passes environment variables on as JSON, which can't hold invalid UTF-8, so replace such
+        # bytes.
+        case str():
             return encode_string_field(
                 number, value.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
             )

@@ -69,8 +69,8 @@ class CRIRuntime:
         self.name = ""
         self.version = ""
         self.handlers: tuple[RuntimeHandler, ...] = ()
-        """The runtime handlers that the runtime reports. This is empty for containerd 1.x, which supports
-        neither recursive read-only mounts nor user namespaces.
+        """The runtime handlers that the runtime reports. This is empty for containerd 1.x, which ignores
+        requests for recursive read-only mounts and user namespaces.
         """
         self._pod_cidr = ""
         """A pod CIDR that has not been sent to the runtime yet."""

@@ -17,7 +17,9 @@ from kube.cri.images.folder import FILES, UNPACKED
 
 
 async def unpack_layer(archive: Path, diff_id: str, target: Path) -> None:
-    """Creates ``target`` with the layer's files and its ``Unpacked`` metadata. Raises ImageError or OSError."""
+    """Creates ``target`` with the layer's files and its ``UnpackedLayerInfo``. Raises ImageError or
+    OSError.
+    """
     (target / FILES).mkdir(parents=True)
     (target / FILES).chmod(0o755)
     algorithm = diff_id.partition(":")[0]

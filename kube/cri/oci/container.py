@@ -118,7 +118,9 @@ class Container:
         return True
 
     async def kill(self) -> None:
-        """Kills all of the container's processes with SIGKILL."""
+        """Kills all of the container's processes with SIGKILL. In a shared PID namespace, the engine finds
+        them by the container's cgroup. Otherwise, killing the init process is enough.
+        """
         everything = bool(self.record.cgroup) and self._shares_pid_namespace
         await self.engine.kill(self.id, "KILL", everything=everything)
 

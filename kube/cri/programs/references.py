@@ -16,7 +16,7 @@ HOST: Final = "host://"
 PYTHON: Final = "python://"
 RUNTIME: Final = "process"
 _REFERENCE: Final = re.compile(r"host://(?!(?:.*/)?\.\.(?:/|$))\S+|python://\w+(?:\.\w+)*:\w+")
-"""Matches an image name that refers to a host program. Paths with ``..`` are rejected, because they could
+"""Matches a ``host://`` or ``python://`` image reference. Paths with ``..`` are rejected, because they could
 escape the directory that a rule allows.
 """
 

@@ -1,7 +1,7 @@
 """The feed is one ordered stream of all changes under the key prefix. All of the store's watches are served
 from it.
 
-All watches share one ordered stream from etcd, the feed. Every watch is therefore at the feed's revision,
+Because there is only one stream, progress is exact: every watch that has caught up is at the feed's revision,
 regardless of its key range. This module does no I/O; the ``watches`` module reads the stream.
 """
 

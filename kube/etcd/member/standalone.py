@@ -376,7 +376,8 @@ class StandaloneFrontend(StoreFrontend):
         return self._submit_to_member(ReadIndexRequestInput(context))
 
     def _handle_read_index_request(self, wanted: ReadIndexRequestInput) -> None:
-        self._member.node.read_index(wanted.context)  # a timeout resends the request if there is no leader
+        # If there is no leader, the request is sent again once there is one.
+        self._member.node.read_index(wanted.context)
 
     # ---- leader-only operations
 
@@ -394,7 +395,7 @@ class StandaloneFrontend(StoreFrontend):
             await self._call_leader(PromoteMember(member))
         except MemberNotLearnerError:
             if not was_learner:
-                raise  # not an error for a learner, which a retried request has promoted
+                raise  # otherwise it was promoted, and that response was lost
 
     async def _call_leader(self, ask: Ask) -> float | int:
         """Sends a request to the leader, retrying until the timeout. All such requests are safe to retry."""

@@ -69,7 +69,7 @@ class LeadershipMonitor(RpcAdmissionHook):
         except StoreError:
             return None
 
-    # ---- CallAdmission
+    # ---- RpcAdmissionHook
 
     def needs_leadership_check(self, head: GrpcRequestHeaders) -> bool:
         return self._learner or _REQUIRE_LEADER in head.metadata

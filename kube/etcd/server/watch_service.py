@@ -402,8 +402,8 @@ class WatchSession:
 
     async def _run_writer(self) -> None:
         while True:
-            # Take the watches that have events to send. Events that arrive later are left for the next
-            # iteration.
+            # Take the watches that have events to send. Events that arrive later belong to the next
+            # iteration, so the progress notification of this iteration must not cover them.
             round_, self._ready = self._ready, {}
             progress = self._consume_progress_notify_revision()
             while self._control:

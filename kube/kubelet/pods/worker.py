@@ -288,7 +288,7 @@ class PodWorker:
             before = self.pod
             self._set_pod(written)
             if _needs_sync(written, before) or written.status.phase != status.phase:
-                self._dirty = True  # sync now, as ``update`` ignores this worker's own writes
+                self._dirty = True  # sync now, as ``update`` will skip this already known version
 
     # Notifications from the kubelet
 

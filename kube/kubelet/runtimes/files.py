@@ -50,8 +50,8 @@ class FileBackedRuntimeHelper(RuntimeHelper, Generic[V]):
         defaults: Mapping[str, str],
         services: Mapping[str, str],
     ) -> ContainerConfig:
-        """Resolves the container's environment, command and mounts. Variables from the container's spec take
-        precedence over ``defaults`` and ``services``.
+        """Resolves the container's environment, command and mounts. Variables from the container's spec
+        override ``defaults`` and ``services``, and may refer to those in ``services``.
         """
         objects = self._node.objects
         from_file = partial(self._volumes.read_env_file_value, facts, objects)
