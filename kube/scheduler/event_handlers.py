@@ -45,7 +45,7 @@ class EventHandlers:
         cycles: Mapping[str, SchedulingCycle],
         gangs: dict[str, dict[str, Pod]],
     ) -> None:
-        """``gangs`` maps each PodGroup to its pods. It is the same object as ``Handle.gangs``."""
+        """``gangs`` maps each PodGroup to its pods. It is the same object as ``FrameworkHandle.gangs``."""
         self._gangs = gangs
         self._cache = cache
         self._queue = queue

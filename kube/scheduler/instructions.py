@@ -18,7 +18,7 @@ NOTE_LIMIT: Final = 1024
 
 
 class BindPodInstruction(Struct, frozen=True):
-    """An instruction to run the binding cycle (Permit, PreBind, Bind) and then call ``bound`` or
+    """An instruction to run the binding cycle (Permit, PreBind, Bind) and then call ``on_bound`` or
     ``on_bind_failed``.
 
     ``again`` is true when retrying a Bind whose result is unknown. Permit and PreBind are then skipped.
@@ -50,8 +50,8 @@ class SchedulingFailureReport(Struct, frozen=True):
     nominated: str | None = None
     """The new ``nominatedNodeName`` of the pod, or None if it does not change."""
     victims: tuple[Pod, ...] = ()
-    """The pods to delete from the nominated node. The actor calls ``preempted`` or ``on_preemption_failed``
-    afterwards.
+    """The pods to delete from the nominated node. The actor calls ``on_victims_deleted`` or
+    ``on_preemption_failed`` afterwards.
     """
     displaced: tuple[Pod, ...] = ()
     """The lower-priority pods that lose their nomination for the nominated node."""

@@ -282,7 +282,7 @@ class RequestInterceptor:
             except ApiError as error:
                 if not (self._injection.was_killed and "failed calling webhook" in str(error)):
                     raise
-            # don't count this write as in flight, or it would delay the operator's restart.
+            # Don't count this write as in flight, or it would delay the operator's restart.
             self.unanswered -= 1
             try:
                 await asyncio.sleep(_WEBHOOK_RETRY_SECONDS)

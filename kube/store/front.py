@@ -226,7 +226,7 @@ class StoreFrontend(MemberObserver, ABC):
     async def wait_until_ticks_needed(self) -> None:
         """Waits until the members need Raft ticks. They always need ticks while a request is pending."""
 
-    def should_advance_raft_tick(self, id_: int) -> bool:  # noqa: ARG002  # used by the override in Replicas
+    def should_advance_raft_tick(self, id_: int) -> bool:  # noqa: ARG002  # used by InProcessFrontend
         """Returns whether a tick should advance this member's election timer."""
         return True
 

@@ -1,10 +1,10 @@
 r"""The store protocols that all other packages use. They express etcd v3 semantics as Python types.
 
-The semantics follow etcd's API reference (the ``KV``, ``Watch``, ``Lease`` and ``StoreMaintenanceApi``
-services) and, for the optimistic requests, the ``Interface`` of etcd's ``client/v3/kubernetes`` package. Keys
-and values are bytes. Revisions are ints, and an empty store is at revision 1. A lease of 0 means no lease. An
-empty ``range_end`` selects a single key, and ``b"\0"`` selects every key from ``key`` on. Errors are defined
-in ``kube.store.errors``.
+The semantics follow etcd's API reference (the ``KV``, ``Watch``, ``Lease`` and ``Maintenance`` services) and,
+for the optimistic requests, the ``Interface`` of etcd's ``client/v3/kubernetes`` package. Keys and values are
+bytes. Revisions are ints, and an empty store is at revision 1. A lease of 0 means no lease. An empty
+``range_end`` selects a single key, and ``b"\0"`` selects every key from ``key`` on. Errors are defined in
+``kube.store.errors``.
 """
 
 from collections.abc import Callable
@@ -192,7 +192,9 @@ class Put(msgspec.Struct, frozen=True, tag=True, array_like=True):
     ignore_lease: bool = False
     """Whether to keep the current lease, in which case the key must exist."""
     note: object | None = None
-    """An object that in-process watches receive with the event. The store never keeps or persists it."""
+    """An object that in-process watches receive with the event. The store drops it once the event is
+    dispatched or the request has failed, and never writes it to the log.
+    """
 
 
 class DeleteRange(msgspec.Struct, frozen=True, gc=False, tag=True, array_like=True):
@@ -534,7 +536,7 @@ class KV(Protocol):
         """Writes the key only if its mod revision equals ``mod_revision``. 0 requires that the key does not
         exist.
 
-        This is equivalent to ``txn(optimistic_put_txn(...))`` but much faster.
+        This is equivalent to ``txn(build_optimistic_put_txn(...))`` but much faster.
         """
         ...
 

@@ -271,8 +271,8 @@ class Subscriptions:
                 self._bookmarks_wanted.clear()
 
     def sweep_idle_watches(self, quiet_limit: int) -> None:
-        """Sends a bookmark to each watch that has had no events during the last ``quiet_limit`` calls of this
-        method. Also removes closed watches.
+        """Sends a bookmark to each ``progress_notify`` watch that has had no batch during the last
+        ``quiet_limit`` calls of this method. Also removes closed watches.
         """
         for subscription in tuple(self._all):
             if subscription.over:

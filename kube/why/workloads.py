@@ -243,7 +243,9 @@ _NO_PODS_EXPLAINERS: Final[Mapping[str, Callable[[Any], Finding]]] = {
     "CronJob": _explain_idle_cron_job,
     "Service": _explain_service_without_pods,
 }
-"""Maps each kind to a function that explains why an object deliberately has no pods."""
+"""Maps each kind to a function that explains why an object has no pods although its controller has nothing
+left to do.
+"""
 
 
 async def find_workload_resource(client: TypedClient, name: str, namespace: str) -> Resource | None:

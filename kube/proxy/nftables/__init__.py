@@ -1,5 +1,5 @@
 """Implements virtual servers as nftables rules in one table named ``kube-proxy``.
 
-``build_service_rules`` builds the rules of one virtual server, and ``ruleset`` the whole table. ``proxier``
-applies them in a node's network namespace. To see the result, run ``nft list table ip kube-proxy`` there.
+``service_rules`` builds the rules of one virtual server, and ``ruleset`` the whole table. ``proxier`` applies
+them in a node's network namespace. To see the result, run ``nft list table ip kube-proxy`` there.
 """

@@ -12,7 +12,9 @@ S = TypeVar("S", bound=np.generic)
 
 
 class NodeInventoryIdCache:
-    """The ``Inventory.number`` of each node. After a change, only the affected nodes are recomputed."""
+    """The ``NodeDeviceInventory.number`` of each node. After a change, only the affected nodes are
+    recomputed.
+    """
 
     def __init__(self, columns: NodeColumns, pools: DevicePools) -> None:
         self._columns = columns
@@ -21,7 +23,9 @@ class NodeInventoryIdCache:
         self._position = 0
 
     def inventory_ids_by_node(self) -> Ints:
-        """Returns each node's ``Inventory.number``, which is 0 if the node's inventory is not shared."""
+        """Returns each node's ``NodeDeviceInventory.number``, which is 0 if the node's inventory is not
+        shared.
+        """
         columns, log = self._columns, self._pools.node_change_log
         changed = (
             set(log.keys_changed_since(self._position)) if log.is_complete_since(self._position) else {""}

@@ -39,7 +39,7 @@ class Diagnosis(Struct):
     removing other pods.
     """
     candidates: Any = ()
-    """The preemption candidates that a PostFilter plugin chose from (``default_preemption.Candidate``)."""
+    """The ``PreemptionCandidate`` objects that a PostFilter plugin chose from."""
     victims: tuple[Pod, ...] = ()
     """The pods that a PostFilter plugin wants to delete from the nominated node."""
 

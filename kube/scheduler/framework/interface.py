@@ -138,8 +138,8 @@ class Plugin(Protocol):
         """Returns a status and a timeout. If the status is Wait, the pod is rejected after that many seconds."""
 
     async def pre_bind(self, state: CycleState, pod: Pod, node_name: str) -> Status | None:
-        """Prepares the binding. If it returns Wait, the pod stays in ``Handle.waiting_pods`` until the plugin
-        allows or rejects it.
+        """Prepares the binding. If it returns Wait, the pod stays in ``FrameworkHandle.waiting_pods`` until
+        the plugin allows or rejects it.
         """
 
     def object_changed(self, old: Any, new: Any) -> None:

@@ -103,8 +103,8 @@ class AffinityCounts:
     ) -> Contribution:
         key = term.topology_key
         if key not in by_key:
-            # A change to ``wanted`` always affects other nodes, even if the domain has only one node, because
-            # ``is_first_self_affine_pod`` reads the counts of all domains.
+            # If a ``wanted`` count changes to or from 0, other nodes are affected even if the domain has only
+            # one node, because ``is_first_self_affine_pod`` reads the counts of all domains.
             reach = 1 if by_key is self.wanted else _NEVER if by_key is self.liked else 2
             by_key[key] = TopologyDomainCounts(self._columns.labels.column(key), reach)
         return by_key[key], weight

@@ -38,7 +38,9 @@ class PreemptionUnit(Struct, frozen=True, eq=False):
 
 
 class PreemptionUnitFinder:
-    """Groups pods into preemption units. ``members`` maps each PodGroup to its pods, as ``Handle.gangs`` does."""
+    """Groups pods into preemption units. ``members`` maps each PodGroup to its pods, as
+    ``FrameworkHandle.gangs`` does.
+    """
 
     def __init__(
         self, groups: Lister[PodGroup], members: Mapping[str, Mapping[str, Pod]], cache: Cache

@@ -1,5 +1,5 @@
-"""Detects fields that vary between runs even without a fault, such as counters, and suggests ``--ignore``
-patterns for them.
+"""Detects fields that differ regardless of the fault, such as counters, and suggests ``--ignore`` patterns
+for them.
 """
 
 import shlex

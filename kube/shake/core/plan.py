@@ -50,7 +50,7 @@ class PlannedFault(Struct, frozen=True):
     - ``hold``: a kind
     - ``READ_ACTIONS``: a read (see ``GeneratedNameNormalizer.describe_read``)
     - ``rbac``: a permission
-    - ``change``: a ``Change``
+    - ``change``: a ``SampleFieldChange``
     - any other action: a write (see ``FaultInjectionPointNamer``)
     """
 

@@ -275,9 +275,11 @@ class ExpectationResult(_CamelCaseStruct, frozen=True, kw_only=True):
     """The outcome of an expectation."""
 
     what: str
-    """The name of the expectation."""
+    """A description of the check, such as ``every workload: minReady 2``."""
     outcome: Literal["holds", "fails", "unchecked"]
-    """Whether the expectation was met, or ``unchecked`` if the run gave no data for it."""
+    """Whether the expectation was met. It is ``unchecked`` if the run gave no data for it, or was interrupted
+    while the expectation still held.
+    """
     detail: str
     """The measured values, or why the expectation could not be checked."""
 

@@ -89,7 +89,7 @@ def find_scarcest_resource(result: Result) -> str:
     missed = sorted({name for text in texts for name in parse_insufficient_resources(text)})
 
     def peak_and_mean_requested(name: str) -> tuple[float, float]:
-        # A resource without recorded requests counts as fully used.
+        # If no pod that requests the resource was scheduled, it has no series and counts as fully used.
         values = result.requested.get(name) or (1.0,)
         return round(max(values), 2), sum(values) / len(values)
 
