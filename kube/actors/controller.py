@@ -15,7 +15,7 @@ from kube.actors.runtime.ref import Ref
 from kube.apimachinery.errors import CAUSE_NAMESPACE_TERMINATING, ApiError, is_conflict, is_not_found
 from kube.apimachinery.labels import SelectorError
 from kube.base.cause import CURRENT, Cause, Tracer
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.logging import USER, get_logger
 from kube.base.timers import Timer
 from kube.client.workqueue import InvalidObjectError, NotYetError, RateLimiter, Reconciler, Result, WorkQueue
@@ -181,7 +181,7 @@ class Controller(Actor[Message]):
         """Reconciles keys until the queue has no ready key."""
         queue, reconcile = self._queue, self._reconcile
         while len(queue):
-            await yield_if_time_slice_spent(queue="controllers")
+            await checkpoint(queue="controllers")
             if (key := queue.get()) is None:
                 break
             CURRENT.set(

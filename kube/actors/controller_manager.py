@@ -21,9 +21,9 @@ from kube.api.resources import Resource, ResourceTable
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.errors import ApiError
 from kube.base.callbacks import require_non_async_function
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.logging import USER, get_logger
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.client.cache.consistency import CacheConsistentReconciler, ConsistencyStore, WriteRecordingTransport
 from kube.client.cache.lister import Lister
 from kube.client.cache.mutation_detector import MutationDetector
@@ -91,7 +91,7 @@ async def gather_api_calls(calls: Sequence[Callable[[], Awaitable[R]]]) -> list[
     async def run_pending_calls() -> None:
         while pending:
             number, call = pending.popleft()
-            await yield_if_time_slice_spent(queue="controllers")
+            await checkpoint(queue="controllers")
             try:
                 results[number] = await call()
             except Exception as error:  # noqa: BLE001  # it is returned or raised below
@@ -277,9 +277,9 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             chance=self.context.chance.fork(name),
             gather=gather_api_calls,
             enqueue_after=enqueue_after,
-            rest=partial(yield_if_time_slice_spent, queue="controllers"),
+            rest=partial(checkpoint, queue="controllers"),
             metrics=self.context.metrics,
-            unhurried=run_in_thread_if_slow,
+            unhurried=offload,
         )
 
         caches: dict[str, Lister[Any]] = {}

@@ -42,7 +42,7 @@ from kube.apiserver.registry.auth.identity_reviews import build_identity_review_
 from kube.base.clock import Clock, get_non_jumping_clock
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.base.tasks import TaskOwner
 from kube.client.typed import TypedClient
 
@@ -111,7 +111,7 @@ class AuthnAuthzStack:
             certificates = ProxyAuthenticator(authentication.request_header, certificates, client_ca)
         self.authenticator = RequestAuthenticator(certificates, bearer, anonymous=anonymous)
         self.reviews = build_access_review_handlers(
-            self.authorizer, self.policy, self._rule_resolution_error, offload=run_in_thread_if_slow
+            self.authorizer, self.policy, self._rule_resolution_error, offload=offload
         ) | build_identity_review_handlers(bearer)
         """The REST handlers for the review kinds, such as TokenReview and SubjectAccessReview."""
         self._stores: Stores = {}

@@ -28,7 +28,7 @@ from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.storage.interface import ListOptions, ListResult, Selection, StoredObjectVersion
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.cri.interface import RuntimeServiceError
 
 if TYPE_CHECKING:
@@ -128,7 +128,7 @@ class SummaryFetcher:
         found: dict[str, KubeletStatsSummary | None] = {}
         others = []
         for name in nodes:
-            await yield_if_time_slice_spent()
+            await checkpoint()
             kubelet = self._find_kubelet(name)
             if kubelet is None:
                 others.append(name)

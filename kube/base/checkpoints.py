@@ -1,4 +1,4 @@
-"""Cooperative scheduling: a busy task awaits `yield_if_time_slice_spent` before each unit of work.
+"""Cooperative scheduling: a busy task awaits `checkpoint` before each unit of work.
 
 One event loop iteration runs every ready task, and there may be thousands, so a per-task limit would not
 bound its duration. Instead, all tasks that do the same kind of work share one time slice per iteration. When
@@ -27,10 +27,10 @@ STEP: Final = 32
 _FEW: Final = 8
 
 QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
-"""The queue that the current task most recently passed to `yield_if_time_slice_spent`."""
+"""The queue that the current task most recently passed to `checkpoint`."""
 
 
-async def yield_if_time_slice_spent(cost: int = STEP, queue: Queue | None = None) -> None:
+async def checkpoint(cost: int = STEP, queue: Queue | None = None) -> None:
     """Waits until the next unit of work may start. Returns immediately while the queue's time slice has time
     left.
 
@@ -56,7 +56,7 @@ async def iter_batches_with_checkpoints(items: Sequence[T], cost: float) -> Asyn
     size = items_per_time_slice(4 * cost)
     for start in range(0, len(items), size):
         if start:
-            await yield_if_time_slice_spent(int(size * cost))
+            await checkpoint(int(size * cost))
         yield items[start : start + size]
 
 

@@ -42,7 +42,7 @@ class EventLoopWorkBudget:
 _LOADED: Final[set[str]] = set()
 
 ON_LOOP: Final[ContextVar[EventLoopWorkBudget | None]] = ContextVar("kube_cost", default=None)
-"""The current task's work budget. It is None before the first `run_in_thread_if_slow` call and in worker
+"""The current task's work budget. It is None before the first `offload` call and in worker
 threads.
 """
 
@@ -77,7 +77,7 @@ def charge_loop_work_budget(units: int) -> None:
 
 def import_off_loop(module: str) -> None:
     """Imports a large module. If it is not loaded yet and this runs on the event loop, raises
-    TooSlowForLoopError, so that ``run_in_thread_if_slow`` reruns the computation in a thread.
+    TooSlowForLoopError, so that ``offload`` reruns the computation in a thread.
     """
     if module not in _LOADED:
         charge_loop_work_budget(LOOP_BUDGET)

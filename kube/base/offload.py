@@ -11,7 +11,7 @@ from functools import partial
 from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
-from kube.base.checkpoints import QUEUE, STEP, yield_if_time_slice_spent
+from kube.base.checkpoints import QUEUE, STEP, checkpoint
 from kube.base.cost import (
     IS_LENGTHY,
     LOOP_BUDGET,
@@ -37,7 +37,7 @@ _RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDict
 """The number of pending `run_in_thread` calls per loop."""
 
 
-async def run_in_thread_if_slow(check: Callable[[*Values], T], *values: *Values) -> T:
+async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
     """Returns ``check(*values)``. It is first tried on the event loop, and rerun in a thread if it is too
     slow. Even a fast call may yield to other tasks.
     """
@@ -54,7 +54,7 @@ async def run_in_thread_if_slow(check: Callable[[*Values], T], *values: *Values)
             spent, work.left = LOOP_BUDGET - work.left, UNLIMITED_BUDGET
         if not IS_LENGTHY.get():
             if spent > _NEGLIGIBLE or QUEUE.get() != "requests":
-                await yield_if_time_slice_spent(STEP + spent // UNITS)
+                await checkpoint(STEP + spent // UNITS)
             return result
     async with _THREAD_LOCKS.setdefault(asyncio.get_running_loop(), asyncio.Lock()):
         elsewhere = copy_context()

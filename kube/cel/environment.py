@@ -65,7 +65,7 @@ class Program:
     def evaluate(self, values: Mapping[str, Any], budget: int = PER_CALL_LIMIT) -> tuple[Any, int]:
         """Returns the value and its cost. Raises EvaluationError, or CostExceeded if the budget is too small.
 
-        The variables are JSON values, which are neither copied nor modified. Inside `run_in_thread_if_slow`,
+        The variables are JSON values, which are neither copied nor modified. Inside `offload`,
         raises TooSlowForLoopError if the evaluation would block the event loop for too long.
         """
         short = remaining_work_budget()
@@ -131,7 +131,7 @@ class Environment:
         """Compiles an expression. Raises CompileError for a syntax or type error, or a call to a function in
         ``without``.
 
-        Inside `run_in_thread_if_slow`, raises TooSlowForLoopError if compiling would block the event loop for
+        Inside `offload`, raises TooSlowForLoopError if compiling would block the event loop for
         too long.
         """
         charge_loop_work_budget(_COMPILATION * len(source))

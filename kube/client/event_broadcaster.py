@@ -16,7 +16,7 @@ from kube.api.types.core_v1 import Event, EventSource, ObjectReference
 from kube.apimachinery import errors
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
 from kube.base.cost import items_per_time_slice
 from kube.base.logging import get_logger
@@ -216,7 +216,7 @@ class EventBroadcaster:
                 if self._ready_writes or self._queue:
                     self._paused_writers += 1
                     # Events share the pods' time slice, so they queue behind pod work.
-                    await yield_if_time_slice_spent(queue="pods")
+                    await checkpoint(queue="pods")
                     self._paused_writers -= 1
                 self._is_writer_starting = False
                 if not self._ready_writes:

@@ -16,7 +16,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.yaml.writer import write
 from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.client.typed import TypedClient
 
 SECRETS: Final = "/secrets"
@@ -123,7 +123,7 @@ async def describe_object(
     dependents = tuple(islice(family.walk_dependents(meta.uid, {meta.uid}), MAX_DEPENDENTS + 1))
     if len(dependents) > MAX_DEPENDENTS:
         notes.append(f"These are the first {MAX_DEPENDENTS} dependents.")
-    yaml, status = await run_in_thread_if_slow(_render_yaml_and_status, obj)
+    yaml, status = await offload(_render_yaml_and_status, obj)
     return ObjectDescription(
         yaml=yaml,
         status=status,

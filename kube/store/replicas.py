@@ -124,15 +124,15 @@ class InProcessFrontend(StoreFrontend):
             if serving is not None:
                 self.subscriptions.move_to_member(serving.machine.watches)
             self._wake_all_waiters()
-        self._share_leader_key_values()
+        self._share_values_with_followers()
         self._on_raft_activity()
         if self._leader is not None:
             self._submit_unsent_proposals()
 
     def on_snapshot_installed(self, member: Member) -> None:  # noqa: ARG002  # all members are updated, not just this one
-        self._share_leader_key_values()
+        self._share_values_with_followers()
 
-    def _share_leader_key_values(self) -> None:
+    def _share_values_with_followers(self) -> None:
         """Lets the followers reuse the leader's KeyValue objects instead of storing equal copies; see
         ``KVStore.twins``.
         """

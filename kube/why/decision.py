@@ -17,7 +17,7 @@ from kube.api.helpers.resources import to_quantities
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.quantity import NANO
 from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.client.typed import TypedClient
 from kube.scheduler.explain import Explanation
 from kube.scheduler.framework.failures import describe_plugin_error
@@ -146,7 +146,7 @@ async def _replay_scheduling_decision(
         charge_loop_work_budget(_COST_PER_NODE * replay.scheduler.cache.columns.count)
         return replay.scheduler.explain(pod)
 
-    return replay, await run_in_thread_if_slow(explain_scheduling)
+    return replay, await offload(explain_scheduling)
 
 
 async def _replay_before_nomination(

@@ -11,7 +11,7 @@ from kube.api.helpers.references import pod_pvc_names
 from kube.api.helpers.volumes import SELECTED_NODE
 from kube.api.types.core_v1 import Node, PersistentVolumeClaim, Pod
 from kube.apimachinery.errors import ApiError
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.client.cache.lister import Lister
 from kube.client.cache.store import Indexer
 from kube.client.typed import TypedClient
@@ -100,7 +100,7 @@ class SchedulerReplay:
                 scheduler.object_changed(old, new, 0.0)
             elif self._occupies_node(new):
                 scheduler.pod_changed(old, new, 0.0)
-            await yield_if_time_slice_spent()
+            await checkpoint()
 
     def _without_selected_node(self, claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
         """Returns the PVC as it was before the scheduler selected the node ``chosen`` for it.

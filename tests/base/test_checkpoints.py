@@ -11,12 +11,12 @@ import pytest
 from kube.base.checkpoints import (
     STEP,
     Queue,
+    checkpoint,
     get_loop_scheduler,
     iter_batches_with_checkpoints,
-    yield_if_time_slice_spent,
 )
 from kube.base.cost import LOOP_BUDGET, SLICE, charge_loop_work_budget
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.simulation.loop import run
 
 STEPS = SLICE // STEP
@@ -35,7 +35,7 @@ async def iterations(done: list[Any], work: Iterable[Coroutine[Any, Any, None]])
 
 async def steps(done: list[Any], name: object, count: int = 1, queue: Queue = "requests") -> None:
     for _ in range(count):
-        await yield_if_time_slice_spent(queue=queue)
+        await checkpoint(queue=queue)
         done.append(name)
 
 
@@ -60,7 +60,7 @@ def test_checks_that_stay_on_the_loop_use_up_the_slice():
 
     async def work() -> None:
         for number in range(6):
-            await run_in_thread_if_slow(charge_loop_work_budget, LOOP_BUDGET // 3)
+            await offload(charge_loop_work_budget, LOOP_BUDGET // 3)
             done.append(number)
 
     assert run(iterations(done, [work()])) == [[0, 1], [2, 3], [4, 5]]
@@ -70,8 +70,8 @@ def test_a_task_stays_in_its_queue():
     done: list[str] = []
 
     async def pod() -> None:
-        await yield_if_time_slice_spent(queue="pods")
-        await yield_if_time_slice_spent(SLICE)
+        await checkpoint(queue="pods")
+        await checkpoint(SLICE)
         done.append("pod")
 
     assert run(iterations(done, [pod(), steps(done, "request")])) == [["request"], ["pod"]]
@@ -87,7 +87,7 @@ def test_work_that_costs_more_than_a_slice_gets_an_iteration_of_its_own():
     done: list[int] = []
 
     async def large(number: int) -> None:
-        await yield_if_time_slice_spent(10 * SLICE)
+        await checkpoint(10 * SLICE)
         done.append(number)
 
     assert run(iterations(done, map(large, range(3)))) == [[0], [1], [2]]
@@ -120,7 +120,7 @@ def test_batches_cover_all_items_over_several_iterations():
 
 def test_nothing_outlives_a_loop_that_ends_while_tasks_wait():
     async def main() -> list[weakref.ref[Any]]:
-        tasks = [asyncio.create_task(yield_if_time_slice_spent(SLICE)) for _ in range(50)]
+        tasks = [asyncio.create_task(checkpoint(SLICE)) for _ in range(50)]
         await tasks[0]
         return [weakref.ref(asyncio.get_running_loop()), weakref.ref(get_loop_scheduler())]
 

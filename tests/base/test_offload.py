@@ -14,7 +14,7 @@ from kube.base.cost import (
     remaining_work_budget,
     sort_in_chunks,
 )
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.simulation.loop import run
 
 
@@ -32,20 +32,20 @@ def check(*work):
 
 
 async def test_a_short_check_stays_on_the_loop():
-    assert await run_in_thread_if_slow(check(LOOP_BUDGET // 2)) == [threading.get_ident()]
+    assert await offload(check(LOOP_BUDGET // 2)) == [threading.get_ident()]
     assert remaining_work_budget() is None
 
 
 async def test_a_long_check_is_repeated_elsewhere():
-    first, second = await run_in_thread_if_slow(check(LOOP_BUDGET // 2, LOOP_BUDGET))
+    first, second = await offload(check(LOOP_BUDGET // 2, LOOP_BUDGET))
     assert first == threading.get_ident() != second
 
 
 async def test_the_next_checks_of_a_long_request_do_not_begin_on_the_loop():
-    await run_in_thread_if_slow(check(LOOP_BUDGET))
-    assert threading.get_ident() not in await run_in_thread_if_slow(check(0))
+    await offload(check(LOOP_BUDGET))
+    assert threading.get_ident() not in await offload(check(0))
     IS_LENGTHY.set(False)
-    assert await run_in_thread_if_slow(check(0)) == [threading.get_ident()]
+    assert await offload(check(0)) == [threading.get_ident()]
 
 
 @pytest.mark.parametrize("key", [None, str])
@@ -69,7 +69,7 @@ async def test_long_checks_take_turns_and_the_loop_goes_on():
         await asyncio.sleep(0.02)
         return len(running)
 
-    assert await asyncio.gather(*(run_in_thread_if_slow(busy) for _ in range(3))) == [1, 1, 1]
+    assert await asyncio.gather(*(offload(busy) for _ in range(3))) == [1, 1, 1]
 
 
 async def test_errors_are_those_of_the_check():
@@ -78,12 +78,12 @@ async def test_errors_are_those_of_the_check():
         raise KeyError("a")
 
     with pytest.raises(KeyError):
-        await run_in_thread_if_slow(fails)
+        await offload(fails)
 
 
 def test_a_simulation_has_no_threads():
     async def main():
-        return await run_in_thread_if_slow(check(LOOP_BUDGET))
+        return await offload(check(LOOP_BUDGET))
 
     assert run(main()) == [threading.get_ident()] * 2
 
@@ -96,8 +96,8 @@ async def test_large_modules_are_imported_in_a_thread(monkeypatch: pytest.Monkey
         threads.append(threading.get_ident())
         import_off_loop("colorsys")
 
-    await run_in_thread_if_slow(check)
+    await offload(check)
     IS_LENGTHY.set(False)
-    await run_in_thread_if_slow(check)
+    await offload(check)
     assert len(threads) == 3
     assert threads[0] == threads[2] == threading.get_ident() != threads[1]

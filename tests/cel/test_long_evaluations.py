@@ -3,7 +3,7 @@
 import pytest
 
 from kube.base.cost import ON_LOOP, EventLoopWorkBudget, TooSlowForLoopError
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.cel.environment import Environment
 from kube.cel.errors import CostExceeded
 from kube.cel.types import DYN
@@ -33,8 +33,8 @@ def test_a_long_evaluation_stops(work, source):
 
 
 async def test_elsewhere_the_whole_budget_counts():
-    value, cost = await run_in_thread_if_slow(lambda: LONG.evaluate({"a": list(range(300))}))
+    value, cost = await offload(lambda: LONG.evaluate({"a": list(range(300))}))
     assert value is True
     assert cost > EventLoopWorkBudget().left
     with pytest.raises(CostExceeded):
-        await run_in_thread_if_slow(lambda: LONG.evaluate({"a": list(range(300))}, cost - 1))
+        await offload(lambda: LONG.evaluate({"a": list(range(300))}, cost - 1))

@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Event, EventSource, Node, ObjectReference, Po
 from kube.apimachinery import errors
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.cost import SLICE
 from kube.base.metrics import Metrics
 from kube.client.errors import ConnectionFailedError
@@ -271,9 +271,7 @@ async def test_nodes_whose_requests_get_no_answer_hold_up_no_other(world):
 
 
 async def test_a_writer_that_waits_for_its_turn_gets_no_helpers(world):
-    pods = [
-        asyncio.create_task(yield_if_time_slice_spent(SLICE, "pods")) for _ in range(1000)
-    ]  # one in each iteration
+    pods = [asyncio.create_task(checkpoint(SLICE, "pods")) for _ in range(1000)]  # one in each iteration
     client = Client(world.api.transport(), resources=world.api.resources)
     broadcaster = EventBroadcaster(client, world.clock, SeededRandom(1))
     for number in range(5):

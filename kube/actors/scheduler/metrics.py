@@ -1,5 +1,5 @@
 """The scheduler's metrics, named as in kube-scheduler. Plugins register their own metrics through
-``Handle.metrics``.
+``FrameworkHandle.metrics``.
 """
 
 from collections import Counter as Tally

@@ -71,7 +71,7 @@ def too_many_values_error() -> ApiError:
 
 def enforce_body_limits(data: bytes, max_objects: int = MAX_OBJECTS, stored: bytes = b"") -> None:
     """Raises ApiError (400 or 413) if the body exceeds a limit. Meant to be run through
-    ``run_in_thread_if_slow``.
+    ``offload``.
 
     ``stored`` is the object that ``data`` replaces. If the stored object already exceeds a limit, e.g.
     because of defaulting, it can still be updated as long as it doesn't grow.

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from kube.apimachinery import field
 from kube.apiserver.authorization.interface import retry_after_authz_webhooks
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.cel.errors import EvaluationError
 
 if TYPE_CHECKING:
@@ -40,7 +40,7 @@ def choose_expression_runner(*, asks: bool) -> Runner:
     thread. Set ``asks`` if the expressions call the authorizer; they then stay on the event loop, because the
     authorizer is not thread-safe.
     """
-    return retry_after_authz_webhooks if asks else run_in_thread_if_slow
+    return retry_after_authz_webhooks if asks else offload
 
 
 class Activation:

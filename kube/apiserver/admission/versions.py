@@ -23,7 +23,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.authorization.interface import Authorizer
 from kube.apiserver.registry.rest import Registry
 from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.base.on_demand import cached_property
 
 
@@ -82,9 +82,7 @@ class VersionConverter:
         """
         row = versioned.row
         body = request_body_resource(row, versioned.attributes.subresource)
-        obj = await run_in_thread_if_slow(
-            partial(_decode_with_defaults, body.objects, data, STRICT if strict else IGNORE)
-        )
+        obj = await offload(partial(_decode_with_defaults, body.objects, data, STRICT if strict else IGNORE))
         if body is not row:
             return obj
         return await self._convert_to_api_version(

@@ -14,7 +14,7 @@ from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.services import ObjectLookup, list_service_slices, ready_endpoints
 from kube.apiserver.webhook.target import WebhookResponse
 from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 
 PASSED: Final = ("True", "Passed", "all checks passed")
 
@@ -36,7 +36,7 @@ async def check_availability(
         answer = await discover(service)
         if not 200 <= answer.status < 300:
             raise OutgoingRequestError(f"bad status from {url}: {answer.status}")
-        return PASSED, await run_in_thread_if_slow(partial(_decode_resource_list, answer.body))
+        return PASSED, await offload(partial(_decode_resource_list, answer.body))
     except (ApiError, OutgoingRequestError, DecodeError) as error:
         why = f"failing or missing response from {url}: {error}"
         return ("False", "FailedDiscoveryCheck", why), None

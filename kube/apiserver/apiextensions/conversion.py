@@ -32,7 +32,7 @@ from kube.apiserver.storage.interface import (
 )
 from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cost import IS_LENGTHY
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.base.tasks import TaskOwner, wait_for_task
 
 MAX_WAITING: Final = 10_000
@@ -132,11 +132,7 @@ class VersionStorage:
         """
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]
-        return (
-            await run_in_thread_if_slow(self._stored.default, obj)
-            if IS_LENGTHY.get()
-            else self._stored.default(obj)
-        )
+        return await offload(self._stored.default, obj) if IS_LENGTHY.get() else self._stored.default(obj)
 
     async def create(
         self, key: bytes, obj: Any, *, ttl: int = 0, dry_run: bool = False

@@ -26,7 +26,7 @@ from kube.apiserver.webhook.review import VERSIONS
 from kube.apiserver.webhook.target import target_from_config
 from kube.base.chance import SeededRandom
 from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 
 SECONDS: Final = 30.0
 _QUERY: Final = "?timeout=30s"
@@ -60,7 +60,7 @@ class WebhookConverter:
         self, objects: Sequence[CustomObject], wanted: CustomObjectHandler
     ) -> list[CustomObject]:
         found: list[CustomObject] = []
-        for page in await run_in_thread_if_slow(partial(_encode_in_batches, objects)):
+        for page in await offload(partial(_encode_in_batches, objects)):
             found += await self._convert_batch(objects[len(found) : len(found) + len(page)], page, wanted)
         return found
 
@@ -86,9 +86,7 @@ class WebhookConverter:
                 raise _InvalidResponseError(
                     'an error on the server ("unknown") has prevented the request from succeeding'
                 )
-            converted = await run_in_thread_if_slow(
-                partial(_parse_conversion_response, answer.body, uid, self._version)
-            )
+            converted = await offload(partial(_parse_conversion_response, answer.body, uid, self._version))
         except (OutgoingRequestError, _InvalidResponseError) as error:
             raise _conversion_error(f"{subject} failed: {error}") from None
         if len(converted) != len(objects):
@@ -96,11 +94,7 @@ class WebhookConverter:
         found = []
         for index, (given, got) in enumerate(zip(objects, converted, strict=True)):
             try:
-                found.append(
-                    await run_in_thread_if_slow(
-                        partial(_validate_converted_object, given, got, wanted, index)
-                    )
-                )
+                found.append(await offload(partial(_validate_converted_object, given, got, wanted, index)))
             except _InvalidResponseError as error:
                 raise _conversion_error(f"{subject} returned invalid {error}") from None
         return found

@@ -40,7 +40,7 @@ from kube.apiserver.http.messages import HttpRequest, HttpResponse
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.client.interface import Patch
 
 _DECISION: Final = "authorization.k8s.io/decision"
@@ -87,9 +87,7 @@ class AuditRecord(Struct):
     async def prepare_response_body(self, response: bytes) -> Raw:
         """Returns the response JSON to include in the audit event."""
         line = response.rstrip()
-        return Raw(
-            await run_in_thread_if_slow(strip_managed_fields, line) if self.rule.omit_managed_fields else line
-        )
+        return Raw(await offload(strip_managed_fields, line) if self.rule.omit_managed_fields else line)
 
     def record_impersonation(self, user: UserInfo, constraint: str) -> None:
         """Records the impersonated user. ``constraint`` is the verb that authorized the impersonation, or ""

@@ -57,7 +57,7 @@ class ParsedApplyRequest:
     """The parsed body of one server-side apply request."""
 
     def __init__(self, patch: Patch, field_validation: str) -> None:
-        """Parses the patch. Must be called through ``run_in_thread_if_slow``. Raises ApiError (400)."""
+        """Parses the patch. Must be called through ``offload``. Raises ApiError (400)."""
         charge_loop_work_budget(2 * len(patch.data))
         self._mode = field_validation or WARN
         try:

@@ -21,7 +21,7 @@ from kube.apiserver.backend.target import ServedResourceContext
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.metadata import check_name_matches_url, with_namespace
 from kube.apiserver.storage.interface import StoredObjectVersion
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.client.interface import Patch
 
 
@@ -52,7 +52,7 @@ class _PatchObjectChange(ObjectUpdatePlan, frozen=True):
     async def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Any:
         if stored is None:
             raise not_found(ctx.resource.group_resource, ctx.name)
-        new = await run_in_thread_if_slow(self.patcher.apply, self.target.to_served_entry(stored), ctx)
+        new = await offload(self.patcher.apply, self.target.to_served_entry(stored), ctx)
         new = await self.target.default_and_track_fields(
             ctx, stored.object, new, has_managers=self.has_managers
         )
@@ -88,11 +88,11 @@ async def build_patch_change(target: ServedResourceContext, ctx: Context, body: 
     validate_patch_options(body, ctx.options)
     if body.type == APPLY_PATCH:
         return _ServerSideApplyChange(
-            await run_in_thread_if_slow(ParsedApplyRequest, body, ctx.options.field_validation), target=target
+            await offload(ParsedApplyRequest, body, ctx.options.field_validation), target=target
         )
     mode, is_custom = ctx.options.field_validation, ctx.resource.is_custom
     return _PatchObjectChange(
-        await run_in_thread_if_slow(patch.Patcher, body, target.objects, mode, is_custom), target=target
+        await offload(patch.Patcher, body, target.objects, mode, is_custom), target=target
     )
 
 

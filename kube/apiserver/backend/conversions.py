@@ -13,7 +13,7 @@ from kube.apimachinery.json.text import JsonTree
 from kube.apimachinery.serializer import encode
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import Registry
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 
 T = TypeVar("T")
 
@@ -52,7 +52,7 @@ class WebhookConversions:
         try:
             while True:
                 try:
-                    return await run_in_thread_if_slow(work)
+                    return await offload(work)
                 except _ConversionNeededError as missing:
                     self._known[missing.key] = await self._convert_via_webhook(ctx, *missing.key)
                     added.append(missing.key)

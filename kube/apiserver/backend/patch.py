@@ -53,7 +53,7 @@ class Patcher:
     """Applies the patch of one request. After a write conflict, ``apply`` is called again with the latest
     object.
 
-    Call both the constructor and ``apply`` through ``run_in_thread_if_slow``.
+    Call both the constructor and ``apply`` through ``offload``.
     """
 
     def __init__(

@@ -25,7 +25,7 @@ from kube.apiserver.storage.interface import (
     StoredObjectVersion,
 )
 from kube.base.checkpoints import iter_batches_with_checkpoints
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.base.on_demand import cached_property
 
 _WITHOUT_MANAGERS: Final = ("Binding", "Eviction")
@@ -92,7 +92,7 @@ class ServedResourceContext:
     def compile_selection(self, ctx: Context) -> Awaitable[Selection]:
         """Compiles the namespace, name and selectors of a list or watch request. Raises ApiError (400)."""
         labels, fields = ctx.options.label_selector, ctx.options.field_selector
-        return run_in_thread_if_slow(self._selectors.compile, ctx.namespace, ctx.name, labels, fields)
+        return offload(self._selectors.compile, ctx.namespace, ctx.name, labels, fields)
 
     async def build_list_options(self, ctx: Context) -> ListOptions:
         asked = ctx.options
@@ -112,14 +112,14 @@ class ServedResourceContext:
         """
         fields = self._field_manager if has_managers else None
         if fields is not None and self.is_stored_version and not self.objects.is_converted_by_webhook:
-            return run_in_thread_if_slow(self._track_managed_fields_same_version, ctx, fields, old, new)
+            return offload(self._track_managed_fields_same_version, ctx, fields, old, new)
         return self._convert_and_track_fields(ctx, fields, old, new)
 
     async def _convert_and_track_fields(
         self, ctx: Context, fields: ManagedFieldsTracker | None, old: Any, new: Any
     ) -> Any:
         if self.objects.has_defaults or not self.is_stored_version:
-            new = await run_in_thread_if_slow(self._default_and_convert, new, self.objects.default)
+            new = await offload(self._default_and_convert, new, self.objects.default)
         if fields is None:
             return with_managed_fields(new, ())
         return await self._track_fields_across_versions(ctx, fields, old, new)
@@ -152,7 +152,7 @@ class ServedResourceContext:
                 return with_managed_fields(new, ())
         convert = self.objects.convert_to_own_version
         before, after = None if old is None else convert(old), convert(new)
-        served = await run_in_thread_if_slow(fields.record_write, before, after, ctx.field_manager, ctx.now)
+        served = await offload(fields.record_write, before, after, ctx.field_manager, ctx.now)
         return with_managed_fields(new, served.metadata.managed_fields)
 
     async def merge_apply_configuration(
@@ -170,7 +170,7 @@ class ServedResourceContext:
         new = await (
             self._conversions.run_with_conversions(ctx, apply)
             if self.objects.is_converted_by_webhook
-            else run_in_thread_if_slow(apply)
+            else offload(apply)
         )
         if not has_managers:  # the first attempt was too large to store, so keep only the Apply entries
             ctx.warn(_TOO_LARGE)
@@ -179,9 +179,7 @@ class ServedResourceContext:
             )
         if new is before:
             return old
-        return await run_in_thread_if_slow(
-            self._default_and_convert, new, self.objects.apply_defaults_after_merge
-        )
+        return await offload(self._default_and_convert, new, self.objects.apply_defaults_after_merge)
 
     async def to_served_result(self, result: Result) -> Result:
         """Converts a registry result to the served version."""

@@ -1,7 +1,7 @@
 """The ordered steps of create, update, patch, apply and delete.
 
 Each step is a direct call into admission, the registry or storage. Potentially slow checks run through
-``run_in_thread_if_slow``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers and
+``offload``. Source of the semantics: k8s.io/apiserver/pkg/endpoints/handlers and
 pkg/registry/generic/registry.
 """
 
@@ -28,7 +28,7 @@ from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.subresources import ScaleRest
 from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import OptimisticKeyUpdate
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.store.errors import RequestTooLargeError
 
 MAX_NAME_ATTEMPTS: Final = 8
@@ -214,14 +214,14 @@ async def _prepare_for_create(store: Store, ctx: Context, new: Any, undo: Undo) 
     """Fills in a new object's name, UID and allocated addresses, and validates it with its strategy."""
     new = store.with_generated_metadata(ctx, new)
     new = await store.strategy.allocate_ips_and_ports(ctx, new, None, undo)
-    return await run_in_thread_if_slow(store.prepare_and_validate_create, ctx, new)
+    return await offload(store.prepare_and_validate_create, ctx, new)
 
 
 async def _prepare_for_update(store: Store, ctx: Context, new: Any, old: Any, undo: Undo) -> Any:
     """Prepares and validates an object that replaces ``old``. Raises ApiError (409) if its resourceVersion is stale."""
     new = store.check_or_fill_resource_version(ctx, new, old)
     new = await store.strategy.allocate_ips_and_ports(ctx, new, old, undo)
-    return await run_in_thread_if_slow(store.prepare_and_validate_update, ctx, new, old)
+    return await offload(store.prepare_and_validate_update, ctx, new, old)
 
 
 def _effective_delete_options(ctx: Context) -> DeleteOptions:

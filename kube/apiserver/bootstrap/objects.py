@@ -71,7 +71,7 @@ Add = Callable[..., Awaitable[object]]
 """Stores a new object, accepting the same options as `create`. Raises ApiError."""
 
 
-class EventSettingWatchSink(asyncio.Event):
+class WakeOnChangeSink(asyncio.Event):
     """A watch sink that sets itself whenever an event arrives or a watch closes."""
 
     has_ended = False
@@ -98,9 +98,9 @@ class DefaultObjectBootstrapper:
         )
 
     @asynccontextmanager
-    async def watch_system_objects(self) -> AsyncIterator[EventSettingWatchSink]:
+    async def watch_system_objects(self) -> AsyncIterator[WakeOnChangeSink]:
         """Yields an event that is set whenever one of the objects that the server restores may have changed."""
-        alarm = EventSettingWatchSink()
+        alarm = WakeOnChangeSink()
         with ExitStack() as watches:
             try:
                 for kind, namespace, name in _RESTORED:

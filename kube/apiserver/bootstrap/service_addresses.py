@@ -34,7 +34,7 @@ from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import KeyNotFoundError, PreconditionError, StorageError
 from kube.apiserver.storage.interface import ListOptions, Selection, StorageWatch, StoredEvent, WatchOptions
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
@@ -137,7 +137,7 @@ class IPAddressRepairController:
                 await store.storage.watch(_CHANGES, _CallbackWatchSink(take, self._on_watch_closed))
             )
         for entry in self._services.storage.peek_all():
-            await yield_if_time_slice_spent(8)
+            await checkpoint(8)
             self._enqueue_if_inconsistent(entry.object)
             if not all(map(self._ips.is_in_any_range, cluster_ips(entry.object))):
                 self._due[entry.object.metadata.namespace, entry.object.metadata.name] = None

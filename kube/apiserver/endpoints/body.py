@@ -32,7 +32,7 @@ from kube.apiserver.registry.errors import (
 )
 from kube.apiserver.registry.given_lists import mark_explicit_empty_lists
 from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.client.interface import Patch
 
 INLINE_YAML: Final = 4 * 1024
@@ -69,9 +69,9 @@ class BodyReader:
         data, repeated = await self._to_json(
             body, content_type, expected.kind, expected.objects.max_objects, stored
         )
-        decoded = await run_in_thread_if_slow(partial(self._decode, data, expected, mode))
+        decoded = await offload(partial(self._decode, data, expected, mode))
         if self._features is not LATEST and not expected.objects.must_name_kind:
-            older = await run_in_thread_if_slow(
+            older = await offload(
                 gated_fields.drop_fields_unknown_to_version, self._features.version, decoded
             )
             # Report no unknown fields for a protobuf body, because protobuf ignores them.
@@ -100,7 +100,7 @@ class BodyReader:
     async def read_delete_options(self, data: bytes, content_type: str) -> DeleteOptions:
         """Decodes the DeleteOptions in a request body. Raises ApiError 400, 415 or 422."""
         data, _ = await self._to_json(data, content_type, "DeleteOptions")
-        return await run_in_thread_if_slow(partial(_decode_delete_options, data))
+        return await offload(partial(_decode_delete_options, data))
 
     async def read_patch(self, data: bytes, content_type: str, *, is_custom: bool = False) -> Patch:
         """Returns the body as a Patch. Large YAML is converted here in a thread, because parsing it later
@@ -110,7 +110,7 @@ class BodyReader:
         """
         kind: Any = parse_patch_type(content_type, is_custom=is_custom)
         if kind != APPLY_PATCH:
-            await run_in_thread_if_slow(partial(enforce_body_limits, data))
+            await offload(partial(enforce_body_limits, data))
             return Patch(type=kind, data=data)
         if len(data) <= INLINE_YAML:
             return Patch(type=kind, data=data)
@@ -129,7 +129,7 @@ class BodyReader:
         repeated: list[str] = []
         try:
             if media == "protobuf":
-                data = await run_in_thread_if_slow(partial(_protobuf_to_json, data, stored))
+                data = await offload(partial(_protobuf_to_json, data, stored))
             elif media == "yaml" and len(data) <= INLINE_YAML:
                 data = yaml_to_json(data, repeated)
             elif media == "yaml":
@@ -141,7 +141,7 @@ class BodyReader:
             raise serializer.unrecognized_body_error(kind, error, data) from None
         except YamlError as error:
             raise serializer.unrecognized_body_error(kind, error.answer, data) from None
-        await run_in_thread_if_slow(partial(enforce_body_limits, data, max_objects, stored))
+        await offload(partial(enforce_body_limits, data, max_objects, stored))
         return data, repeated
 
     def _decode(self, data: bytes, expected: Row, mode: str) -> serializer.DecodeResult[Any]:

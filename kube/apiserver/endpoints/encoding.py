@@ -22,9 +22,9 @@ from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_me
 from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
 from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.cost import charge_loop_work_budget, import_off_loop
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
@@ -96,13 +96,13 @@ async def encode_for_audit(
     if not record.logs_response_body:
         return None
     as_json = msgspec.structs.replace(form, media="json", pretty=False)
-    body = await run_in_thread_if_slow(encode_result, result, resource, as_json, include, now)
+    body = await offload(encode_result, result, resource, as_json, include, now)
     if isinstance(body, bytes):
         return await record.prepare_response_body(body)
     pieces = []
     for piece in body:
-        pieces.append(piece if isinstance(piece, bytes) else await run_in_thread_if_slow(piece))
-        await yield_if_time_slice_spent()
+        pieces.append(piece if isinstance(piece, bytes) else await offload(piece))
+        await checkpoint()
     return await record.prepare_response_body(b"".join(pieces))
 
 

@@ -51,7 +51,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.cost import IS_LENGTHY
 from kube.base.logging import get_logger
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
@@ -438,7 +438,7 @@ async def _error_response(request: HttpRequest, error: ApiError) -> HttpResponse
         negotiate_error_format(request.header("Accept")), request.query, request.header("User-Agent")
     )
     status = error.to_status()
-    body = await run_in_thread_if_slow(encode_status, status, form)
+    body = await offload(encode_status, status, form)
     answer = HttpResponse(error.code, body, form.content_type, document=status)
     if error.retry_after_seconds:
         answer.headers.append(("Retry-After", str(error.retry_after_seconds)))

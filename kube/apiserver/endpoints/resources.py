@@ -30,7 +30,7 @@ from kube.apiserver.storage.interface import ListResult
 from kube.base.cause import Tracer
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.client.http.codec import TRACED_EVENTS
 from kube.client.interface import NO_OPTIONS, Request, RequestOptions
 
@@ -116,9 +116,7 @@ class ResourceRequestHandler:
         if form.transform == "Table" and isinstance(result, ListResult):
             result = await sort_for_table(route.resource.printer, result)
         now = self._clock.now()
-        answer = await run_in_thread_if_slow(
-            partial(encode_result, result, route.resource, form, include, now)
-        )
+        answer = await offload(partial(encode_result, result, route.resource, form, include, now))
         document = None
         if request.audit is not None:
             document = await encode_for_audit(

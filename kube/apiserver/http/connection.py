@@ -39,7 +39,7 @@ from kube.apiserver.http.messages import (
     text_response,
 )
 from kube.base.clock import Clock
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.base.tasks import TaskOwner
 
 IDLE_SECONDS: Final = 90.0
@@ -563,7 +563,7 @@ def _status_text(status: HTTPStatus) -> str:
 
 
 async def _resolve_chunk(piece: Piece) -> bytes:
-    return piece if isinstance(piece, bytes) else await run_in_thread_if_slow(piece)
+    return piece if isinstance(piece, bytes) else await offload(piece)
 
 
 async def _peek_body(pieces: Iterator[Piece]) -> tuple[bytes, Iterator[Piece] | None]:

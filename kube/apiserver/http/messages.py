@@ -14,7 +14,7 @@ from multidict import CIMultiDict
 from kube.apimachinery.errors import bad_request, request_entity_too_large
 from kube.apimachinery.json.body_limits import MAX_BYTES
 from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.base.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
 
@@ -36,7 +36,7 @@ NO_QUERY: Final[Query] = {}
 
 Piece = bytes | Callable[[], bytes]
 """A chunk of a long body, or a function that produces it. The function may be called twice (see
-`run_in_thread_if_slow`).
+`offload`).
 """
 
 JSON: Final = "application/json"
@@ -141,7 +141,7 @@ class HttpRequest:
     async def decode_long_target(self) -> None:
         """Decodes a long request target off the event loop, setting `path` and `query`."""
         if len(self.target) > _SHORT_TARGET:
-            self.path, self.query = await run_in_thread_if_slow(partial(split_target, self.target))
+            self.path, self.query = await offload(partial(split_target, self.target))
 
     def header(self, name: str) -> str:
         return self.headers.get(name, "")

@@ -92,7 +92,7 @@ class SelectorCompiler:
 
     def compile(self, namespace: str, name: str, label_selector: str, field_selector: str) -> Selection:
         """Compiles a request's namespace, object name and selectors into a ``Selection``. Call this through
-        ``run_in_thread_if_slow``, because large selectors are slow. Raises ApiError (400).
+        ``offload``, because large selectors are slow. Raises ApiError (400).
         """
         return self._known(namespace, name, label_selector, field_selector)
 

@@ -35,7 +35,7 @@ from kube.apiserver.storage.interface import (
 from kube.apiserver.storage.store_follower import WAIT_SECONDS, WatchCacheFeeder
 from kube.apiserver.storage.watch_cache import CacheEvent, FieldGetter, WatchCache
 from kube.apiserver.storage.watchers import CacheWatcherRegistry, Watcher
-from kube.base.checkpoints import iter_batches_with_checkpoints, yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint, iter_batches_with_checkpoints
 from kube.base.clock import Clock
 from kube.base.tasks import TaskOwner
 from kube.store.errors import CompactedError
@@ -319,7 +319,7 @@ class Cacher:
                     known[kv.key] = entry
                 namespace = self._cache.namespace_of(kv.key)
                 changes.append(CacheEvent(kv.key, namespace, kv.mod_revision, entry=entry, prev=prev))
-                await yield_if_time_slice_spent(DECODE_COST)
+                await checkpoint(DECODE_COST)
         except CompactedError as error:
             raise too_old_resource_version(after, error.compact_revision) from None
         except CorruptObjectError as error:  # the history contains a corrupt value

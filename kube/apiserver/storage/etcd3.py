@@ -38,9 +38,9 @@ from kube.apiserver.storage.interface import (
 from kube.apiserver.storage.lease_manager import LeaseManager
 from kube.apiserver.storage.preconditions import check_preconditions
 from kube.base.cause import CURRENT
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.cost import IS_LENGTHY, items_per_time_slice
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 from kube.store.errors import CompactedError, FutureRevisionError
 from kube.store.kv import Event, KeyValue, RangeResult, Store, WatchSink, WatchStream, prefix_end
 
@@ -104,7 +104,7 @@ class Etcd3Storage:
     async def read(self, key: bytes, *, dry_run: bool = False) -> StoredObjectVersion | None:
         """Returns the current entry for a key, or None if the key does not exist."""
         if dry_run:  # yield to the event loop, since a request can dry-run thousands of deletions
-            await yield_if_time_slice_spent()
+            await checkpoint()
         result = await self._kv.range(key)
         return self.decode_entry(result.kvs[0]) if result.kvs else None
 
@@ -140,11 +140,7 @@ class Etcd3Storage:
         """
         # ``StoredObjectVersion.set_revision`` mutates the object, so make a private copy.
         obj = with_metadata(obj, "resource_version", "")
-        value = (
-            await run_in_thread_if_slow(self._codec.encode, obj)
-            if IS_LENGTHY.get()
-            else self._codec.encode(obj)
-        )
+        value = await offload(self._codec.encode, obj) if IS_LENGTHY.get() else self._codec.encode(obj)
         revision = 0
         if current is not None:
             if value == current.value:
@@ -282,7 +278,7 @@ class Etcd3Storage:
             yield result, revision
             if not result.more:
                 return
-            await yield_if_time_slice_spent(page * DECODE_COST)
+            await checkpoint(page * DECODE_COST)
             start = result.kvs[-1].key + b"\0"
             page = min(page * 2, PAGE) if filtered else page
 

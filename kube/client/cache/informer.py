@@ -16,7 +16,7 @@ from kube.api.resources import Resource
 from kube.base.byte_limit import QueueByteLimitTracker
 from kube.base.cache import estimate_size_bytes
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.clock import Clock, SystemClock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
@@ -175,7 +175,7 @@ class SharedInformer(Generic[T]):
                     await done
         self._notifications += 1
         if self._notifications % 16 == 0:  # a checkpoint per event would cost more than handling the event
-            await yield_if_time_slice_spent(128, "informers")
+            await checkpoint(128, "informers")
 
     @staticmethod
     async def _call_listener(listener: Listener[T], old: T | None, new: T | None) -> None:

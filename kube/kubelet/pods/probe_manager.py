@@ -99,7 +99,7 @@ class ProbeManager:
     def _has_probes(self, pod: Pod) -> bool:
         if any(map(has_probes, all_containers(pod.spec))):
             return True
-        annotations, implies = self._node.script(pod), self._node.probes.is_ready_without_probing
+        annotations, implies = self._node.script(pod), self._node.probes.has_scripted_readiness
         return bool(annotations) and any(implies(annotations, each.name) for each in pod.spec.containers)
 
     def _get_or_create_probes(
@@ -107,7 +107,7 @@ class ProbeManager:
     ) -> ContainerProbes | None:
         probes = self.probes.get(known.id)
         if probes is None:
-            implied = self._node.probes.is_ready_without_probing(self._node.script(pod), container.name)
+            implied = self._node.probes.has_scripted_readiness(self._node.script(pod), container.name)
             if not implied and not has_probes(container):
                 return None
             statuses = (*pod.status.container_statuses, *pod.status.init_container_statuses)

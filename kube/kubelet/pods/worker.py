@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_phase_terminal
 from kube.api.types.core_v1 import Pod, PodStatus
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.timers import Timer
 from kube.kubelet import events
 from kube.kubelet.containers.prober import ProbeState
@@ -81,7 +81,7 @@ class PodWorker:
 
     async def _run_worker_loop(self) -> None:
         while self._dirty:
-            await yield_if_time_slice_spent(queue="pods")
+            await checkpoint(queue="pods")
             self._dirty = False
             self.cancel_timer()
             try:

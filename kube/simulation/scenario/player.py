@@ -75,7 +75,7 @@ class ScenarioPlayer:
         self._now = now
         self._tasks = TaskOwner("scenario")
         self._failures = _ReportingNodeFailureInjector(
-            cluster, lambda name, loss: self._tracker.set_node_loss(now(), name, loss)
+            cluster, lambda name, loss: self._tracker.record_node_failure(now(), name, loss)
         )
         self._start_time: float | None = None
 

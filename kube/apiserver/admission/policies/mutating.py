@@ -27,7 +27,7 @@ from kube.apiserver.admission.policies.metrics import PolicyMetrics
 from kube.apiserver.admission.policies.mutator import CompiledMutatingPolicy
 from kube.apiserver.admission.reinvocation import get_plugin_call_record
 from kube.apiserver.admission.versions import VersionConverter
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 
 PLUGIN: Final = "MutatingAdmissionPolicy"
 
@@ -43,7 +43,7 @@ class Dispatcher:
 
     async def admit(self, ctx: AdmissionContext, policies: Sequence[MutatingAdmissionPolicy]) -> Any:
         """Raises ApiError if a policy with failurePolicy Fail cannot be applied."""
-        hooks = await run_in_thread_if_slow(
+        hooks = await offload(
             partial(self._hooks.get_policies_with_bindings, policies, await self._bindings.list())
         )
         subject = build_attributes(ctx)

@@ -29,7 +29,7 @@ from kube.apiserver.admission.policies.validator import (
     PolicyValidationOutcome,
 )
 from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 
 _CODES: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
 _FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
@@ -49,7 +49,7 @@ class Dispatcher:
 
     async def validate(self, ctx: AdmissionContext, policies: Sequence[ValidatingAdmissionPolicy]) -> None:
         """Raises the ApiError of the first policy that denies the request."""
-        hooks = await run_in_thread_if_slow(
+        hooks = await offload(
             partial(self._hooks.get_policies_with_bindings, policies, await self._bindings.list())
         )
         subject = build_attributes(ctx)

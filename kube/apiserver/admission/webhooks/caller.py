@@ -15,7 +15,7 @@ from kube.apiserver.admission.webhooks.metrics import CALLING_ERROR, NO_ERROR, S
 from kube.apiserver.admission.webhooks.reviews import ReviewError, ReviewResult
 from kube.apiserver.webhook.errors import OutgoingRequestError, TrustError, error_from_response
 from kube.base.logging import get_logger
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 
 _LOG: Final = get_logger(__name__)
 _DEFAULT_SECONDS: Final = 10
@@ -82,9 +82,7 @@ class WebhookCaller:
         version = reviews.negotiate_version(webhook.admission_review_versions)
         uid = self._rng.uid()
         seconds = webhook.timeout_seconds or _DEFAULT_SECONDS
-        body = await run_in_thread_if_slow(
-            partial(reviews.encode_review_request, versioned, version=version, uid=uid)
-        )
+        body = await offload(partial(reviews.encode_review_request, versioned, version=version, uid=uid))
         try:
             answer = await self._client.request(
                 hook.target,
@@ -109,7 +107,7 @@ class WebhookCaller:
             why = f"0-length response with status code: {answer.status} and content type: {kind}"
             raise OutgoingRequestError(f"failed to call webhook: {why}")
         is_mutating = self._kind == "admit"
-        verdict: ReviewResult = await run_in_thread_if_slow(
+        verdict: ReviewResult = await offload(
             partial(
                 reviews.decode_review_response, answer.body, version=version, uid=uid, mutating=is_mutating
             )

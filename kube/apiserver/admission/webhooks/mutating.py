@@ -26,7 +26,7 @@ from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissi
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
 from kube.apiserver.admission.webhooks.hooks import Configuration, ConfiguredWebhook, HookCache
 from kube.base.cost import charge_loop_work_budget
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 
 PLUGIN: Final = "MutatingAdmissionWebhook"
 _MUTATION: Final = "mutation.webhook.admission.k8s.io/"
@@ -77,7 +77,7 @@ class Dispatcher:
                 why = "attempted to modify the object, which is not supported for this operation"
                 raise internal_error(f"admission webhook {quote(hook.name)} {why}")
             try:
-                patched = await run_in_thread_if_slow(
+                patched = await offload(
                     partial(
                         _apply_patch,
                         bytes(versioned.encoded_object),

@@ -20,7 +20,7 @@ from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse
 from kube.apiserver.registry.pods.proxies import ProxyTarget
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.tls import TlsConfig, create_context
-from kube.base.checkpoints import yield_if_time_slice_spent
+from kube.base.checkpoints import checkpoint
 from kube.base.outgoing.errors import format_connection_error
 
 MAX_PAGE: Final = 3 * 1024 * 1024
@@ -120,7 +120,7 @@ class LinkRewriter:
                 end = tag  # end the chunk before its last tag, so that the tag is not cut in two
             parts.append(_TAG.sub(self._rewrite_tag, page[start:end]))
             start = end
-            await yield_if_time_slice_spent()
+            await checkpoint()
         return b"".join(parts)
 
     def _rewrite_tag(self, tag: re.Match[bytes]) -> bytes:

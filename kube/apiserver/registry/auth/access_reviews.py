@@ -34,7 +34,7 @@ list would block other requests.
 """
 
 Offload = Callable[..., Awaitable[Any]]
-"""The type of ``kube.base.offload.run_in_thread_if_slow``. It is injected because the registry may not import
+"""The type of ``kube.base.offload.offload``. It is injected because the registry may not import
 modules that need an event loop.
 """
 

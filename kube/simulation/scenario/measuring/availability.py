@@ -223,7 +223,7 @@ class AvailabilityTracker:
         if was_ready and not is_ready:
             self._record_ready_replica_loss(now, replicas, pod)
 
-    def set_node_loss(self, now: float, name: str, loss: Finding | None) -> None:
+    def record_node_failure(self, now: float, name: str, loss: Finding | None) -> None:
         """Records that a node was lost. ``loss`` says whether the node lost power or was removed, and is None
         if the node has recovered.
         """

@@ -64,9 +64,11 @@ class ScenarioMeasurements:
         self.fleet.on_node_change(now, old, new)
         if old is not None and new is None:
             name = old.metadata.name
-            self.tracker.set_node_loss(now, name, Finding("NodeRemoved", f"Its node {name} was removed."))
+            self.tracker.record_node_failure(
+                now, name, Finding("NodeRemoved", f"Its node {name} was removed.")
+            )
         elif old is None and new is not None:
-            self.tracker.set_node_loss(now, new.metadata.name, None)
+            self.tracker.record_node_failure(now, new.metadata.name, None)
 
     def on_event_change(self, _now: float, _old: Event | None, new: Event | None) -> None:
         """Records a warning Event. Events that came with a cluster dump are ignored."""

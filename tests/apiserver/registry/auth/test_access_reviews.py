@@ -32,7 +32,7 @@ from kube.apiserver.authorization.rbac import RbacPolicy
 from kube.apiserver.registry.auth.access_reviews import build_access_review_handlers
 from kube.apiserver.registry.context import Context
 from kube.base.chance import SeededRandom
-from kube.base.offload import run_in_thread_if_slow
+from kube.base.offload import offload
 
 TABLE = build_builtin_resource_table()
 JANE = UserInfo(username="jane", groups=("system:authenticated",))
@@ -58,7 +58,7 @@ def ask(policy):
     reviews = build_access_review_handlers(
         UnionAuthorizer(PrivilegedGroupAuthorizer("system:masters"), policy),
         policy,
-        offload=run_in_thread_if_slow,
+        offload=offload,
     )
 
     async def ask(review, *, user=JANE, namespace="", validated=None):
@@ -206,7 +206,7 @@ async def test_what_a_selector_means_counts_and_the_rest_is_ignored():
             seen.append((attributes.label_selector, attributes.field_selector))
             return AuthorizationVerdict(Decision.ALLOW)
 
-    reviews = build_access_review_handlers(Judge(), RbacPolicy(()), offload=run_in_thread_if_slow)
+    reviews = build_access_review_handlers(Judge(), RbacPolicy(()), offload=offload)
     row = next(row for row in TABLE if row.kind == "SelfSubjectAccessReview")
 
     async def error(**selectors):
@@ -230,7 +230,7 @@ async def test_a_denial_is_told_apart():
         def authorize(self, attributes):
             return AuthorizationVerdict(Decision.DENY, f"no {attributes.verb}")
 
-    reviews = build_access_review_handlers(Never(), RbacPolicy(), offload=run_in_thread_if_slow)
+    reviews = build_access_review_handlers(Never(), RbacPolicy(), offload=offload)
     row = TABLE.get("authorization.k8s.io", "v1", "subjectaccessreviews")
     ctx = Context(user=JANE, resource=row, now=0.0, chance=SeededRandom(1))
     status = (await reviews[row.group, row.plural].create(ctx, about("jane"))).object.status
