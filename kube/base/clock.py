@@ -178,8 +178,7 @@ class AdvanceableClock:
 
 
 class LoopClock:
-    """A wall clock that starts at `epoch` and advances only with the running loop, for loops with virtual
-    time.
+    """A wall clock for virtual time. It starts at `epoch` and follows the event loop's time.
 
     Create this clock while the event loop is running.
     """

@@ -19,7 +19,7 @@ class _PassthroughCommand(click.Command):
 
 @click.command(cls=_PassthroughCommand, add_help_option=False)
 def bench(arguments: tuple[str, ...]) -> None:
-    """Run benchmarks, and compare their results. kube bench --help lists them, and each has a --help of its own."""
+    """Run benchmarks, and compare their results. Use --help to list the benchmarks, or NAME --help for one of them."""
     if "benchmarks" not in sys.modules:
         _import_benchmarks()
     import_module("benchmarks.command").main(list(arguments))

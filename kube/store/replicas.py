@@ -29,8 +29,8 @@ THRIFTY = 64
 """The value of Raft's ``Config.thrifty``. A follower that is not needed for a quorum may lag by this many
 entries. Any follower may also lag by this many entries in applying the log.
 
-The lag is safe because all members run in one process and fail together. Keeping every follower up to date
-would take 28% of the time in ``kube bench store/puts --clients 1``.
+The lag is safe because all members run in one process and fail together. It saves the work of updating
+every follower for every entry.
 """
 CATCH_UP_SECONDS = 8.0
 """The leader sends lagging followers their missing entries after it has been idle for this many seconds. With

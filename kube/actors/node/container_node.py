@@ -211,7 +211,7 @@ def _node_number_from_name(name: str) -> int:
 
 
 class ContainerNode(KubeletNode):
-    """A node with real containers. ``machine`` is its running runtime, and ``root`` is its directory."""
+    """A node with real containers. ``machine`` is its container runtime, and ``root`` is its directory."""
 
     __slots__ = ("_api", "_policies", "_proxy", "_proxy_ref", "_root", "_volumes", "machine")
 

@@ -40,9 +40,7 @@ def is_unchanged(new: JsonTree, old: JsonTree, schema: StructuralSchema | None) 
     """
     if schema is None:
         return False
-    if schema.declares_all_nested_fields and is_json_equal(
-        new, old
-    ):  # a shortcut that makes patches 3% faster in the apiserver/custom benchmark
+    if schema.declares_all_nested_fields and is_json_equal(new, old):  # avoids the recursion
         return True
     if type(new) is dict and type(old) is dict:
         charge_loop_work_budget(COST_PER_ITEM * len(new))

@@ -1,6 +1,6 @@
 """Extracts only the top-level and metadata fields that a merge patch touches.
 
-Patching only this excerpt is 10 % faster in the apiserver/custom benchmark. The other fields remain the same
+Patching only this excerpt avoids decoding the whole object. The other fields remain the same
 Python objects, so later steps can detect with ``is`` that they are unchanged.
 """
 

@@ -112,12 +112,10 @@ class ManagedFieldsTracker:
         has_status = "status" in self._objects.zero.__struct_fields__
         self._resets_status = has_status and not keep(frozenset((("f:status",),)))
         self._transitions = ManagedFieldsUpdateCache()
-        """Caches how updates change managedFields. For pod status updates, this saves 12% of the time of the
-        cluster/rollout benchmark.
-        """
+        """Caches how updates change managedFields, because many pods get the same status updates."""
         self._cached_entries_for_content = memoize(256)(self._managed_fields_for_new_object)
         """Caches the managedFields entries of new objects with identical content, such as the pods of one
-        template. This saves 0.13 ms per pod, or over 10 % in the apiserver/create benchmark.
+        template.
         """
 
     def record_write(self, old: Any, new: Any, manager: str, now: float) -> Any:
@@ -153,7 +151,7 @@ class ManagedFieldsTracker:
         if self._resets_status:  # this write cannot own status fields, so don't process them
             new = replace(new, status=self._objects.zero.status)
         # Blank out label and annotation values, which don't affect ownership. More objects then share a cache
-        # entry, which makes creates 10% faster in the apiserver/custom benchmark.
+        # entry.
         bare = _without_system_fields(new)
         for name in ("labels", "annotations"):
             if texts := getattr(bare.metadata, name):

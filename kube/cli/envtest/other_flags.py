@@ -65,7 +65,7 @@ _FIXED: Final = """
     service-account-signing-endpoint= storage-backend=etcd3 strict-transport-security-directives= tls-cipher-suites=
     tls-curve-preferences= tls-min-version=VersionTLS12 tls-sni-cert-key=
 """
-"""Flags for which any other value is rejected, because it would change what clients see."""
+"""Flags that accept only the value listed here. A different value would change what clients see."""
 
 FLAGS: Final = {
     name: (value, why)

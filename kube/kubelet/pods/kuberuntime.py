@@ -55,7 +55,7 @@ class PodRuntime:
         self.replaced: Mapping[str, str] = EMPTY_MAP
         """Maps each container name to the ID of the last instance that was killed because its image changed."""
         self.wake_at: float | None = None
-        """The wall time at which the last sync asked to be run again."""
+        """The wall time at which the next sync is due, or None."""
         self._node = node
         self._starter: ContainerStarter | None = None
         self.probes = ProbeManager(node)

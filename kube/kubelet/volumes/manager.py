@@ -235,7 +235,7 @@ class VolumeManager(ABC):
             return await self._set_up_non_projected_volume(volume, mounted.facts, path)
         await self._write_projected_volume(volume, mounted, objects)
         if path != on_disk:
-            shutil.rmtree(on_disk, ignore_errors=True)  # left over from an earlier release
+            shutil.rmtree(on_disk, ignore_errors=True)  # older kube-actors versions wrote it to disk
         return self._projected_volume_mount_source(path)
 
     def _volume_directory(self, volume: Volume, mounted: _PodVolumes) -> Path:

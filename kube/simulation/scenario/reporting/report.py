@@ -148,7 +148,7 @@ def _render_verdict(result: Result) -> str:
 
 
 def _render_replica_table(result: Result, results: Sequence[Result]) -> str:
-    """Renders a table with a row and sparkline for each workload, followed by the causes of its gaps."""
+    """Renders each workload's ready replicas as a sparkline, and lists why replicas were unavailable."""
     named, rows = verdict.sort_workloads_by_severity(result), []
     for name, each in named[:_MAX_ROWS]:
         top = max(*each.desired_over_time, *each.ready_over_time, 1, 1)
