@@ -277,9 +277,10 @@ def _new_certificate_builder(
 def _sign_certificate(
     builder: x509.CertificateBuilder, begin: datetime, end: datetime, key: _PrivateKey
 ) -> x509.Certificate:
-    """Sets the certificate's validity period and signs it. `cryptography` caches the ``datetime`` class on
-    first use and rejects any other. If a test had frozen time, it cached a subclass, so each subclass is
-    tried too.
+    """Sets the certificate's validity period and signs it.
+
+    `cryptography` accepts only the ``datetime`` class that it saw first. That is a subclass if a test had frozen
+    the time, so the dates are also tried as instances of each subclass.
     """
     deterministic = True if IS_REPRODUCIBLE and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())

@@ -202,9 +202,7 @@ class _UnreadyReportBuilder:
         return await read(container=container, previous=previous, tail_lines=_LOG_LINES)
 
     async def _unready_container_log(self, pod: Pod) -> list[str]:
-        """Returns the log tail of a container that is running but not ready. ``why`` only reads the logs of
-        terminated containers.
-        """
+        """Returns the log tail of a container that is running but not ready."""
         for status in (*pod.status.init_container_statuses, *pod.status.container_statuses):
             if status.state.running is not None and not status.ready:
                 with suppress(ApiError):
