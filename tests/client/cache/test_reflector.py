@@ -115,7 +115,7 @@ def test_other_failures_of_a_list_leave_the_cache_alone(reflector):
 )
 def test_a_watch_that_is_not_accepted_is_tried_again_where_nothing_was_lost(reflector, error, expected):
     synced(reflector)
-    again = reflector.on_watch_sink_failed(error, 0)
+    again = reflector.on_watch_failed(error, 0)
     assert isinstance(again, expected)
     assert again.resource_version == "10"
 

@@ -15,24 +15,24 @@ def pacing(clock):
 
 
 def test_a_small_owner_never_waits(pacing):
-    pacing.record_scan("a", 1, MIN_PODS_TO_THROTTLE - 1)
+    pacing.delay_by_scanned_pod_count("a", 1, MIN_PODS_TO_THROTTLE - 1)
     assert pacing.defer_if_throttled("a", 1) is None
 
 
 def test_a_large_one_rests_in_proportion(pacing, clock):
-    pacing.record_scan("a", 1, 1000)
+    pacing.delay_by_scanned_pod_count("a", 1, 1000)
     assert pacing.defer_if_throttled("a", 1).requeue_after == pytest.approx(1000 * DELAY_PER_POD)
     clock.advance(1000 * DELAY_PER_POD)
     assert pacing.defer_if_throttled("a", 1) is None
 
 
 def test_a_new_generation_does_not_wait(pacing):
-    pacing.record_scan("a", 1, 1000)
+    pacing.delay_by_scanned_pod_count("a", 1, 1000)
     assert pacing.defer_if_throttled("a", 2) is None
 
 
 def test_what_a_burst_has_left_does_not_wait(pacing):
-    pacing.record_scan("a", 1, 1000, more=True)
+    pacing.delay_by_scanned_pod_count("a", 1, 1000, more=True)
     assert pacing.defer_if_throttled("a", 1) is None
 
 

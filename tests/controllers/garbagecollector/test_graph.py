@@ -120,16 +120,16 @@ def test_a_cluster_scoped_owner_may_have_dependents_anywhere(graph):
 def test_a_denied_owner_leaves_and_its_dependents_are_looked_at(graph):
     see(graph, "child", reference("owner"))
     identity = graph.nodes["uid-owner"].identity
-    assert graph.mark_absent(identity) == ["uid-child"]
+    assert graph.mark_object_absent(identity) == ["uid-child"]
     assert identity in graph.absent
-    assert graph.mark_absent(identity) == []
+    assert graph.mark_object_absent(identity) == []
 
 
 def test_dependents_that_disagree_about_an_owner(graph):
     see(graph, "a", reference("owner"))
     see(graph, "b", reference("owner", kind="Secret"))
     first = graph.nodes["uid-owner"].identity
-    assert graph.mark_absent(first) == ["uid-a", "uid-owner"]
+    assert graph.mark_object_absent(first) == ["uid-a", "uid-owner"]
     second = graph.nodes["uid-owner"].identity
     assert second == ObjectIdentity("v1", "Secret", "default", "owner", "uid-owner")
     assert graph.nodes["uid-owner"].virtual
@@ -139,7 +139,7 @@ def test_what_was_seen_is_not_denied_by_a_wrong_claim(graph):
     see(graph, "owner")
     see(graph, "child", reference("owner", kind="Secret"))
     claimed = ObjectIdentity("v1", "Secret", "default", "owner", "uid-owner")
-    assert graph.mark_absent(claimed) == ["uid-child"]
+    assert graph.mark_object_absent(claimed) == ["uid-child"]
     assert "uid-owner" in graph.nodes
 
 

@@ -30,7 +30,7 @@ def test_text_and_back(values, completions):
 @given(SOME, st.integers(0, 20), st.integers(0, 70))
 def test_free_are_the_first_that_are_not_in_it(values, count, completions):
     expected = [each for each in range(completions) if each not in values][:count]
-    assert of(values).first_missing(count, completions) == expected
+    assert of(values).lowest_missing_indexes(count, completions) == expected
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ from tests.cri.conftest import Rig
 
 
 def read(log):
-    return b"".join(log.read_line(number).text for number in log.line_numbers()).decode().split()
+    return b"".join(log.read_line(number).text for number in log.available_line_range()).decode().split()
 
 
 @pytest.mark.parametrize(

@@ -322,7 +322,7 @@ async def test_a_leader_whose_disk_is_full_refuses_what_is_forwarded_and_serves_
 ) -> None:
     leader, follower, _ = await roles(three)
     await follower.put(b"k", b"v")
-    monkeypatch.setattr(leader.front, "_has_inbox_capacity", lambda *_: False)
+    monkeypatch.setattr(leader.front, "_has_disk_space", lambda *_: False)
     with pytest.raises(NoSpaceError):
         await follower.put(b"k", b"w")
     with pytest.raises(NoSpaceError):
@@ -336,7 +336,7 @@ async def test_a_leader_whose_disk_is_full_hands_over_to_one_that_has_space(
     three: World, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     leader, follower, _ = await roles(three)
-    monkeypatch.setattr(leader.front, "_would_exceed_pending_limit", lambda: True)
+    monkeypatch.setattr(leader.front, "_is_disk_full", lambda: True)
     await until(lambda: leader.leader != leader.member_id != 0)
     await follower.put(b"k", b"v")
     assert (await leader.range(b"k")).kvs[0].value == b"v"
@@ -346,7 +346,7 @@ async def test_leadership_stays_if_all_disks_are_full(three: World, monkeypatch:
     stores = tuple(three.stores.values())
     term = stores[0].front._member.raft.term
     for store in stores:
-        monkeypatch.setattr(store.front, "_would_exceed_pending_limit", lambda: True)
+        monkeypatch.setattr(store.front, "_is_disk_full", lambda: True)
     await until(lambda: stores[0].front._member.raft.term > term)
     for _ in range(100):
         for store in stores:
