@@ -240,13 +240,13 @@ from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci.rootfs import mount_rootfs
 
 class Here(NodeLinuxNamespaces):
-    async def run(self, *command, cwd):
+    async def run_command(self, *command, cwd):
         subprocess.run(command, cwd=cwd, check=True)
 
 async def main():
     store = ImageStore(Path.cwd() / "images")
     (image,) = await store.import_archive(Path("images.tar"))
-    await mount_rootfs(Here("here", Path()), Path.cwd(), (await store.rootfs(image.id)).layers)
+    await mount_rootfs(Here("here", Path()), Path.cwd(), (await store.acquire_rootfs(image.id)).layers)
     print(*os.listdir("rootfs/app"))
 
 asyncio.run(main())

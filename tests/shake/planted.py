@@ -164,8 +164,8 @@ BUGS = {
         "stale:create ConfigMap kube-public/blog-<uid>",
         f"{ENTRY} is left over",
         (
-            'gone.\n        live = await self.client.get("site", site.metadata.name, namespace=site.metadata.namespace)',
-            "gone.\n        live = site",
+            'deleted site.\n        live = await self.client.get("site", site.metadata.name, namespace=site.metadata.namespace)',
+            "deleted site.\n        live = site",
         ),
     ),
     "children that are replaced at each start": Bug(

@@ -76,11 +76,13 @@ async def test_a_fault_is_reported_and_others_work(cluster: Cluster, image: str)
     machine = cluster.nodes["node-0"].machine  # type: ignore[attr-defined]  # the node is a real one
     status = await machine.runtime.pod_status(pod.metadata.uid)
     script = "until grep -q two /pod/labels; do sleep 0.05; done; cat /pod/labels"
-    found = await machine.runtime.exec_sync(status.find("works").id, ["sh", "-c", script], 90)
+    found = await machine.runtime.exec_sync(
+        status.find_container_status("works").id, ["sh", "-c", script], 90
+    )
     assert found.stdout == b'version="two"'
 
     # The eviction ends all containers, so it comes last.
-    await machine.runtime.exec_sync(status.find("full").id, ["touch", "/go"], 90)
+    await machine.runtime.exec_sync(status.find_container_status("full").id, ["touch", "/go"], 90)
     pod = await client.wait_for(Pod, "web", lambda pod: pod.status.phase == "Failed", timeout=90)
     assert pod.status.reason == "Evicted"
     assert "exceeds the total limit of containers 1Mi" in pod.status.message
