@@ -240,7 +240,7 @@ from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci.rootfs import mount_rootfs
 
 class Here(NodeLinuxNamespaces):
-    async def run_command(self, *command, cwd):
+    async def run(self, *command, cwd):
         subprocess.run(command, cwd=cwd, check=True)
 
 async def main():
