@@ -93,7 +93,7 @@ def kube_members(
 
 @contextmanager
 def kube_store(name: str, *, replicas: int, below: str | None, fsync: bool = True) -> Iterator[Server]:
-    """Runs ``kube store serve``, with all replicas in one process. If ``below`` is None, the data is in memory."""
+    """Runs ``kube store serve``, with all replicas in one process. Without a directory, it stays in memory."""
     with ExitStack() as stack:
         root = stack.enter_context(directory(below))
         port = free_port()

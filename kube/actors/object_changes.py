@@ -11,8 +11,7 @@ from kube.client.typed import TypedClient
 
 
 class ObjectChanged(msgspec.Struct, frozen=True):
-    """A change to an object. If both ``old`` and ``new`` are None, it signals that the initial list is
-    complete.
+    """A change to an object. A message with neither ``old`` nor ``new`` marks the end of the initial list.
 
     ``to`` is the actor instance that subscribed. After a restart, messages for the previous instance may
     still arrive.

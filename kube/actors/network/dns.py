@@ -50,7 +50,7 @@ class ClusterDnsSettings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def parse_upstream_dns_servers(servers: Sequence[str] | None) -> tuple[Address, ...]:
-    """Returns the addresses of the given DNS servers, or of the host's resolvers if ``servers`` is None."""
+    """Returns the addresses of the upstream DNS servers. The default is the host's resolvers."""
     if servers is None:
         try:
             servers = parse_resolv_conf(Path("/etc/resolv.conf").read_text(encoding="utf-8")).servers

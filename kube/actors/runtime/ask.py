@@ -68,8 +68,8 @@ class Reply(Generic[R]):
 
 
 HANDLING: Final[ContextVar[Reply[Any] | None]] = ContextVar("kube_actor", default=None)
-"""The reply to the message currently being handled. It is set in handlers, hooks and the tasks they start,
-and is None outside of actors.
+"""The reply to the message currently being handled. It is set in handlers, hooks and the tasks they start.
+Code outside of actors sees None.
 """
 
 

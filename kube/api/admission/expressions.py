@@ -31,7 +31,7 @@ class CompiledExpression(Struct, frozen=True):
     source: str
     program: Program | None
     fault: str = ""
-    """The compilation error, if ``program`` is None."""
+    """The error message if the expression failed to compile."""
 
 
 class AdmissionCelCompiler:

@@ -82,8 +82,8 @@ def _prune_and_default_object(
 
 
 def _get_null_field_replacement(schema: StructuralSchema | None, room: list[int]) -> JsonTree:
-    """Returns the value to use for a null field. This is None if the field is nullable, or else its default.
-    Without a default, it is ``_ABSENT``, which removes the field.
+    """Returns the value to use for a null field. A nullable field stays null. Any other field gets its
+    default, or ``_ABSENT`` if it has no default, which removes the field.
     """
     if schema is None or schema.keeps_null:
         return None

@@ -40,8 +40,8 @@ def scale_errors(
 
 
 def read_scale_field(tree: Mapping[str, JsonTree], path: str | None, absent: Any) -> Any:
-    """Returns the value at ``path``, or the default ``absent`` if there is none. Raises ApiError (500) unless
-    the value has the same type as the default.
+    """Returns the value at ``path``, or ``absent`` if the field is missing. Raises ApiError (500) if the
+    value's type differs from that of ``absent``.
     """
     value, error = _get_nested_field(tree, path, absent) if path else (absent, "")
     if error:

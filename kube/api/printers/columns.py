@@ -83,7 +83,7 @@ def build_column(
 
 
 def make_optional_field_formatter(path: str, absent: str = UNSET) -> Callable[[Any], str]:
-    """Returns a function that formats the attribute at ``path``, or returns ``absent`` if it is None."""
+    """Returns a function that formats the attribute at ``path``. An unset attribute is shown as ``absent``."""
     read = attrgetter(path)
 
     def format_optional_cell(obj: Any) -> str:

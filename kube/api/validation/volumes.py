@@ -74,7 +74,7 @@ _EXTRA_SOURCE_NAMES: Final = _NAMES | {"cephfs": "cephFS", "downward_api": "down
 def validate_volumes(
     volumes: Sequence[v1.Volume], meta: ObjectMeta | None, field: Field
 ) -> dict[str, v1.Volume]:
-    """Validates the volumes and returns the valid ones by name. ``meta`` is None for a pod template."""
+    """Validates the volumes and returns the valid ones by name. Pod templates have no ``meta``."""
     sound: dict[str, v1.Volume] = {}
     claims = _ephemeral_pvc_names(volumes, meta)
     for at, volume in field.iter_items(volumes):
