@@ -238,6 +238,7 @@ def has_only(store: LocalStore, content: bytes) -> bool:
     return store.front.get_leader_or_any_member().machine.kv.size == len(content)
 
 
+@pytest.mark.long
 async def test_a_large_snapshot_is_restored_in_portions_and_never_visible_in_part() -> None:
     """Each revision that a follower has missed has a hundred keys."""
     async for world in worlds(3, snapshot_entries=20, catch_up_entries=5):

@@ -5,6 +5,8 @@ import threading
 from itertools import islice
 from typing import Any
 
+import pytest
+
 from tests.conformance.rest import TABLE, Rest
 
 SEEN = {"ADDED", "MODIFIED", "DELETED"}
@@ -247,6 +249,7 @@ class TestNamespaces:
         types = [each["type"] for each in rest.get(core)["status"]["conditions"]]
         assert types == ["StatusPatch", "StatusUpdate"]
 
+    @pytest.mark.long
     def test_should_apply_a_finalizer_to_a_namespace(self, rest: Rest, namespace: str, core: str) -> None:
         held = rest.get(core)
         held["spec"]["finalizers"].append("e2e.example.com/fakeFinalizer")
@@ -263,6 +266,7 @@ class TestNamespaces:
         rest.put(f"{core}/finalize", left)
         rest.gone(core)
 
+    @pytest.mark.long
     def test_should_ensure_that_all_services_and_pods_are_removed_when_a_namespace_is_deleted(
         self, rest: Rest, namespace: str, core: str
     ) -> None:

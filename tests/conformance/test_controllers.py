@@ -4,6 +4,8 @@ test/e2e/network (mirrored endpoints).
 
 from typing import Any
 
+import pytest
+
 from tests.conformance.rest import Rest
 from tests.conformance.test_apps import CONTAINER, ready, workload
 
@@ -37,6 +39,7 @@ class TestStatefulSet:
         patched = rest.merge(f"{item}/status", {"status": {"conditions": conditions}})
         assert [each["type"] for each in patched["status"]["conditions"]] == ["StatusPatched"]
 
+    @pytest.mark.long
     def test_should_recreate_evicted_statefulset(self, rest: Rest, core: str, apps: str) -> None:
         container = {**CONTAINER, "ports": [PORT]}
         rest.create(f"{core}/pods", pod("first", nodeName="node-0", containers=[container]))

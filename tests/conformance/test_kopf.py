@@ -106,6 +106,7 @@ def stone(name: str, **spec: Any) -> dict[str, Any]:
     return {"apiVersion": "example.com/v1", "kind": "Stone", "metadata": {"name": name}, "spec": spec}
 
 
+@pytest.mark.long
 def test_an_operator_with_webhooks_status_and_finalizer(
     operator: None, rest: Rest, namespace: str, tmp_path: Path
 ) -> None:

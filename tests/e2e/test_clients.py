@@ -23,6 +23,7 @@ def config_map(name: str) -> dict[str, Any]:
     }
 
 
+@pytest.mark.long
 def test_official_client(cluster: Running) -> None:
     kubernetes = pytest.importorskip("kubernetes")
     api_client = kubernetes.config.new_client_from_config(str(cluster.kubeconfig))

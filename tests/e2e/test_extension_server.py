@@ -86,6 +86,7 @@ async def extension_server(
             await asyncio.to_thread(kubectl, "delete", "apiservice", "v1beta1.metrics.k8s.io")
 
 
+@pytest.mark.long
 def test_top_works_without_an_extension_server(kubectl: Kubectl, namespace: str):
     assert re.search(r"node-0 +10m +0% +100Mi +0%", kubectl("top", "nodes"))
     assert "PodMetrics" in kubectl("api-resources", "--api-group=metrics.k8s.io")

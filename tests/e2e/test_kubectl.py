@@ -129,6 +129,7 @@ def test_get_watches(kubectl: Kubectl, namespace: str) -> None:
         watch.communicate()
 
 
+@pytest.mark.long
 def test_cordon_taint_and_drain(kubectl: Kubectl, namespace: str) -> None:
     n = ("-n", namespace)
     kubectl("create", "deployment", "web", "--image=nginx", *n)

@@ -38,6 +38,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Running]:
     assert stop(running) == 0
 
 
+@pytest.mark.long
 def test_logs(kubectl: Kubectl, namespace: str):
     kubectl("apply", "-n", namespace, "-f", "-", stdin=TALKER)
     # The pod is Ready only for its four seconds, which a slow kubectl could miss.

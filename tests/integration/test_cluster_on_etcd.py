@@ -56,6 +56,7 @@ async def running_pods(cluster: Cluster, count: int) -> list[Pod]:
             await asyncio.sleep(0.02)
 
 
+@pytest.mark.long
 @one_loop
 async def test_a_later_cluster_on_the_same_etcd_continues_the_first(server: Server) -> None:
     """The second cluster finds the objects of the first, and the nodes continue with their pods."""
@@ -75,6 +76,7 @@ async def test_a_later_cluster_on_the_same_etcd_continues_the_first(server: Serv
     assert asyncio.all_tasks() == before
 
 
+@pytest.mark.long
 @one_loop
 async def test_side_by_side_over_one_etcd_they_are_one_cluster_with_two_api_servers(server: Server) -> None:
     """As with several kube-apiservers, each one immediately sees the writes of the other."""
@@ -136,6 +138,7 @@ async def test_an_authority_that_cannot_be_read_is_refused(server: Server) -> No
     await store.aclose()
 
 
+@pytest.mark.long
 @one_loop
 async def test_an_etcd_that_stops_is_reported_and_work_continues_when_it_returns(
     durable: Server,

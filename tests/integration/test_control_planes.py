@@ -165,6 +165,7 @@ async def test_each_has_nodes_of_its_own_and_gets_them_again(store: Store) -> No
                 assert await names(second) == ["node-2", "node-3", "node-5"]
 
 
+@pytest.mark.long
 async def test_those_that_start_at_the_same_moment_agree(store: Store) -> None:
     clusters = [Cluster(store=store, nodes=2, listen=("127.0.0.1", 0)) for _ in range(3)]
     try:
@@ -206,6 +207,7 @@ async def test_a_single_cluster_has_no_election() -> None:
         assert (await cluster.client.list(Lease, namespace="kube-system")).items == ()
 
 
+@pytest.mark.long
 async def test_a_data_directory_gives_its_nodes_and_its_leases_back_at_once(tmp_path: Path) -> None:
     """This also holds if the last process was killed and its Leases have not been released."""
     never = ElectionConfig(release_on_cancel=False)

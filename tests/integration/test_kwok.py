@@ -236,6 +236,7 @@ async def test_a_stage_that_changes_while_a_node_is_looked_at_is_played_as_it_is
             assert node.metadata.labels["seen"] == "again"
 
 
+@pytest.mark.long
 @virtual
 async def test_stages_play_nodes_and_pods():
     async with cluster() as whole:
@@ -290,6 +291,7 @@ async def used(whole: Cluster, name: str) -> dict[str, int]:
     return {each["name"]: each["cpu"]["usageNanoCores"] // 10**6 for each in pod["containers"]}
 
 
+@pytest.mark.long
 @virtual
 async def test_usage_objects_say_what_pods_use():
     async with cluster() as whole:

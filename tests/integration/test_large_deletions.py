@@ -17,6 +17,7 @@ from kube.client.typed import TypedClient
 from kube.simulation.loop import run
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("policy", "verb"), [("Orphan", "patch"), ("Foreground", "delete")])
 def test_dependents_are_handled_over_many_turns_of_the_loop(policy, verb, monkeypatch):
     calls, original = [], getattr(TypedClient, verb)
@@ -48,6 +49,7 @@ def test_dependents_are_handled_over_many_turns_of_the_loop(policy, verb, monkey
     assert max(after - before for before, after in pairwise(counts)) <= 2 * SLICE // STEP
 
 
+@pytest.mark.long
 def test_pending_pods_in_a_deleted_namespace_are_no_errors(caplog):
     async def main() -> None:
         async with Cluster(nodes=1, seed=1, clock=LoopClock(1_700_000_000.0)) as cluster:

@@ -113,6 +113,7 @@ def warnings(caplog: pytest.LogCaptureFixture) -> str:
     return "\n".join(line for line in caplog.messages if "starts anyway" in line or "post-start" in line)
 
 
+@pytest.mark.long
 async def test_a_policy_can_be_removed_and_then_the_start_is_completed(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -231,6 +232,7 @@ async def test_other_objects(tmp_path: Path, caplog: pytest.LogCaptureFixture, n
         assert reason in warnings(caplog)
 
 
+@pytest.mark.long
 async def test_a_namespace_that_is_being_deleted_and_a_taken_address(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -261,6 +263,7 @@ resources:
         assert "post-start hook failed" in warnings(caplog)
 
 
+@pytest.mark.long
 async def test_a_node_that_gets_no_addresses_is_waited_for_only_so_long(
     tmp_path: Path, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:

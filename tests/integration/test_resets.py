@@ -150,6 +150,7 @@ async def reset(port: int, sent: bytes, iterations: int, tls: ssl.SSLContext | N
             await asyncio.sleep(0)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("loop", [asyncio.new_event_loop, uvloop.new_event_loop], ids=["asyncio", "uvloop"])
 @pytest.mark.parametrize(
     "served", [published_port, passage, pages, dns, etcd, pytest.param(api_server, marks=pytest.mark.long)]

@@ -38,6 +38,7 @@ async def warnings_of(cluster, tree):
     return warnings
 
 
+@pytest.mark.long
 async def test_a_helm_test_gets_a_warning_for_each_image_that_will_not_run():
     def job(name):
         metadata = {"name": name, "labels": {"a": "b"}, "annotations": HOOK}

@@ -136,6 +136,7 @@ def test_the_report_of_a_failed_test_has_what_is_not_ready(tmp_path: Path) -> No
         assert section.startswith("Pod default/web: Pending")
 
 
+@pytest.mark.long
 def test_a_blocking_call_to_the_server_on_the_same_loop_is_reported(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

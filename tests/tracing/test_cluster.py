@@ -43,6 +43,7 @@ def way(collector: Collector, last: Span) -> list[Span]:
     return [*(way(collector, above) if above is not None else ()), last]
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("program", kubectls()[:1])
 async def test_a_deployment_is_one_trace_down_to_its_containers(
     collector: Collector, program: str, tmp_path: Path

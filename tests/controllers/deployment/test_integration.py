@@ -227,6 +227,7 @@ async def test_what_does_not_progress_is_told_after_the_deadline(running, clock)
     await completes(running, "web:1", 1)
 
 
+@pytest.mark.long
 async def test_a_thousand_replicas(running):
     await running.client.create(deployment(replicas=1000))
     await running.pods_become(1000)

@@ -119,6 +119,7 @@ async def test_a_member_that_dies_and_comes_back_loses_and_repeats_nothing(durab
             each.cancel()
 
 
+@pytest.mark.long
 async def test_an_unreachable_etcd_is_an_error_within_the_timeout() -> None:
     endpoint = nowhere()
     async with connected(endpoint, seconds=1.0) as store:

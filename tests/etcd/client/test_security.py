@@ -70,6 +70,7 @@ async def refusal(config: Etcd3Config) -> str:
     return str(refused.value)
 
 
+@pytest.mark.long
 async def test_an_untrusted_certificate_is_refused_with_the_reason(
     secure: Server, pki: Path, stranger: Path
 ) -> None:

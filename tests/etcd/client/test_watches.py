@@ -109,6 +109,7 @@ async def test_all_waiting_watches_get_the_stream_except_cancelled_ones(server: 
                 await asyncio.sleep(0.05)
 
 
+@pytest.mark.long
 async def test_a_stream_that_does_not_open_is_an_error_within_the_timeout(server: Server) -> None:
     async with through_a_proxy(server, seconds=1.5) as (store, proxy):
         once_the_revision_is_known(store, proxy.stall)

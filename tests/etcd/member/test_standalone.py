@@ -121,6 +121,7 @@ async def test_a_serializable_read_sends_no_message(three: World) -> None:
     assert (await other.range(b"k")).count == 1
 
 
+@pytest.mark.long
 async def test_a_leader_that_is_cut_off_answers_no_linearizable_read(impatient: World) -> None:
     leader, follower, _ = await roles(impatient)
     await leader.put(b"k", b"old")
@@ -212,6 +213,7 @@ async def test_an_entry_that_the_new_leader_never_had_is_proposed_again_and_appl
     assert (await leader.range(b"k")).kvs[0].version == 1
 
 
+@pytest.mark.long
 async def test_without_a_majority_no_write_is_acknowledged(impatient: World) -> None:
     leader, follower, other = await roles(impatient)
     impatient.hub.cut_off(leader.member_id)

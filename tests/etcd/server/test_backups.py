@@ -96,6 +96,7 @@ async def history(serve: Serve) -> tuple[Any, int]:
     return serving, lease
 
 
+@pytest.mark.long
 async def test_what_this_store_saves_becomes_an_etcd_and_comes_back(
     serve: Serve, etcdctl_version: str, tmp_path: Path, started: list[Server]
 ) -> None:
@@ -224,6 +225,7 @@ async def test_three_members_begin_with_one_etcds_backup(tmp_path: Path, started
     assert len({each["HashKV"]["hash"] for each in json.loads(hashes.out)}) == 1
 
 
+@pytest.mark.long
 async def test_an_etcd_that_asks_who_one_is_is_not_opened_by_mistake(
     tmp_path: Path, started: list[Server]
 ) -> None:
