@@ -45,6 +45,7 @@ _DNS1035_RE: Final = re.compile(_DNS1035)
 _NAME_PART_RE: Final = re.compile(_NAME_PART)
 _VALUE_RE: Final = re.compile(_VALUE)
 _VALID_KEY_RE: Final = re.compile(rf"(?:(?=[^/]{{1,253}}/){_SUBDOMAIN}/)?(?=[^/]{{1,63}}\Z){_NAME_PART}")
+_STRICT_ENV_NAME: Final = "[-._a-zA-Z][-._a-zA-Z0-9]*"
 _RELAXED_ENV_NAME_RE: Final = re.compile(r"[ -<>-~]+")
 _CONFIG_KEY_RE: Final = re.compile(_CONFIG_KEY)
 _PERCENT_RE: Final = re.compile(_PERCENT)
@@ -234,6 +235,18 @@ def _check_no_leading_dot_segment(value: str) -> Complaints:
     if value in (".", ".."):
         return (f"must not be '{value}'",)
     return ("must not start with '..'",) if value.startswith("..") else ()
+
+
+def check_strict_env_var_name(value: str) -> Complaints:
+    """Validates an environment variable name by the rules from before KEP-4369."""
+    if re.fullmatch(_STRICT_ENV_NAME, value):
+        return _check_no_leading_dot_segment(value)
+    message = (
+        "a valid environment variable name must consist of alphabetic characters, digits, '_', '-', or '.', "
+        "and must not start with a digit"
+    )
+    complaint = regex_error(message, _STRICT_ENV_NAME, "my.env-name", "MY_ENV.NAME", "MyEnvName1")
+    return (complaint, *_check_no_leading_dot_segment(value))
 
 
 @_memoized

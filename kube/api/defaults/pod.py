@@ -27,6 +27,7 @@ from kube.api.helpers.resources import (
     sum_container_requests,
     to_quantities,
 )
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.quantity import parse_quantity
 from kube.base.cache import memoize_recent_calls
@@ -156,12 +157,13 @@ def _default_host_port(port: v1.ContainerPort) -> v1.ContainerPort:
     return port if port.host_port else replace(port, host_port=port.container_port)
 
 
-def default_pod_level_resources(spec: v1.PodSpec) -> v1.PodSpec:
+def default_pod_level_resources(spec: v1.PodSpec, features: EnabledFeatureGates = LATEST) -> v1.PodSpec:
     """Derives missing pod-level requests and limits from each other and from the containers' resources
     (KEP-2837).
 
-    Unlike other defaults, pod-level resources are set only once: on a new pod, after admission plugins have
-    added their containers.
+    Unlike other defaults, they are set only on create and resize, after admission plugins have added their
+    containers. Without PodLevelResourcesFixDefaulting, they are set before admission as well, requests are
+    derived only if there are limits, and CPU and memory limits are never derived.
     """
     stated = spec.resources
     if stated is None or not (stated.limits or stated.requests):
@@ -170,13 +172,16 @@ def default_pod_level_resources(spec: v1.PodSpec) -> v1.PodSpec:
     for name, quantity in to_quantities(container_limits(spec)).items():
         if is_huge_page_resource(name) and name not in requests:
             limits.setdefault(name, quantity)
+    is_fixed = "PodLevelResourcesFixDefaulting" in features
+    if not limits and not is_fixed:
+        return spec
     for name, quantity in to_quantities(sum_container_requests(spec)).items():
         if is_pod_level_resource(name) and is_overcommit_allowed(name):
             requests.setdefault(name, quantity)
     for name, quantity in limits.items():
         if is_pod_level_resource(name):
             requests.setdefault(name, quantity)
-    for name, quantity in to_quantities(container_limits(spec)).items():
+    for name, quantity in to_quantities(container_limits(spec)).items() if is_fixed else ():
         if is_pod_level_resource(name) and name in requests and all_containers_have_limit(spec, name):
             limits.setdefault(name, max(quantity, requests[name], key=parse_quantity))
     return replace(spec, resources=replace(stated, limits=limits, requests=requests))

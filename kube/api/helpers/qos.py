@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from kube.api.helpers.resources import is_pod_level_resources_set
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types.core_v1 import Pod, PodSpec, ResourceRequirements
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.base.cache import memoize, memoize_recent_calls
@@ -24,6 +25,13 @@ _COST_PER_CONTAINER: Final = 20
 def get_pod_qos_class(pod: Pod) -> str:
     """Returns the QoS class from the pod's status, or computes it from the spec if it is unset."""
     return pod.status.qos_class or compute_pod_qos(pod.spec)
+
+
+def compute_pod_qos_with_gates(spec: PodSpec, features: EnabledFeatureGates) -> str:
+    """Without PodLevelResourcesFixKubeletQOSClass, even empty pod-level resources override the containers'."""
+    if spec.resources is not None and "PodLevelResourcesFixKubeletQOSClass" not in features:
+        return _classify_qos((_qos_requests_and_limits(spec.resources),))
+    return compute_pod_qos(spec)
 
 
 @memoize_recent_calls

@@ -17,6 +17,8 @@ from kube.base.cache import memoize
 _IMAGE: Final = "core/v1.Volume.image"
 _RESTART_POLICY: Final = "core/v1.Container.restartPolicy"
 _RECURSIVE: Final = "JSONSchemaProps"
+_UNGATED_VALUES: Final = {"core/v1.SecurityContext.procMount": "Default"}
+"""The values that need no feature gate. Upstream resets these fields to them instead of clearing them."""
 
 
 class _FieldNode(Struct, frozen=True):
@@ -80,7 +82,7 @@ def _find_set_fields(obj: Any, steps: tuple[_FieldNode, ...], path: str) -> Iter
     """Yields the qualified name and path of each searched-for field that is set in ``obj``."""
     for step in steps:
         value, at = getattr(obj, step.attribute), f"{path}.{step.name.rpartition('.')[2]}"
-        if value == step.default:
+        if value in (step.default, _UNGATED_VALUES.get(step.name)):
             continue
         if not step.inner:
             yield step.name, at[1:]
@@ -105,7 +107,7 @@ def _drop_gated_fields(obj: Any, steps: tuple[_FieldNode, ...], names: Collectio
         if value == step.default:
             continue
         if not step.inner:
-            new = step.default if step.name in names else value
+            new = _UNGATED_VALUES.get(step.name, step.default) if step.name in names else value
         elif step.container == "[]":
             new = tuple(_drop_gated_fields(each, step.inner, names) for each in value)
         elif step.container:

@@ -17,6 +17,8 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause
 
 _ERRORS: Final = (
+    ("1.37", r"validRange\.default(: .*: default is less than min)", r"validRange.min\1"),
+    ("1.37", r"validRange\.default(: .*: default is more than max)", r"validRange.max\1"),
     ("1.36", r"maxReplicas: Required value: must be set and greater than 0", "maxReplicas: Invalid value: 0: must be greater than 0"),
     ("1.36", r"(maxReplicas: .*) or equal to 1$", r"\1 0"),
     ("1.36", r"when pod `restartPolicy`", "when `restartPolicy`"),
@@ -72,6 +74,8 @@ def adapt_warnings_to_version(warnings: list[str], features: EnabledFeatureGates
     kept = [text for text in warnings if not any(part in text for part in later)]
     if "1.36" in features:
         return kept
+    if "GitRepoVolumeDriver" in features:  # it is locked off from 1.36 on
+        kept = [text.removesuffix(", and disabled by default in v1.33+") for text in kept]
     return [
         _ODD_ADDRESS.sub(r"\1 will be considered invalid in a future Kubernetes release", text)
         for text in kept

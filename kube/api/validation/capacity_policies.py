@@ -46,7 +46,10 @@ def _validate_valid_values(
         if compare_quantities(amount, capacity) > 0:
             at.report_invalid(amount, f"option is larger than capacity value: {capacity}")
 
-    validate_list(options, field, validate_value, most=_MAX_VALID_VALUES, key=_format_decimal)
+    def format_key(amount: Quantity) -> str:
+        return _format_decimal(_compared_value(amount, field))
+
+    validate_list(options, field, validate_value, most=_MAX_VALID_VALUES, key=format_key)
     if len(options) > _MAX_VALID_VALUES or not any(
         compare_quantities(each, default) == 0 for each in options
     ):
@@ -74,7 +77,7 @@ def _validate_range(
             field.child("default").report_invalid(default, f"default is more than max: {most}")
     given = {"default": default, "min": least, "max": most, "step": step}
     amounts = {name: amount for name, amount in given.items() if amount is not None}
-    is_fractional = any(parse_quantity(amount) % NANO for amount in amounts.values())
+    is_fractional = any(_compared_value(amount, field) % NANO for amount in amounts.values())
     if (is_fractional and not _validate_amounts(amounts, _milli_value_error, field)) or step is None:
         return
     at, first = field.child("step"), add(least, step)
@@ -84,9 +87,18 @@ def _validate_range(
     if compare_quantities(first, capacity) > 0:
         at.report_invalid(step, f"one step {first} is larger than capacity value: {capacity}")
     if is_fractional or _validate_amounts(amounts, _integer_value_error, field):
+        start, stride = _compared_value(least, field), _compared_value(step, field)
         for amount in (default, most):
-            if amount is not None and (parse_quantity(amount) - parse_quantity(least)) % parse_quantity(step):
+            if amount is not None and (_compared_value(amount, field) - start) % stride:
                 at.report_invalid(amount, f"value is not a multiple of a given step ({step}) from ({least})")
+
+
+def _compared_value(amount: Quantity, field: Field) -> int:
+    """Returns the amount in nano units. Without fractional ranges, it is rounded away from zero to an integer."""
+    nano = parse_quantity(amount)
+    if "DRAFractionalCapacityRange" in field.features:
+        return nano
+    return nano + -nano % NANO if nano > 0 else nano - nano % NANO
 
 
 def _validate_amounts(amounts: Mapping[str, Quantity], complaint: Callable[[int], str], field: Field) -> bool:
@@ -113,6 +125,6 @@ def _integer_value_error(nano: int) -> str:
     return f"must not be larger than {_MAX_INT64}" if nano > _MAX_INT64 * NANO else ""
 
 
-def _format_decimal(amount: Quantity) -> str:
-    whole, fraction = divmod(abs(nano := parse_quantity(amount)), NANO)
+def _format_decimal(nano: int) -> str:
+    whole, fraction = divmod(abs(nano), NANO)
     return f"{'-' if nano < 0 else ''}{whole}.{fraction:09}".rstrip("0").rstrip(".")

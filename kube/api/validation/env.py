@@ -5,7 +5,7 @@ Source of the semantics: pkg/apis/core/validation, KEP-4369 (names), KEP-3721 (e
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 from typing import Final
 
@@ -54,12 +54,18 @@ _CPU_DIVISORS: Final = ("1m", "1")
 _BYTE_DIVISORS: Final = ("1", *(f"1{unit}" for unit in "kMGTPE"), *(f"1{unit}i" for unit in "KMGTPE"))
 
 
+def _select_name_check(field: Field) -> Callable[[str], Sequence[str]]:
+    is_relaxed = "RelaxedEnvironmentVariableValidation" in field.features
+    return names.check_env_var_name if is_relaxed else names.check_strict_env_var_name
+
+
 def validate_env(variables: Sequence[v1.EnvVar], volumes: Mapping[str, v1.Volume], field: Field) -> None:
     """``volumes`` maps the pod's volume names to its volumes."""
+    check_name = _select_name_check(field)
     for variable_field, variable in field.iter_items(variables):
         if not variable.name:
             variable_field.child("name").required()
-        elif complaints := names.check_env_var_name(variable.name):
+        elif complaints := check_name(variable.name):
             variable_field.child("name").report_invalid(variable.name, *complaints)
         if variable.value_from is not None:
             at = variable_field.child("valueFrom")
@@ -185,7 +191,7 @@ def _validate_file_volume(name: str, volumes: Mapping[str, v1.Volume], field: Fi
 
 def validate_env_from(sources: Sequence[v1.EnvFromSource], field: Field) -> None:
     for at, source in field.iter_items(sources):
-        if source.prefix and (complaints := names.check_env_var_name(source.prefix)):
+        if source.prefix and (complaints := _select_name_check(field)(source.prefix)):
             at.child("prefix").report_invalid(source.prefix, *complaints)
         given = at.non_null_members(source, "config_map_ref", "secret_ref")
         for place, reference in given:

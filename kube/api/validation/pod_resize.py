@@ -11,14 +11,14 @@ from typing import Final
 from msgspec.structs import replace
 
 from kube.api.helpers.pods import is_mirror_pod
-from kube.api.helpers.qos import compute_pod_qos, get_pod_qos_class
+from kube.api.helpers.qos import compute_pod_qos_with_gates, get_pod_qos_class
 from kube.api.helpers.resources import is_restartable_init_container
 from kube.api.types import core_v1 as v1
 from kube.api.validation.pod import validate_metadata_and_spec
 from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta_update
-from kube.apimachinery.quantity import Quantity
+from kube.apimachinery.quantity import Quantity, parse_quantity
 
 _RESIZABLE: Final = ("cpu", "memory")
 _ONLY_RESIZABLE: Final = "only cpu and memory resources are mutable"
@@ -40,7 +40,7 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         return
     validate_object_meta_update(new.metadata, old.metadata, field)
     validate_metadata_and_spec(new, field)
-    if get_pod_qos_class(old) != compute_pod_qos(new.spec):
+    if get_pod_qos_class(old) != compute_pod_qos_with_gates(new.spec, field.features):
         detail = "Pod QOS Class may not change as a result of resizing"
         field.child("spec").report_invalid(new.status.qos_class, detail)
     if not _node_supports_resize(old):
@@ -65,6 +65,9 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         ),
     )
     _validate_containers(after, before, masked, field.child("spec"))
+    if "InPlacePodVerticalScalingMemoryBackedVolumes" in field.features:
+        _validate_volumes(after.volumes, before.volumes, field.child("spec", "volumes"))
+        masked = replace(masked, volumes=before.volumes)
     if not field.errors and not semantic_equal(masked, before):
         field.child("spec").forbidden(_ONLY_RESIZABLE)
 
@@ -126,6 +129,28 @@ def _validate_containers(new: v1.PodSpec, old: v1.PodSpec, masked: v1.PodSpec, f
             for policy in after.resize_policy:
                 if policy.restart_policy == "RestartContainer":
                     at.forbidden(_RESTARTS)
+
+
+def _validate_volumes(new: Sequence[v1.Volume], old: Sequence[v1.Volume], field: Field) -> None:
+    """Only the size limit of a memory-backed emptyDir may change."""
+    if len(new) != len(old):
+        field.forbidden("volumes may not be added or removed on resize")
+        return
+    for (at, after), before in zip(field.iter_items(new), old, strict=True):
+        given, held, masked = after.empty_dir, before.empty_dir, after
+        if given is not None and held is not None:
+            masked = replace(after, empty_dir=replace(given, size_limit=held.size_limit))
+        if after.name != before.name:
+            at.child("name").forbidden("volumes may not be renamed or reordered on resize")
+        elif not semantic_equal(masked, before):
+            at.forbidden("only sizeLimit of memory-backed emptyDir volumes is mutable on resize")
+        elif given is not None and held is not None:
+            wanted, present = (parse_quantity(each.size_limit or Quantity("0")) for each in (given, held))
+            limit = at.child("emptyDir", "sizeLimit")
+            if bool(wanted) != bool(present):
+                limit.forbidden("adding or removing sizeLimit on an existing volume is not allowed")
+            elif wanted != present and given.medium != "Memory":
+                limit.forbidden("sizeLimit is only mutable for memory-backed emptyDir volumes")
 
 
 def _forbid_resource_removal(

@@ -42,6 +42,9 @@ _NAMESERVERS_MAX: Final = 3
 _SEARCHES_MAX: Final = 32
 _SEARCH_CHARACTERS_MAX: Final = 2048
 _HOSTNAME_MAX: Final = 64
+_RESPONDERS_MAX: Final = 10
+_RESPONDER_PRIORITY_MAX: Final = 100_000
+_RESERVED_RESPONDER_PRIORITIES: Final = range(1000)
 
 
 def validate_pod_template_spec(template: v1.PodTemplateSpec, field: Field) -> None:
@@ -148,6 +151,32 @@ def _validate_remaining_fields(spec: v1.PodSpec, field: Field) -> None:
         )
     if spec.os is not None:
         validate_os(spec, field)
+    if spec.eviction_responders:
+        if spec.scheduling_group is not None:
+            field.child("schedulingGroup").forbidden("may not be set when evictionResponders is set")
+        field.child("evictionResponders").check_max_items(spec.eviction_responders, _RESPONDERS_MAX)
+        seen = set[str]()
+        for at, responder in field.child("evictionResponders").iter_items(spec.eviction_responders):
+            at.check_unique(responder.name, seen)
+            _validate_eviction_responder(responder, at)
+
+
+def _validate_eviction_responder(responder: v1.EvictionResponder, field: Field) -> None:
+    name, at = responder.name, field.child("name")
+    at.check_required(name, names.check_label_key)
+    if "/" not in name and not names.check_label_key(name):
+        at.report_invalid(name, "must include a prefix (e.g. 'example.com/key')")
+    domain = name.partition("/")[0].lower().strip().rstrip(".")
+    if f".{domain}".endswith((".k8s.io", ".kubernetes.io")):
+        at.report_invalid(name, "domain names *.k8s.io, *.kubernetes.io are reserved")
+    priority, at = responder.priority, field.child("priority")
+    at.check_non_negative(priority)
+    if priority is None:
+        at.required()
+    elif priority > _RESPONDER_PRIORITY_MAX:
+        at.report_invalid(priority, f"must be less than or equal to {_RESPONDER_PRIORITY_MAX}")
+    elif priority in _RESERVED_RESPONDER_PRIORITIES:
+        at.report_invalid(priority, "priorities 0-999 are reserved for responders with *.k8s.io suffix")
 
 
 def _validate_hostname_override(spec: v1.PodSpec, hostname: str, field: Field) -> None:
@@ -228,7 +257,9 @@ def _validate_dns_searches(searches: Sequence[str], field: Field) -> None:
         detail = f"must not have more than {_SEARCH_CHARACTERS_MAX} characters (including spaces) in the search list"
         field.report_invalid(searches, detail)
     for at, search in field.iter_items(searches):
-        if search != ".":
+        if "RelaxedDNSSearchValidation" not in field.features:
+            at.check(search.removesuffix("."), names.check_dns1123_subdomain)
+        elif search != ".":
             at.check(search.removesuffix("."), names.check_subdomain_with_underscore)
 
 

@@ -67,11 +67,20 @@ def _validate_handler(
             _validate_http_get(action, at)
         case v1.TCPSocketAction() | v1.GRPCAction():
             checks.validate_port_number_or_name(action.port, at.child("port"))
-        case v1.SleepAction() if grace_period is not None and not 0 <= action.seconds <= grace_period:
-            detail = f"must be non-negative and less than terminationGracePeriodSeconds ({grace_period})"
-            at.report_invalid(action.seconds, detail)
+        case v1.SleepAction() if grace_period is not None:
+            _validate_sleep(action.seconds, grace_period, at)
     for at, _ in given[1:]:
         at.forbidden(_ONE_HANDLER)
+
+
+def _validate_sleep(seconds: int, grace_period: int, field: Field) -> None:
+    limit = f"less than terminationGracePeriodSeconds ({grace_period})"
+    if "PodLifecycleSleepActionAllowZero" in field.features:
+        if not 0 <= seconds <= grace_period:
+            field.report_invalid(seconds, f"must be non-negative and {limit}")
+    elif not 0 < seconds <= grace_period:
+        hint = "Enable AllowPodLifecycleSleepActionZeroValue feature gate for zero sleep."
+        field.report_invalid(seconds, f"must be greater than 0 and {limit}. {hint}")
 
 
 def _validate_http_get(action: v1.HTTPGetAction, field: Field) -> None:

@@ -60,7 +60,10 @@ def _validate_spec(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec |
         at.required()
     elif policy not in _POLICIES:
         at.report_invalid(policy, "must be 'OrderedReady' or 'Parallel'", named=True)
-    _validate_strategy(spec.update_strategy, field.child("updateStrategy"))
+    may_recreate = "StatefulSetRecreateStrategy" in field.features or (
+        old is not None and old.update_strategy.type == "Recreate"
+    )
+    _validate_strategy(spec.update_strategy, may_recreate, field.child("updateStrategy"))
     for at, retention in field.non_null_members(spec, "persistent_volume_claim_retention_policy"):
         at.check_enum_members(retention, when_deleted=_RETENTIONS, when_scaled=_RETENTIONS)
     field.check_non_negative_members(spec, "replicas", "min_ready_seconds")
@@ -105,7 +108,7 @@ def template_with_pvc_volumes(spec: apps_v1.StatefulSetSpec) -> PodTemplateSpec:
     return replace(spec.template, spec=replace(pod, volumes=(*own, *claimed.values())))
 
 
-def _validate_strategy(strategy: apps_v1.StatefulSetUpdateStrategy, field: Field) -> None:
+def _validate_strategy(strategy: apps_v1.StatefulSetUpdateStrategy, may_recreate: bool, field: Field) -> None:
     rolling, at = strategy.rolling_update, field.child("rollingUpdate")
     # Upstream's internal type stores an unset partition as 0.
     if rolling is not None and rolling.partition is None:
@@ -114,12 +117,14 @@ def _validate_strategy(strategy: apps_v1.StatefulSetUpdateStrategy, field: Field
     match strategy.type:
         case "":
             field.required()
-        case "OnDelete":
+        case "OnDelete" | "Recreate" if may_recreate or strategy.type == "OnDelete":
             if rolling is not None:
                 at.report_invalid(rolling, "only allowed for updateStrategy 'RollingUpdate'")
         case "RollingUpdate":
             if rolling is not None:
                 _validate_rolling_update(rolling, at)
+        case _ if may_recreate:
+            field.report_invalid(strategy, "must be 'RollingUpdate', 'OnDelete', or 'Recreate'")
         case _:
             field.report_invalid(strategy, "must be 'RollingUpdate' or 'OnDelete'")
 

@@ -5,6 +5,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import ObjectHandler, Resource, ResourceTable, Subresource
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery.errors import ApiError, bad_request
@@ -95,6 +96,8 @@ class ManagedFieldsTracker:
         body: Resource | Subresource,
         subresource: str,
         conversions: WebhookConversions,
+        *,
+        features: EnabledFeatureGates = LATEST,
     ) -> None:
         """``body`` describes the kind being written: the resource itself, or its Scale subresource."""
         self._kind = body.kind
@@ -103,7 +106,7 @@ class ManagedFieldsTracker:
         self._subresource = subresource
         self._lists = ALWAYS_PRESENT.get((self._version, self._kind), ())
         self._versions = _KindVersionConverter(table, body, conversions)
-        keep = reset_fields_filter(resource, subresource)
+        keep = reset_fields_filter(resource, subresource, features)
         is_same_elsewhere = table.is_builtin(resource) or subresource == "status"
         updater = ManagedFieldsUpdater(
             self._versions, self._version, keep, keep if is_same_elsewhere else identity_field_filter

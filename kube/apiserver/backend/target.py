@@ -6,8 +6,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api.defaults.gated import apply_gated_defaults
 from kube.api.releases import gated_fields
-from kube.api.releases.features import LATEST
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource, Subresource
 from kube.apimachinery.errors import ApiError, generic_server_response, method_not_allowed
 from kube.apimachinery.json.text import JsonTree
@@ -41,7 +42,9 @@ class ServedResourceContext:
     ``body`` describes the kind used in request and response bodies, and ``objects`` is that kind's codec.
     """
 
-    def __init__(self, registry: Registry, resource: Resource, subresource: str) -> None:
+    def __init__(
+        self, registry: Registry, resource: Resource, subresource: str, features: EnabledFeatureGates
+    ) -> None:
         """Raises ApiError (404)."""
         try:
             found = registry.find_handlers(resource)
@@ -52,6 +55,7 @@ class ServedResourceContext:
         self.body: Resource | Subresource = resource
         self.verbs = frozenset(resource.verbs)
         self._registry = registry
+        self._features = features
         self._stored = found.resource
         self._subresource = subresource
         self.is_stored_version = found.resource.gvk == resource.gvk
@@ -82,7 +86,9 @@ class ServedResourceContext:
         if self.body.kind in _WITHOUT_MANAGERS:
             return None
         table = self._registry.table
-        return ManagedFieldsTracker(table, self.resource, self.body, self._subresource, self._conversions)
+        return ManagedFieldsTracker(
+            table, self.resource, self.body, self._subresource, self._conversions, features=self._features
+        )
 
     def require_supported_verb(self, verb: str) -> None:
         """Raises ApiError (405) unless the verb is served."""
@@ -126,6 +132,8 @@ class ServedResourceContext:
 
     def _default_and_convert(self, obj: Any, default: Callable[[Any], Any]) -> Any:
         obj = default(obj)
+        if self._features is not LATEST and not self.resource.is_custom:
+            obj = apply_gated_defaults(obj, self._features)
         return obj if self.is_stored_version else self._stored.objects.convert_to_own_version(obj)
 
     def _track_managed_fields_same_version(
@@ -136,6 +144,7 @@ class ServedResourceContext:
             # Defaulting may have set fields whose feature gate is disabled. Remove them.
             if ctx.features is not LATEST and not self.resource.is_custom:
                 new = gated_fields.disabled_field_matcher(new.__class__, ctx.features).drop_from(new, given)
+                new = apply_gated_defaults(new, ctx.features)
         return fields.record_write(old, new, ctx.field_manager, ctx.now)
 
     async def _track_fields_across_versions(

@@ -202,7 +202,9 @@ class VerbDispatcher:
             # Look up the resource again, because an in-process client's copy may be outdated after a CRD
             # change.
             row = self._registry.table.get(*resource.gvr) or resource
-            target = self._targets[key] = ServedResourceContext(self._registry, row, subresource)
+            target = self._targets[key] = ServedResourceContext(
+                self._registry, row, subresource, self._features
+            )
         return target
 
     def _build_context(

@@ -10,6 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, exclude_fields
 from kube.apimachinery.meta.v1 import ObjectMeta
@@ -72,11 +73,13 @@ _ONLY: Final[dict[tuple[str, str], tuple[_Pattern, ...]]] = {
 """Maps subresources to patterns for the only fields that they can change."""
 
 
-def reset_fields_filter(resource: Resource, subresource: str) -> Filter:
+def reset_fields_filter(resource: Resource, subresource: str, features: EnabledFeatureGates) -> Filter:
     """Returns a filter that removes the fields that writes to this resource or subresource cannot change."""
     key = (resource.group_resource, subresource)
     if key in _ONLY:
         return partial(_keep_matching_fields, _ONLY[key])
+    if key == ("servicecidrs.networking.k8s.io", "") and "ServiceCIDRStatusFieldWiping" not in features:
+        return identity_field_filter
     excluded = _SPECIAL.get(key)
     if excluded is None:
         if subresource == "status":

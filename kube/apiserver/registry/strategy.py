@@ -53,6 +53,7 @@ old.
 """
 _FORMERLY_ACCEPTED_ERRORS: Final = re.compile(
     r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
+    r"|dnsConfig\.searches\[|name must consist of alphabetic|for zero sleep"
 )
 
 

@@ -94,6 +94,7 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
     ("certificates.k8s.io", "certificatesigningrequests"): CertificateStrategy,
     ("discovery.k8s.io", "endpointslices"): traits.EndpointSliceStrategy,
     ("networking.k8s.io", "ipaddresses"): traits.IPAddressStrategy,
+    ("networking.k8s.io", "servicecidrs"): traits.ServiceCIDRStrategy,
     ("resource.k8s.io", "devicetaintrules"): DeviceTaintRuleStrategy,
     ("resource.k8s.io", "resourceslices"): TaintedDevicesStrategy,
     ("scheduling.k8s.io", "podgroups"): traits.PodGroupStrategy,

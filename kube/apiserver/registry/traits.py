@@ -43,6 +43,17 @@ class IPAddressStrategy(Strategy):
         return prefix
 
 
+class ServiceCIDRStrategy(Strategy):
+    """Without ServiceCIDRStatusFieldWiping, writes to the main resource set the status too."""
+
+    def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
+        return super().prepare_for_create(ctx, obj) if "ServiceCIDRStatusFieldWiping" in ctx.features else obj
+
+    def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
+        is_wiped = "ServiceCIDRStatusFieldWiping" in ctx.features
+        return super().prepare_for_update(ctx, new, old) if is_wiped else new
+
+
 class ServiceAccountStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: ServiceAccount) -> ServiceAccount:
         return _keep_only_secret_names(super().prepare_for_create(ctx, obj))

@@ -145,6 +145,13 @@ class StatefulSetController:
             return Result()
         if (early := self._pacing.defer_if_throttled(key, stateful_set.metadata.generation)) is not None:
             return early
+        if stateful_set.spec.update_strategy.type == "Recreate":
+            # Feature gates apply only to the API server, so this controller has the gate's default.
+            why = "uses Recreate strategy but feature gate StatefulSetRecreateStrategy is disabled"
+            self._environment.recorder.event(
+                stateful_set, WARNING, "UnknownStrategy", f"statefulset {key} {why}"
+            )
+            return Result()
         return Result(await self._sync_stateful_set(key, stateful_set))
 
     async def _sync_stateful_set(self, key: str, stateful_set: StatefulSet) -> float | None:

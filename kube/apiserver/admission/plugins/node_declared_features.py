@@ -7,6 +7,7 @@ Source of the semantics: plugin/pkg/admission/nodedeclaredfeatures; KEP-5328.
 from collections.abc import Iterator
 
 from kube.api.types.core_v1 import Node, Pod, PodSpec
+from kube.api.validation_base.equality import semantic_equal
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.admission.plugins.lookup import PODS, CachedObjectReader, Stores, forbidden_error
@@ -46,3 +47,5 @@ def _required_node_features(new: PodSpec, old: PodSpec) -> Iterator[str]:
         for before, after in zip(old.init_containers, new.init_containers, strict=False)
     ):
         yield "InPlacePodVerticalScalingInitContainers"
+    if not semantic_equal(new.volumes, old.volumes):  # validation allows only the size limits to change
+        yield "InPlacePodVerticalScalingMemoryBackedVolumes"

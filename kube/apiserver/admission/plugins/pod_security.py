@@ -7,6 +7,7 @@ import re
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types.core_v1 import Namespace, Pod, PodTemplateSpec
 from kube.apimachinery import field
 from kube.apimachinery.errors import invalid
@@ -92,7 +93,7 @@ class PodSecurityAdmissionPlugin:
     def _enforce_on_pod(self, ctx: AdmissionContext, labels: Mapping[str, str]) -> None:
         pod: Pod = ctx.object
         standard = _enforced_standard_from_labels(labels)
-        found = standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features.minor)
+        found = standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features)
         self._metrics.record_evaluation(ctx, "enforce", standard, allowed=not found)
         if found:
             raise forbidden_error(
@@ -105,7 +106,7 @@ class PodSecurityAdmissionPlugin:
     def _warn_about_violations(
         self, ctx: AdmissionContext, standard: PodSecurityLevelVersion, pod: Pod | PodTemplateSpec
     ) -> None:
-        if found := standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
+        if found := standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features):
             ctx.warn(f"would violate PodSecurity {quote(str(standard))}: {describe_violations(found)}")
             self._metrics.record_evaluation(ctx, "warn", standard, allowed=False)
 
@@ -117,7 +118,7 @@ class PodSecurityAdmissionPlugin:
         standard = PodSecurityLevelVersion(
             level if level in LEVELS else "privileged", _version_from_labels(labels, "audit")
         )
-        if found := standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features.minor):
+        if found := standard.find_violations(pod.metadata.annotations, pod.spec, ctx.features):
             text = f"would violate PodSecurity {quote(str(standard))}: {describe_violations(found)}"
             ctx.annotate(f"{PREFIX}audit-violations", text)
             self._metrics.record_evaluation(ctx, "audit", standard, allowed=False)
@@ -130,20 +131,18 @@ class PodSecurityAdmissionPlugin:
         old = _enforced_standard_from_labels(ctx.old_object.metadata.labels)
         eased = new.version == old.version and LEVELS.index(new.level) <= LEVELS.index(old.level)
         if new.level != "privileged" and not eased:
-            for text in _existing_pod_warnings(
-                ctx.name, new, await self._pods.list(ctx.name), ctx.features.minor
-            ):
+            for text in _existing_pod_warnings(ctx.name, new, await self._pods.list(ctx.name), ctx.features):
                 ctx.warn(text)
 
 
 def _existing_pod_warnings(
-    namespace: str, standard: PodSecurityLevelVersion, pods: Iterable[Pod], latest: int
+    namespace: str, standard: PodSecurityLevelVersion, pods: Iterable[Pod], features: EnabledFeatureGates
 ) -> list[str]:
     """Returns one warning per distinct set of violations, naming one of the affected pods."""
     ordered = _sort_one_per_controller_first(pods)
     found: dict[str, list[str]] = {}
     for pod in ordered[:MAX_PODS]:
-        if violations := standard.find_violations(pod.metadata.annotations, pod.spec, latest):
+        if violations := standard.find_violations(pod.metadata.annotations, pod.spec, features):
             found.setdefault(", ".join(violations), []).append(pod.metadata.name)
     texts: list[str] = []
     if len(ordered) > MAX_PODS:

@@ -84,6 +84,8 @@ class PodUnderCheck(Struct, frozen=True):
     annotations: Mapping[str, str]
     spec: PodSpec
     minor: int
+    relaxes_user_namespaces: bool = False
+    """Whether the exemptions for user namespaces apply in versions before 1.35, too."""
 
     def containers(self) -> Iterator[Container | EphemeralContainer]:
         yield from self.spec.init_containers
@@ -110,7 +112,7 @@ class PodUnderCheck(Struct, frozen=True):
     @property
     def uses_user_namespace(self) -> bool:
         """Whether the pod is exempt from some checks because it runs in a user namespace (KEP-127)."""
-        return self.minor >= 35 and self.spec.host_users is False
+        return self.spec.host_users is False and (self.minor >= 35 or self.relaxes_user_namespaces)
 
 
 Violation = tuple[str, str]

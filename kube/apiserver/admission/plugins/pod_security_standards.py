@@ -9,14 +9,13 @@ from typing import Final
 
 from msgspec import Struct
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.core_v1 import PodSpec
 from kube.apiserver.admission.plugins import pod_security_checks as checks
 from kube.apiserver.admission.plugins.pod_security_checks import Check, PodUnderCheck
 
 LEVELS: Final = ("privileged", "baseline", "restricted")
 """Ordered from least to most restrictive."""
-LATEST: Final = 37
-"""The last Kubernetes minor version that changed a check. Later versions use the same checks."""
 
 
 class _VersionedSecurityCheck(Struct, frozen=True):
@@ -75,13 +74,12 @@ class PodSecurityLevelVersion(Struct, frozen=True):
         return f"{self.level}:{self.version}"
 
     def find_violations(
-        self, annotations: Mapping[str, str], spec: PodSpec, latest: int = LATEST
+        self, annotations: Mapping[str, str], spec: PodSpec, features: EnabledFeatureGates = LATEST
     ) -> dict[str, str]:
-        """Returns the pod's violations as {reason: detail}, with upstream's wording and order. ``latest`` is
-        the server's minor version.
-        """
+        """Returns the pod's violations as {reason: detail}, with upstream's wording and order."""
+        latest = features.minor
         minor = latest if self.version == "latest" else min(int(self.version[3:]), latest)
-        judged = PodUnderCheck(annotations, spec, minor)
+        judged = PodUnderCheck(annotations, spec, minor, "UserNamespacesPodSecurityStandards" in features)
         found = (check(judged) for check in _checks_for_level(self.level, minor))
         return dict(violation for violation in found if violation is not None)
 

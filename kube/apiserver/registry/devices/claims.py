@@ -83,9 +83,10 @@ class ResourceClaimStatusStrategy(StatusStrategy):
             wanted = (each.admin_access for each in new.status.allocation.devices.results)
             field = Field().child("status", "allocation", "devices", "results")
             await self.parent.check_admin_access_allowed(ctx, new, field, wanted)
-        field = Field().child("status")
-        await authorize_status_update(ctx, self.parent.authorizer, new.status, old.status, field)
-        self.parent.raise_if_invalid(new, field)
+        if "DRAResourceClaimGranularStatusAuthorization" in ctx.features:
+            field = Field().child("status")
+            await authorize_status_update(ctx, self.parent.authorizer, new.status, old.status, field)
+            self.parent.raise_if_invalid(new, field)
         return new
 
 

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from kube.api.defaults.pod import default_pod_level_resources
 from kube.api.helpers.pods import FAILED, PENDING, POD_SCHEDULED, SUCCEEDED, with_condition
-from kube.api.helpers.qos import get_pod_qos_class
+from kube.api.helpers.qos import compute_pod_qos_with_gates
 from kube.api.resources import Resource
 from kube.api.types.core_v1 import Container, Pod, PodCondition, PodSpec, PodStatus
 from kube.api.validation_base.equality import semantic_equal
@@ -45,8 +45,8 @@ class PodStrategy(Strategy):
 
     def prepare_for_create(self, ctx: Context, obj: Pod) -> Pod:
         if obj.spec.resources is not None:
-            obj = replace(obj, spec=default_pod_level_resources(obj.spec))
-        qos = get_pod_qos_class(obj)  # uses the client's qosClass if it set one
+            obj = replace(obj, spec=default_pod_level_resources(obj.spec, ctx.features))
+        qos = obj.status.qos_class or compute_pod_qos_with_gates(obj.spec, ctx.features)
         status = _NEW_STATUS.get(qos) or PodStatus(phase=PENDING, qos_class=qos)
         if obj.spec.scheduling_gates:
             status = with_condition(status, _GATED, time_from_unix_seconds(ctx.now))
@@ -65,7 +65,8 @@ class PodStrategy(Strategy):
         if new.status is not old.status:
             new = replace(new, status=old.status)
         # Keep spec.resources, which older clients omit.
-        if new.spec.resources is None and old.spec.resources is not None:
+        is_omitted = new.spec.resources is None and old.spec.resources is not None
+        if is_omitted and "PodLevelResourcesFixDefaulting" in ctx.features:
             new = replace(new, spec=replace(new.spec, resources=old.spec.resources))
         return _bump_generation_if_changed(_fix_negative_grace_period(new), old)
 
@@ -180,6 +181,10 @@ class ResizeStrategy(StatusStrategy):
         spec = _apply_resize(new.spec, old.spec)
         if spec is None:
             return _bump_generation_if_changed(new, old)
+        if "PodLevelResourcesFixDefaulting" in ctx.features:
+            spec = default_pod_level_resources(replace(spec, resources=spec.resources or old.spec.resources))
+        if "InPlacePodVerticalScalingMemoryBackedVolumes" in ctx.features:
+            spec = replace(spec, volumes=new.spec.volumes)
         return _bump_generation_if_changed(
             replace(old, metadata=_reset_metadata_for_status(new.metadata, old.metadata), spec=spec), old
         )
