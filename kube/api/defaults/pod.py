@@ -170,7 +170,7 @@ def default_pod_level_resources(spec: v1.PodSpec, features: EnabledFeatureGates 
         return spec
     limits, requests = dict(stated.limits), dict(stated.requests)
     for name, quantity in to_quantities(container_limits(spec)).items():
-        if is_huge_page_resource(name) and name not in requests:
+        if is_huge_page_resource(name) and (name not in requests or "1.34" not in features):
             limits.setdefault(name, quantity)
     is_fixed = "PodLevelResourcesFixDefaulting" in features
     if not limits and not is_fixed:

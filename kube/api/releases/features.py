@@ -18,6 +18,16 @@ from kube.base.version import KUBERNETES_VERSIONS
 
 GANG_GATES: Final = ("GenericWorkload", "GangScheduling")
 GANG_VERSION: Final = "scheduling.k8s.io/v1beta1"
+_DEPENDENCIES: Final = {
+    "CompositePodGroup": ("GenericWorkload", "TopologyAwareWorkloadScheduling"),
+    "DRADeviceCompatibilityGroups": ("DRAPartitionableDevices",),
+    "DRAWorkloadResourceClaims": ("GenericWorkload",),
+    "InPlacePodVerticalScalingMemoryBackedVolumes": ("NodeDeclaredFeatures",),
+    "PodGroupPreemptionPolicy": ("GenericWorkload",),
+    "TopologyAwareWorkloadScheduling": ("GenericWorkload",),
+    "WorkloadWithJob": ("GenericWorkload",),
+}
+"""The gates that must be on for another gate to be turned on. Upstream has more such rules."""
 
 
 class FeatureSpec(Struct, frozen=True):
@@ -114,12 +124,19 @@ def resolve_features(
             raise ValueError(
                 f"PodGroups ({GANG_VERSION}, {GANG_GATES[0]}) need Kubernetes {LATEST.version} here"
             )
+        if chosen.keys().isdisjoint(
+            GANG_GATES
+        ):  # the runtime config alone enables all beta features of PodGroups
+            chosen.setdefault("DRAWorkloadResourceClaims", True)
         chosen |= dict.fromkeys(GANG_GATES, True)
     found = (
         EnabledFeatureGates(name for name in CHANGES if chosen.get(name, name in defaults))
         if chosen
         else defaults
     )
+    for name, needed in _DEPENDENCIES.items():
+        if name in found and (missing := " ".join(each for each in needed if each not in found)):
+            raise ValueError(f"{name} is enabled, but depends on features that are disabled: [{missing}]")
     for name, is_on in (runtime_config or {}).items():
         if is_on and any(name in change.resources for change in found.disabled_features()):
             raise ValueError(f"Kubernetes {found.version} does not serve {name} with these feature gates")

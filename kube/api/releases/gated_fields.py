@@ -16,7 +16,10 @@ from kube.base.cache import memoize
 
 _IMAGE: Final = "core/v1.Volume.image"
 _RESTART_POLICY: Final = "core/v1.Container.restartPolicy"
+_GROUP_CLAIMS: Final = "scheduling/v1beta1.PodGroupSpec.resourceClaims"
 _RECURSIVE: Final = "JSONSchemaProps"
+_MAX_NESTING: Final = 2
+"""Validation rejects CompositePodGroup templates that are nested more deeply."""
 _UNGATED_VALUES: Final = {"core/v1.SecurityContext.procMount": "Default"}
 """The values that need no feature gate. Upstream resets these fields to them instead of clearing them."""
 
@@ -35,16 +38,22 @@ class _FieldNode(Struct, frozen=True):
 
 
 def _build_field_tree(
-    package: str, name: str, wanted: Collection[str], known: dict[str, tuple[_FieldNode, ...]]
+    package: str,
+    name: str,
+    wanted: Collection[str],
+    known: dict[tuple[str, int], tuple[_FieldNode, ...]],
+    depth: int = 0,
 ) -> tuple[_FieldNode, ...]:
-    key = f"{package}.{name}"
+    """``depth`` counts how often a type that contains itself has been nested."""
+    key = f"{package}.{name}", depth
     if key not in known:
         known[key] = ()
         found = []
         for field in () if package == "meta/v1" or name == _RECURSIVE else schema.fields_of(package, name):
-            full, kind = f"{key}.{field.json}", field.type
+            full, kind = f"{key[0]}.{field.json}", field.type
+            nested = min(depth + 1, _MAX_NESTING) if kind.name == name else 0
             inner = (
-                _build_field_tree(kind.package, kind.name, wanted, known)
+                _build_field_tree(kind.package, kind.name, wanted, known, nested)
                 if kind.is_struct and full not in wanted
                 else ()
             )
@@ -165,7 +174,9 @@ class FieldMatcher:
 
     def drop_from(self, obj: Any, old: Any = None) -> Any:
         """Returns ``obj`` without these fields, except for any that ``old`` already uses."""
-        kept = () if old is None else {name for name, _ in _find_set_fields(old, self._steps, "")}
+        kept = set() if old is None else {name for name, _ in _find_set_fields(old, self._steps, "")}
+        if _GROUP_CLAIMS in kept:  # otherwise the controller could not record the claims that it generates
+            kept.add("scheduling/v1beta1.PodGroupStatus.resourceClaimStatuses")
         return _drop_gated_fields(
             obj, self._steps, {name for name, _ in _find_set_fields(obj, self._steps, "")}.difference(kept)
         )

@@ -88,9 +88,10 @@ class NodeAllocatableOverhead(ApiStruct, frozen=True, kw_only=True, rename={"per
     per_container: Quantity | None = None
 
 
-class DeviceCounterConsumption(ApiStruct, frozen=True, kw_only=True, rename={"counter_set": "counterSet"}):
+class DeviceCounterConsumption(ApiStruct, frozen=True, kw_only=True, rename={"counter_set": "counterSet", "compatibility_groups": "compatibilityGroups"}):
     counter_set: str = always("")
     counters: Mapping[str, Counter] = EMPTY_MAP
+    compatibility_groups: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         if not self.counters and self.counters is not EMPTY_MAP:
@@ -203,7 +204,7 @@ class DeviceRequest(ApiStruct, frozen=True, kw_only=True, rename={"first_availab
     first_available: tuple[DeviceSubRequest, ...] = ()
 
 
-class ExactDeviceRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_class_name": "deviceClassName", "allocation_mode": "allocationMode", "admin_access": "adminAccess"}):
+class ExactDeviceRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_class_name": "deviceClassName", "allocation_mode": "allocationMode", "admin_access": "adminAccess", "derived_attributes": "derivedAttributes"}):
     device_class_name: str = always("")
     selectors: tuple[DeviceSelector, ...] = ()
     allocation_mode: str = ""
@@ -211,9 +212,10 @@ class ExactDeviceRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_c
     admin_access: bool | None = None
     tolerations: tuple[DeviceToleration, ...] = ()
     capacity: CapacityRequirements | None = None
+    derived_attributes: tuple[DeviceDerivedAttribute, ...] = ()
 
 
-class DeviceSubRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_class_name": "deviceClassName", "allocation_mode": "allocationMode"}):
+class DeviceSubRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_class_name": "deviceClassName", "allocation_mode": "allocationMode", "derived_attributes": "derivedAttributes"}):
     name: str = always("")
     device_class_name: str = always("")
     selectors: tuple[DeviceSelector, ...] = ()
@@ -221,6 +223,12 @@ class DeviceSubRequest(ApiStruct, frozen=True, kw_only=True, rename={"device_cla
     count: Int64 = 0
     tolerations: tuple[DeviceToleration, ...] = ()
     capacity: CapacityRequirements | None = None
+    derived_attributes: tuple[DeviceDerivedAttribute, ...] = ()
+
+
+class DeviceDerivedAttribute(ApiStruct, frozen=True, kw_only=True):
+    name: str = always("")
+    expression: str = always("")
 
 
 class CapacityRequirements(ApiStruct, frozen=True, kw_only=True):

@@ -12,6 +12,7 @@ from kube.api.helpers import cron
 from kube.api.types.batch_v1 import CronJob, CronJobSpec, JobTemplateSpec
 from kube.api.types.core_v1 import PodTemplateSpec
 from kube.api.validation.job import validate_job_spec
+from kube.api.validation.scheduling_v1beta1 import validate_job_scheduling_update
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -35,6 +36,10 @@ def validate_cron_job(cron_job: CronJob, field: Field) -> None:
 def validate_cron_job_update(new: CronJob, old: CronJob, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     _validate_spec(new.spec, old.spec, field.child("spec"))
+    at = field.child("spec", "jobTemplate", "spec", "scheduling")
+    validate_job_scheduling_update(
+        new.spec.job_template.spec, old.spec.job_template.spec, at, is_template=True
+    )
 
 
 def _validate_spec(spec: CronJobSpec, old: CronJobSpec | None, field: Field) -> None:

@@ -1,4 +1,4 @@
-"""Compiles CEL device selectors and checks their estimated cost.
+"""Compiles the CEL expressions of device selectors and derived attributes, and checks their estimated cost.
 
 Source of the semantics: k8s.io/dynamic-resource-allocation/cel (compile.go); KEP-4381.
 """
@@ -15,13 +15,15 @@ from kube.cel.costs import estimate_expression_cost
 from kube.cel.environment import Environment
 from kube.cel.errors import CompileError
 from kube.cel.library.quantity import QUANTITY
-from kube.cel.types import BOOL, DYN, Kind, Type
+from kube.cel.library.semver import SEMVER
+from kube.cel.types import BOOL, DYN, INT, STRING, Kind, Type, list_of
 from kube.cel.types import Field as Member
 
 MAX_SELECTORS: Final = 32
 _MAX_EXPRESSION_BYTES: Final = 10 * 1024
 MAX_COST: Final = 1_000_000
 _MAX_ENTRIES: Final = 32
+_SCALARS: Final[tuple[Type, ...]] = (BOOL, INT, STRING, DYN, SEMVER)
 
 
 class _AnyNameFieldMap(dict[str, Member]):
@@ -71,16 +73,32 @@ def validate_selector(selector: DeviceSelector, field: Field) -> None:
     if selector.cel is None:
         field.child("cel").required()
         return
-    source, at = selector.cel.expression, field.child("cel", "expression")
+    expected = "bool or the unknown type"
+    _validate_expression(selector.cel.expression, (BOOL, DYN), expected, field.child("cel", "expression"))
+
+
+def validate_derived_expression(source: str, field: Field) -> int:
+    """Validates the expression of a derived attribute, and returns its estimated cost."""
+    allowed, expected = _SCALARS, "a primitive scalar (string, integer, boolean, semver)"
+    if "DRAListTypeAttributes" in field.features:
+        allowed, expected = (*allowed, *map(list_of, allowed)), f"{expected} or a list of these scalars"
+    return _validate_expression(source, allowed, expected, field)
+
+
+def _validate_expression(source: str, allowed: tuple[Type, ...], expected: str, field: Field) -> int:
+    """Returns the estimated cost, or 0 if the expression does not compile to one of the ``allowed`` types."""
     if len(source.encode()) > _MAX_EXPRESSION_BYTES:
-        at.too_long(_MAX_EXPRESSION_BYTES)
-        return
+        field.too_long(_MAX_EXPRESSION_BYTES)
+        return 0
     try:
         program = device_selector_cel_environment().compile(source)
     except CompileError as error:
-        at.report_invalid(source, f"compilation failed: {error}")
-        return
-    if program.result_type not in (BOOL, DYN):
-        at.report_invalid(source, f"must evaluate to bool or the unknown type, not {program.result_type}")
-    elif estimate_expression_cost(program.tree, _DEVICE).most > MAX_COST:
-        at.forbidden("too complex, exceeds cost limit")
+        field.report_invalid(source, f"compilation failed: {error}")
+        return 0
+    if program.result_type not in allowed:
+        field.report_invalid(source, f"must evaluate to {expected}, not {program.result_type}")
+        return 0
+    cost = estimate_expression_cost(program.tree, _DEVICE).most
+    if cost > MAX_COST:
+        field.forbidden("too complex, exceeds cost limit")
+    return cost

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types.batch_v1 import Job, JobSpec
 from kube.api.types.core_v1 import Affinity, Container, PodTemplateSpec
-from kube.api.validation import job_policies, workload
+from kube.api.validation import job_policies, scheduling_v1beta1, workload
 from kube.api.validation.domain_path import validate_domain_prefixed_path
 from kube.api.validation.job_status import is_condition_true
 from kube.api.validation.selectors import validate_label_selector
@@ -112,6 +112,8 @@ def validate_job_spec(spec: JobSpec, accepted: PodTemplateSpec | None, field: Fi
         elif spec.completions is not None:
             job_policies.validate_success_policy(spec.success_policy, spec.completions, at)
     job_policies.validate_pod_replacement_policy(spec, field.child("podReplacementPolicy"))
+    if spec.scheduling is not None:
+        scheduling_v1beta1.validate_job_scheduling(spec, field.child("scheduling"))
     workload.validate_template(spec.template, accepted, field.child("template"))
     _validate_restart_policy(spec, field.child("template", "spec", "restartPolicy"))
 
@@ -184,6 +186,10 @@ def validate_job_update(new: Job, old: Job, field: Field) -> None:
         "success_policy",
     )
     field.child("spec").check_immutable(new.spec, old.spec, *fixed)
+    if new.spec.scheduling != old.spec.scheduling:
+        scheduling_v1beta1.validate_job_scheduling_update(
+            new.spec, old.spec, field.child("spec", "scheduling")
+        )
 
 
 def _validate_completions(new: JobSpec, old: JobSpec, field: Field) -> None:

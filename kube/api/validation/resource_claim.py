@@ -26,7 +26,12 @@ from kube.api.validation.device_fields import (
     validate_pool_name,
     validate_taint_effect,
 )
-from kube.api.validation.device_selectors import MAX_SELECTORS, validate_selector
+from kube.api.validation.device_selectors import (
+    MAX_COST,
+    MAX_SELECTORS,
+    validate_derived_expression,
+    validate_selector,
+)
 from kube.api.validation.selectors import validate_node_selector
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import (
@@ -54,6 +59,9 @@ _UID_LENGTHS: Final = (36, 32, 38, 45)
 """The lengths of the UUID formats that Go's parser accepts: standard, without dashes, in braces, and as a URN."""
 _NO_REQUEST: Final = (
     "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
+)
+_UNUSED_ATTRIBUTE: Final = (
+    "must be referenced by at least one matchAttribute or distinctAttribute constraint targeting this request"
 )
 _ONE_KIND: Final = "exactly one of `exactly` or `firstAvailable` is required"
 
@@ -109,6 +117,50 @@ def _validate_devices(claim: v1.DeviceClaim, field: Field) -> None:
     )
     validate_list(claim.constraints, field.child("constraints"), validate_constraint, most=_MAX_ITEMS)
     validate_list(claim.config, field.child("config"), validate_config, most=MAX_CONFIGURATIONS)
+    if "DRADerivedAttributes" not in field.features:
+        return
+    cost = 0
+    for at, request in field.child("requests").iter_items(claim.requests):
+        if request.exactly is not None:
+            cost += _validate_derived_attributes(request.exactly, {request.name}, claim, at.child("exactly"))
+        for place, each in at.child("firstAvailable").iter_items(request.first_available):
+            cost += _validate_derived_attributes(
+                each, {request.name, f"{request.name}/{each.name}"}, claim, place
+            )
+    if cost > MAX_COST:
+        field.forbidden(
+            "too complex, total cost of derived attribute CEL expressions in the claim exceeds cost limit"
+        )
+
+
+def _validate_derived_attributes(
+    request: v1.ExactDeviceRequest | v1.DeviceSubRequest,
+    known_as: set[str],
+    claim: v1.DeviceClaim,
+    field: Field,
+) -> int:
+    """Returns the estimated cost of the expressions. Constraints refer to the request by a name in ``known_as``."""
+    costs: list[int] = []
+    used = {
+        each.match_attribute or each.distinct_attribute
+        for each in claim.constraints
+        if not each.requests or known_as.intersection(each.requests)
+    }
+
+    def validate_attribute(attribute: v1.DeviceDerivedAttribute, at: Field) -> None:
+        at.require_attributes(attribute, "name", "expression")
+        if attribute.name:
+            validate_fully_qualified_name(attribute.name, at.child("name"))
+            if attribute.name not in used:
+                at.child("name").report_invalid(attribute.name, _UNUSED_ATTRIBUTE)
+        if attribute.expression:
+            costs.append(validate_derived_expression(attribute.expression, at.child("expression")))
+
+    at = field.child("derivedAttributes")
+    validate_list(
+        request.derived_attributes, at, validate_attribute, most=_MAX_ITEMS, key=lambda each: each.name
+    )
+    return sum(costs)
 
 
 def _validate_references(references: tuple[str, ...], requests: Requests, field: Field) -> None:

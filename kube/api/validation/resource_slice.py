@@ -33,6 +33,7 @@ _MAX_PROPERTIES: Final = 32
 _MAX_VALUES: Final = 48
 _MAX_TAINTS: Final = 16
 _MAX_COUNTER_SETS: Final = 8
+_MAX_COMPATIBILITY_GROUPS: Final = 2
 _MAX_CONSUMPTIONS: Final = 2
 _MAX_COUNTERS: Final = 32
 _MAX_VALUE_LENGTH: Final = 64
@@ -174,7 +175,7 @@ def _validate_device(device: v1.Device, old: v1.Device | None, field: Field, *, 
     validate_list(
         device.consumes_counters,
         field.child("consumesCounters"),
-        lambda each, at: _validate_counters(each.counter_set, each.counters, at, "counterSet"),
+        _validate_consumption,
         most=_MAX_CONSUMPTIONS,
         key=lambda each: each.counter_set,
     )
@@ -200,6 +201,17 @@ def _validate_map(
         half = (_MAX_KEY_LENGTH - 3) // 2
         shown = key if len(key) <= _MAX_KEY_LENGTH else f"{key[: half + 1]}...{key[-half:]}"
         validate(value, field.key(shown))
+
+
+def _validate_consumption(consumption: v1.DeviceCounterConsumption, field: Field) -> None:
+    _validate_counters(consumption.counter_set, consumption.counters, field, "counterSet")
+    validate_list(
+        consumption.compatibility_groups,
+        field.child("compatibilityGroups"),
+        lambda name, at: at.check(name, names.check_dns1123_label),
+        most=_MAX_COMPATIBILITY_GROUPS,
+        key=lambda name: name,
+    )
 
 
 def _validate_counters(set_name: str, counters: Mapping[str, v1.Counter], field: Field, name: str) -> None:

@@ -97,9 +97,7 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
     ("networking.k8s.io", "servicecidrs"): traits.ServiceCIDRStrategy,
     ("resource.k8s.io", "devicetaintrules"): DeviceTaintRuleStrategy,
     ("resource.k8s.io", "resourceslices"): TaintedDevicesStrategy,
-    ("scheduling.k8s.io", "podgroups"): traits.PodGroupStrategy,
     ("scheduling.k8s.io", "priorityclasses"): traits.PriorityClassStrategy,
-    ("scheduling.k8s.io", "workloads"): traits.WorkloadStrategy,
     ("storage.k8s.io", "csidrivers"): traits.CSIDriverStrategy,
 }
 """Strategies that are constructed from the resource alone. ``install_all_resources`` builds those with

@@ -5,7 +5,7 @@ fields.
 Source of the semantics: pkg/registry (strategy.go of each kind).
 """
 
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -19,9 +19,6 @@ from kube.apimachinery.field import FieldError
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import Strategy, with_generation
 from kube.base.chance import SeededRandom
-
-if TYPE_CHECKING:
-    from kube.api.types.scheduling_v1beta1 import PodGroup, PodGroupSpec, PodGroupTemplate, Workload
 
 
 class EventStrategy(Strategy):
@@ -91,32 +88,6 @@ class AutoscalerStrategy(Strategy):
     def prepare_for_update(self, ctx: Context, new: Any, old: Any) -> Any:
         new = super().prepare_for_update(ctx, new, old)
         return new if "HPAGeneration" in ctx.features else with_generation(new, old.metadata.generation)
-
-
-class PodGroupStrategy(Strategy):
-    """Drops the alpha fields, which Kubernetes disables by default."""
-
-    def prepare_for_create(self, ctx: Context, obj: "PodGroup") -> "PodGroup":
-        made: PodGroup = super().prepare_for_create(ctx, obj)
-        spec = replace(_drop_alpha_fields(made.spec), parent_composite_pod_group_name=None)
-        return replace(made, spec=spec)
-
-
-class WorkloadStrategy(Strategy):
-    """Drops the alpha fields from a Workload's PodGroup templates."""
-
-    def prepare_for_create(self, ctx: Context, obj: "Workload") -> "Workload":
-        made: Workload = super().prepare_for_create(ctx, obj)
-        templates = tuple(map(_drop_alpha_fields, made.spec.pod_group_templates))
-        spec = replace(made.spec, pod_group_templates=templates, composite_pod_group_templates=())
-        return replace(made, spec=spec)
-
-
-_Group = TypeVar("_Group", "PodGroupSpec", "PodGroupTemplate")
-
-
-def _drop_alpha_fields(group: _Group) -> _Group:
-    return replace(group, scheduling_constraints=None, preemption_policy=None)
 
 
 class CSIDriverStrategy(Strategy):

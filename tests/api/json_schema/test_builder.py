@@ -18,9 +18,6 @@ NO_TEXTS = OpenAPITypeDescriptions("", {})
 
 NOT_IN_FIELD_TABLE = {
     "io.k8s.api.core.v1.NodeSystemInfo": {"runningInUserNamespace"},
-    "io.k8s.api.resource.v1.DeviceCounterConsumption": {"compatibilityGroups"},
-    "io.k8s.api.resource.v1.DeviceSubRequest": {"derivedAttributes"},
-    "io.k8s.api.resource.v1.ExactDeviceRequest": {"derivedAttributes"},
 }
 """Fields of the release that the field table, made from a beta of it, does not have."""
 

@@ -3,6 +3,7 @@
 Source of the semantics: plugin/pkg/admission/podgroup.
 """
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from kube.apiserver.admission.context import AdmissionContext
@@ -15,7 +16,13 @@ from kube.apiserver.admission.plugins.lookup import (
 )
 
 if TYPE_CHECKING:
-    from kube.api.types.scheduling_v1beta1 import PodGroup, Workload
+    from kube.api.types.scheduling_v1beta1 import (
+        CompositePodGroupTemplate,
+        PodGroup,
+        PodGroupTemplate,
+        Workload,
+        WorkloadSpec,
+    )
 
 
 class PodGroupWorkloadExists:
@@ -38,6 +45,12 @@ class PodGroupWorkloadExists:
             raise forbidden_error(ctx, f'PodGroup rejected: Workload "{name}" not found')
         if workload.metadata.deletion_timestamp is not None:
             raise forbidden_error(ctx, f'PodGroup rejected: Workload "{name}" is being deleted')
-        if all(each.name != template for each in workload.spec.pod_group_templates):
+        if all(each.name != template for each in _iter_group_templates(workload.spec)):
             why = f'PodGroup rejected: PodGroupTemplate "{template}" not found in Workload "{name}"'
             raise forbidden_error(ctx, why)
+
+
+def _iter_group_templates(parent: "WorkloadSpec | CompositePodGroupTemplate") -> Iterator["PodGroupTemplate"]:
+    yield from parent.pod_group_templates
+    for composite in parent.composite_pod_group_templates:
+        yield from _iter_group_templates(composite)

@@ -78,7 +78,17 @@ class PriorityAdmissionPlugin:
             )
             raise forbidden_error(ctx, why)
         name = group.spec.priority_class_name or found.metadata.name
-        return replace(group, spec=replace(group.spec, priority=found.value, priority_class_name=name))
+        spec = replace(group.spec, priority=found.value, priority_class_name=name)
+        if "PodGroupPreemptionPolicy" in ctx.features and found.preemption_policy is not None:
+            if spec.preemption_policy not in (None, found.preemption_policy):
+                why = (
+                    f"the string value of PreemptionPolicy ({spec.preemption_policy}) must not be provided in pod "
+                    f"group spec; priority admission controller computed {found.preemption_policy} from the given "
+                    "PriorityClass name"
+                )
+                raise forbidden_error(ctx, why)
+            spec = replace(spec, preemption_policy=found.preemption_policy)
+        return replace(group, spec=spec)
 
     async def validate(self, ctx: AdmissionContext) -> None:
         if ctx.resource.plural != "priorityclasses" or not ctx.object.global_default:
