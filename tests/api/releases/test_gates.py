@@ -1,0 +1,89 @@
+"""The feature gates that act on objects, in both positions."""
+
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from kube import Cluster
+from kube.api.releases.features import resolve_features
+from kube.testing.thread import cluster_in_thread
+from tests.api.releases.gate_cases import GATES, describe_reply, run_steps
+from tests.conformance.rest import Rest
+
+BARE: dict[str, Any] = {
+    "nodes": 0,
+    "controllers": (),
+    "scheduler": False,
+    "disable_admission_plugins": ("ServiceAccount",),
+}
+CONTAINER = {"name": "a", "image": "a"}
+
+
+def as_list(expected: str | list[str] | None) -> list[str]:
+    return [expected] if isinstance(expected, str) else expected or []
+
+
+@pytest.mark.parametrize("is_on", [False, True], ids=["off", "on"])
+@pytest.mark.parametrize("name", GATES)
+def test_a_gate_decides_the_response(name: str, is_on: bool, tmp_path: Path) -> None:
+    gate, kubeconfig = GATES[name], tmp_path / "kubeconfig"
+    gates = dict.fromkeys(gate.needs, True) | {name: is_on}
+    with (
+        cluster_in_thread(kubeconfig, kubernetes_version=gate.version, feature_gates=gates, **BARE),
+        closing(Rest(kubeconfig)) as server,
+    ):
+        for number, case in enumerate(gate.cases):
+            reply = run_steps(server, case.steps, f"case-{number}")
+            text = describe_reply(reply)
+            present, absent = (case.on, case.off) if is_on else (case.off, case.on)
+            assert present is not None or reply.status < 300, (number, text)
+            assert all(part in text for part in as_list(present)), (number, text)
+            assert not any(part in text for part in as_list(absent)), (number, text)
+
+
+@pytest.mark.parametrize("name", [name for name, gate in GATES.items() if gate.needs and "Evict" not in name])
+def test_the_gates_of_pod_groups_need_pod_groups(name: str) -> None:
+    with pytest.raises(ValueError, match=f"{name} is enabled, but depends on .*GenericWorkload"):
+        resolve_features(None, {name: True})
+
+
+def test_the_runtime_config_alone_lets_pod_groups_share_claims() -> None:
+    name, beta = "DRAWorkloadResourceClaims", {"scheduling.k8s.io/v1beta1": True}
+    assert name in resolve_features(None, {}, beta)
+    assert name not in resolve_features(None, {name: False}, beta)
+    assert name not in resolve_features(None, {"GenericWorkload": True}, beta)
+
+
+async def test_objects_stay_updatable_after_their_gate_is_turned_off() -> None:
+    container = CONTAINER | {
+        "env": [{"name": "1a"}],
+        "lifecycle": {"preStop": {"sleep": {"seconds": 0}}},
+        "securityContext": {"procMount": "Unmasked"},
+    }
+    spec = {"containers": [container], "hostUsers": False, "dnsConfig": {"searches": ["a_b"]}}
+    async with Cluster(kubernetes_version="1.33", **BARE) as cluster:
+        await cluster.client.create(
+            {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "a"}, "spec": spec}
+        )
+        snapshot = await cluster.snapshot()
+    gates = {name: False for name, gate in GATES.items() if gate.version == "1.33"} | {"ProcMountType": False}
+    async with Cluster(snapshot=snapshot, feature_gates=gates) as copy:
+        pod = await copy.client.patch("pod", "a", {"metadata": {"labels": {"a": "b"}}})
+        assert pod.spec.containers[0].security_context.proc_mount == "Unmasked"
+
+
+async def test_the_controller_reports_that_it_lacks_the_recreate_strategy() -> None:
+    spec = {
+        "selector": {"matchLabels": {"a": "b"}},
+        "template": {"metadata": {"labels": {"a": "b"}}, "spec": {"containers": [CONTAINER]}},
+        "updateStrategy": {"type": "Recreate"},
+    }
+    async with Cluster(nodes=0, feature_gates={"StatefulSetRecreateStrategy": True}) as cluster:
+        await cluster.client.create(
+            {"apiVersion": "apps/v1", "kind": "StatefulSet", "metadata": {"name": "a"}, "spec": spec}
+        )
+        await cluster.settled()
+        assert [each.reason for each in await cluster.client.list("events")] == ["UnknownStrategy"]
+        assert not await cluster.client.list("pods")
