@@ -32,11 +32,19 @@ def _outcome(reply: Reply) -> object:
     return _comparable(reply.json), owned, reply.headers.get_all("Warning", [])
 
 
-@pytest.mark.parametrize("is_on", [False, True], ids=["off", "on"])
-def test_gates_have_the_same_effect(is_on: bool, tmp_path: Path) -> None:
-    gates = dict.fromkeys(SETTABLE, is_on) | {"PodLevelResources": True}
+@pytest.mark.parametrize(
+    ("names", "gates", "emulation"),
+    [
+        pytest.param(SETTABLE, dict.fromkeys(SETTABLE, False), [f"--emulated-version={VERSION}"], id="off"),
+        pytest.param(SETTABLE, dict.fromkeys(SETTABLE, True), [f"--emulated-version={VERSION}"], id="on"),
+        pytest.param(ADDED_LATER, {"PodLevelResources": True}, [], id="added-later"),
+    ],
+)
+def test_gates_have_the_same_effect(
+    names: list[str], gates: dict[str, bool], emulation: list[str], tmp_path: Path
+) -> None:
     flags = (
-        f"--emulated-version={VERSION}",
+        *emulation,
         f"--feature-gates={','.join(f'{name}={value}' for name, value in gates.items())}",
         "--disable-admission-plugins=ServiceAccount",
     )
@@ -45,7 +53,7 @@ def test_gates_have_the_same_effect(is_on: bool, tmp_path: Path) -> None:
         closing(Rest(real.kubeconfig)) as theirs,
         cluster_in_thread(
             tmp_path / "ours",
-            kubernetes_version=VERSION,
+            kubernetes_version=VERSION if emulation else theirs.get("/version")["gitVersion"],
             feature_gates=gates,
             nodes=0,
             controllers=(),
@@ -55,7 +63,7 @@ def test_gates_have_the_same_effect(is_on: bool, tmp_path: Path) -> None:
         closing(Rest(tmp_path / "ours")) as ours,
     ):
         different = []
-        for name in (*SETTABLE, *ADDED_LATER):
+        for name in names:
             for number, case in enumerate(GATES[name].cases):
                 mine, other = (
                     _outcome(run_steps(each, case.steps, f"{name.lower()}-{number}"))

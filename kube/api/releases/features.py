@@ -134,12 +134,12 @@ def resolve_features(
         if chosen
         else defaults
     )
-    for name, needed in _DEPENDENCIES.items():
-        if name in found and (missing := " ".join(each for each in needed if each not in found)):
-            raise ValueError(f"{name} is enabled, but depends on features that are disabled: [{missing}]")
     for name, is_on in (runtime_config or {}).items():
         if is_on and any(name in change.resources for change in found.disabled_features()):
             raise ValueError(f"Kubernetes {found.version} does not serve {name} with these feature gates")
+    for name, needed in _DEPENDENCIES.items():
+        if name in found and (missing := " ".join(each for each in needed if each not in found)):
+            raise ValueError(f"{name} is enabled, but depends on features that are disabled: [{missing}]")
     return defaults if found == defaults else found
 
 

@@ -215,6 +215,8 @@ def _validate_container_totals(spec: PodSpec, what: str, amounts: Mapping[str, i
     "requests" or "limits".
     """
     stated: Mapping[str, Quantity] = getattr(spec.resources, what)
+    if what == "requests" and "1.34" not in field.features:  # 1.33 treats a missing request as zero
+        stated = {**dict.fromkeys(amounts, Quantity("0")), **stated}
     containers = (*spec.containers, *spec.init_containers)
     for name, amount in amounts.items():
         if name in stated and amount > parse_quantity(stated[name]):

@@ -74,6 +74,18 @@ async def test_objects_stay_updatable_after_their_gate_is_turned_off() -> None:
         assert pod.spec.containers[0].security_context.proc_mount == "Unmasked"
 
 
+async def test_a_group_that_has_claims_keeps_its_claim_statuses_without_the_gate() -> None:
+    spec = {"schedulingPolicy": {"basic": {}}, "resourceClaims": [{"name": "a", "resourceClaimName": "a"}]}
+    group = {"apiVersion": "scheduling.k8s.io/v1beta1", "kind": "PodGroup", "metadata": {"name": "a"}}
+    async with Cluster(runtime_config={"scheduling.k8s.io/v1beta1": True}, **BARE) as cluster:
+        await cluster.client.create(group | {"spec": spec})
+        snapshot = await cluster.snapshot()
+    async with Cluster(snapshot=snapshot, feature_gates={"GenericWorkload": True}) as copy:
+        status = {"status": {"resourceClaimStatuses": [{"name": "a"}]}}
+        patched = await copy.client.patch("podgroups", "a", status, subresource="status")
+        assert patched.status.resource_claim_statuses
+
+
 async def test_the_controller_reports_that_it_lacks_the_recreate_strategy() -> None:
     spec = {
         "selector": {"matchLabels": {"a": "b"}},
