@@ -12,13 +12,12 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import GroupInfo, Resource, ResourceTable, Subresource
 from kube.api.types import apidiscovery_v2
 from kube.apimachinery.meta import v1 as meta_v1
 
 AGGREGATED_GROUP: Final = "apidiscovery.k8s.io"
-AGGREGATED_VERSIONS: Final = ("v2", "v2beta1")
-"""The supported versions of aggregated discovery. They have the same structure."""
 
 ANY_ADDRESS: Final = "0.0.0.0/0"
 
@@ -44,8 +43,13 @@ class _DiscoveryDocumentCache:
 class DiscoveryDocuments:
     """Builds and caches the discovery documents for a resource table."""
 
-    def __init__(self, table: ResourceTable) -> None:
+    def __init__(self, table: ResourceTable, features: EnabledFeatureGates = LATEST) -> None:
         self._table = table
+        self._has_hashes = "StorageVersionHash" in features
+        self.aggregated_versions = (
+            ("v2",) if "AggregatedDiscoveryRemoveBetaType" in features else ("v2", "v2beta1")
+        )
+        """The served versions of aggregated discovery. They have the same structure."""
         self._cached = _DiscoveryDocumentCache(table.revision)
         self.has_builtin_group = table.has_builtin_group
 
@@ -86,7 +90,11 @@ class DiscoveryDocuments:
                 return None
             cached[group, version] = meta_v1.APIResourceList(
                 group_version=rows[0].api_version,
-                resources=tuple(entry for row in rows for entry in _build_api_resources(row)),
+                resources=tuple(
+                    entry
+                    for row in rows
+                    for entry in _build_api_resources(row, has_hash=self._has_hashes or row.is_custom)
+                ),
             )
         return cached[group, version]
 
@@ -139,7 +147,7 @@ def _build_api_group(group: GroupInfo) -> meta_v1.APIGroup:
     return meta_v1.APIGroup(name=group.name, versions=versions, preferred_version=versions[0])
 
 
-def _build_api_resources(row: Resource) -> list[meta_v1.APIResource]:
+def _build_api_resources(row: Resource, *, has_hash: bool) -> list[meta_v1.APIResource]:
     entries = [
         meta_v1.APIResource(
             name=row.plural,
@@ -149,7 +157,7 @@ def _build_api_resources(row: Resource) -> list[meta_v1.APIResource]:
             verbs=row.discovery_verbs,
             short_names=row.short_names,
             categories=row.categories,
-            storage_version_hash=row.storage_version_hash,
+            storage_version_hash=row.storage_version_hash if has_hash else "",
         )
     ]
     for subresource in row.subresources:

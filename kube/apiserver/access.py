@@ -17,7 +17,7 @@ from kube.apiserver.authentication.configuration import ANYONE, AuthenticationCo
 from kube.apiserver.authentication.interface import MASTERS, Authenticator, TokenAuthenticator
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.authentication.legacy_tokens import LegacyTokenAuthenticator
-from kube.apiserver.authentication.options import AuthenticationOptions
+from kube.apiserver.authentication.options import AuthenticationOptions, check_authentication_gates
 from kube.apiserver.authentication.request_header import ProxyAuthenticator
 from kube.apiserver.authentication.service_account_claims import TokenIssuer
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
@@ -36,6 +36,7 @@ from kube.apiserver.authorization.interface import (
 from kube.apiserver.authorization.node import NodeAuthorizer, ObjectCacheReader, node_name_from_user
 from kube.apiserver.authorization.options import AuthorizationOptions, WebhookAuthorization
 from kube.apiserver.authorization.rbac import RbacPolicy
+from kube.apiserver.options import ServerOptions
 from kube.apiserver.registry.auth.access_reviews import build_access_review_handlers
 from kube.apiserver.registry.auth.escalation import EscalationGuard
 from kube.apiserver.registry.auth.identity_reviews import build_identity_review_handlers
@@ -53,29 +54,31 @@ if TYPE_CHECKING:
 class AuthnAuthzStack:
     """Holds the API server's authenticators and authorizers.
 
-    ``service_account_key`` (PEM) signs service account tokens. ``tokens`` are the static tokens, and
-    ``client_ca`` holds the CAs for client certificates. ``client`` returns the HTTP client for identity
-    providers and webhooks. ``has_gangs`` says whether PodGroups are served.
+    ``service_account_key`` (PEM) signs service account tokens, and ``client_ca`` holds the CAs for client
+    certificates. ``client`` returns the HTTP client for identity providers and webhooks. ``has_gangs`` says
+    whether PodGroups are served. Raises ConfigurationError if a setting needs a feature gate that is off.
     """
 
     def __init__(
         self,
+        options: ServerOptions,
         *,
-        authentication: AuthenticationOptions,
-        authorization: AuthorizationOptions,
-        tokens: Mapping[str, UserInfo],
         service_account_key: bytes,
         client: "Callable[[], WebhookClient]",
         clock: Clock,
         metrics: Metrics,
         has_gangs: bool = False,
         client_ca: bytes = b"",
-        aggregates_roles: bool = True,
     ) -> None:
+        authentication, authorization = options.authentication, options.authorization
+        self._features = features = options.features
+        check_authentication_gates(authentication, features)
         self._client = client
         self._clock = clock
         self._metrics = metrics
-        self.policy = RbacPolicy(default_rbac_objects(has_gangs, aggregated=aggregates_roles))
+        self.policy = RbacPolicy(
+            default_rbac_objects(has_gangs, aggregated=options.aggregates_roles, features=features)
+        )
         self._authorization = authorization
         self.authorizer = UnionAuthorizer(*self._build_authorizers(authorization))
         self.guard = EscalationGuard(self.authorizer, self.policy)
@@ -90,7 +93,7 @@ class AuthnAuthzStack:
         token_metrics = TokenMetrics(metrics)
         self._authentication = authentication
         self._local_authenticators: tuple[TokenAuthenticator, ...] = (
-            StaticTokenAuthenticator(tokens),
+            StaticTokenAuthenticator(options.tokens),
             LegacyTokenAuthenticator(
                 self.issuer.keys, self._find_object, clock, self._record_token_use, token_metrics
             ),
@@ -106,7 +109,9 @@ class AuthnAuthzStack:
             audiences=self.issuer.audiences,
         )
         anonymous = authentication.configuration.anonymous or ANYONE
-        certificates: Authenticator = CertificateAuthenticator(get_non_jumping_clock(clock), metrics)
+        certificates: Authenticator = CertificateAuthenticator(
+            get_non_jumping_clock(clock), metrics, features
+        )
         if authentication.request_header is not None:
             certificates = ProxyAuthenticator(authentication.request_header, certificates, client_ca)
         self.authenticator = RequestAuthenticator(certificates, bearer, anonymous=anonymous)
@@ -138,7 +143,9 @@ class AuthnAuthzStack:
     def _reload_authentication(self, found: AuthenticationConfiguration) -> None:
         if found.anonymous != self._authentication.configuration.anonymous:
             raise ConfigurationError("anonymous: Forbidden: changed from initial configuration file")
-        self._authentication = replace(self._authentication, configuration=found)
+        reloaded = replace(self._authentication, configuration=found)
+        check_authentication_gates(reloaded, self._features)
+        self._authentication = reloaded
         self._bearer.tokens = (
             *self._local_authenticators,
             *self._external_authenticators(self._authentication),
@@ -150,8 +157,8 @@ class AuthnAuthzStack:
         """
         if missing := set(self._authorization.modes) - set(found.modes) - {"Webhook"}:
             raise ConfigurationError(f"missing required types: {sorted(missing)}")
-        self._authorization = found
         self.authorizer.authorizers = tuple(self._build_authorizers(found))
+        self._authorization = found
 
     def _build_authorizers(self, options: AuthorizationOptions) -> Iterator[Authorizer]:
         yield PrivilegedGroupAuthorizer(MASTERS)
@@ -168,11 +175,11 @@ class AuthnAuthzStack:
             reviewer = ReviewWebhookClient(
                 webhook.webhook, "authorization.k8s.io", "SubjectAccessReview", self._client, self._clock
             )
-            return WebhookAuthorizer(reviewer, webhook, self._clock)
+            return WebhookAuthorizer(reviewer, webhook, self._clock, self._features)
         known: Mapping[str, Authorizer] = {
             "AlwaysAllow": ALLOW_ALL,
             "AlwaysDeny": DENY_ALL,
-            "Node": NodeAuthorizer(self._get_cache),
+            "Node": NodeAuthorizer(self._get_cache, self._features),
             "RBAC": self.policy,
         }
         return known[mode]

@@ -161,12 +161,9 @@ class ApiServerInstance:
         self._stopping = False
 
         self.access = AuthnAuthzStack(
-            authentication=options.authentication,
-            authorization=options.authorization,
-            tokens=options.tokens,
+            options,
             has_gangs=POD_GROUPS in self.table,
             client_ca=self._client_authorities,
-            aggregates_roles=options.aggregates_roles,
             service_account_key=service_account_key
             or generate_token_signing_key(chance.fork("service-account-key")),
             client=lambda: self.outgoing.external_server_client,
@@ -231,7 +228,7 @@ class ApiServerInstance:
                 user=loopback_user(),
                 field_manager=field_manager_for_user(loopback_user()),
             )
-        self._bootstrap = DefaultObjectBootstrapper(client, add)
+        self._bootstrap = DefaultObjectBootstrapper(client, add, options.features)
         self._service_addresses = self._create_ip_repair_controller(client)
         self._conversions = TaskOwner("conversions")
         self._definitions = CrdController(
@@ -331,6 +328,7 @@ class ApiServerInstance:
                 CachedObjectReader(self.stores["discovery.k8s.io", "endpointslices"]),
             ),
             clock=self._clock,
+            features=self.options.features,
             substitutes=self._builtin_metrics_resources(),
         )
 
@@ -485,7 +483,7 @@ class ApiServerInstance:
                 features=options.features,
             ),
             paths=NonResourcePathHandler(
-                DiscoveryHandler(DiscoveryDocuments(self.table), self._host_and_port),
+                DiscoveryHandler(DiscoveryDocuments(self.table, options.features), self._host_and_port),
                 self.health,
                 self._render_metrics,
                 LazyDocumentHandler("/openapi", self._create_openapi_handler),
@@ -508,6 +506,7 @@ class ApiServerInstance:
                 seats=options.tuning.total_inflight_limit,
             ),
             tuning=options.tuning,
+            features=options.features,
             clock=self._clock,
             chance=self._rng,
             causes=self._causes,
@@ -536,7 +535,7 @@ class ApiServerInstance:
         return server.Server(chain.handle, host=options.host, port=options.port, tls=context)
 
     def _create_openapi_handler(self) -> "openapi.OpenAPIHandler":
-        documents = openapi_documents.OpenAPIDocumentBuilder(self.table, self.options.features.git_version)
+        documents = openapi_documents.OpenAPIDocumentBuilder(self.table, self.options.features)
         return openapi.OpenAPIHandler(documents, self._aggregator.documents)
 
     def _create_system_objects(self) -> SystemObjectReconciler:

@@ -168,13 +168,12 @@ class TestDiscovery:
             assert plural in {resource["name"] for resource in found["resources"]}
 
     def test_should_support_raw_aggregated_discovery_endpoint_accept_headers(self, rest: Rest) -> None:
-        for version in ("v2", "v2beta1"):
-            accept = f"application/json;g=apidiscovery.k8s.io;v={version};as=APIGroupDiscoveryList"
-            for root in ("/apis", "/api"):
-                reply = rest("GET", root, accept=accept)
-                assert reply.status == 200
-                assert reply.headers["Content-Type"] == accept
-                assert reply.json["kind"] == "APIGroupDiscoveryList"
+        accept = "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList"
+        for root in ("/apis", "/api"):
+            reply = rest("GET", root, accept=accept)
+            assert reply.status == 200
+            assert reply.headers["Content-Type"] == accept
+            assert reply.json["kind"] == "APIGroupDiscoveryList"
         legacy = rest("GET", "/apis")
         assert legacy.json["kind"] == "APIGroupList"
 

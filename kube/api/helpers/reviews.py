@@ -12,6 +12,6 @@ REVIEWS: Final = frozenset(
         ("authorization.k8s.io", "subjectaccessreviews"),
     )
 )
-"""The (group, plural) of each review resource. Admission webhooks and policies skip these resources, so that
-a broken webhook or policy can't block authentication or authorization.
+"""The (group, plural) of each review resource. Admission policies, and since 1.37 webhooks, skip these
+resources, so that a broken webhook or policy can't block authentication or authorization.
 """

@@ -103,9 +103,11 @@ class SchemaBuilder:
         texts: OpenAPITypeDescriptions,
         group_versions: Iterable[tuple[str, str]] = (),
         omitted: Collection[str] = (),
+        has_enums: bool = True,
     ) -> None:
         """``omitted`` are the fields that don't exist in the server's Kubernetes version."""
         self._omitted = omitted
+        self._has_enums = has_enums
         self.v3 = v3
         self._texts = texts
         self._root = "#/components/schemas/" if v3 else "#/definitions/"
@@ -241,7 +243,7 @@ class SchemaBuilder:
         if kind.name == "Raw":
             return self.build_ref_and_register(_RAW[field.go_type.rpartition(".")[2].strip("*[]")])
         body = dict(_SCALARS[kind.name])
-        if self.v3 and field.enum:
+        if self.v3 and field.enum and self._has_enums:
             body["enum"] = sorted(field.enum)
         return body
 

@@ -13,9 +13,8 @@ from kube.api.json_schema.builder import CONVENTIONS, SchemaBuilder
 from kube.api.openapi import dialects, foreign, gnostic, operations
 from kube.api.openapi.foreign import ExtensionServerDocument
 from kube.api.openapi.operations import PathItem, build_resource_path_items, resource_schema_keys
-from kube.api.releases.features import fields_added_after_version
+from kube.api.releases.features import EnabledFeatureGates, fields_added_after_version
 from kube.api.resources import Resource, ResourceTable
-from kube.base.version import minor_version
 
 V2_PROTOBUF_ACCEPTED: Final = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """The media type with which clients request the v2 document as protobuf."""
@@ -41,13 +40,14 @@ class OpenAPIDocumentBuilder:
     def __init__(
         self,
         table: ResourceTable,
-        version: str,
+        features: EnabledFeatureGates,
         *,
         texts: Callable[[], OpenAPITypeDescriptions] = load_descriptions,
     ) -> None:
-        """``version`` is the server's version, such as ``v1.37.0``."""
         self._table = table
-        self._version = version
+        self._features = features
+        self._version = features.git_version
+        self._has_enums = "OpenAPIEnums" in features
         self._texts = texts
         self._revision = table.revision
         self._v2: dict[str, EncodedOpenAPIDocument] = {}
@@ -93,7 +93,7 @@ class OpenAPIDocumentBuilder:
             self._foreign, self._v2 = tuple(others), {}
         kept = self._v2
         then = OpenAPIDocumentBuilder(
-            self._table if form in kept else self._table.copy(), self._version, texts=self._texts
+            self._table if form in kept else self._table.copy(), self._features, texts=self._texts
         )
         then._foreign = self._foreign
 
@@ -166,7 +166,8 @@ class OpenAPIDocumentBuilder:
             v3=v3_dialect,
             texts=self._texts(),
             group_versions=dict.fromkeys(row.group_version for row in rows),
-            omitted=fields_added_after_version(minor_version(self._version)),
+            omitted=fields_added_after_version(self._features.version),
+            has_enums=self._has_enums,
         )
         for row in rows:
             if row.is_custom:
@@ -223,7 +224,7 @@ class OpenAPIDocumentBuilder:
     def _hash_document_inputs(self, path: str) -> str:
         """Hashes a document's inputs, so that the index can be served without building the documents."""
         digest = sha512(_FORMAT)
-        for part in (path, self._version, self._texts().source):
+        for part in (path, self._version, self._has_enums, self._texts().source):
             digest.update(msgspec.json.encode(part))
         for row in self._resources_for_path(path):
             digest.update(row.openapi_fingerprint)

@@ -120,6 +120,10 @@ def resolve_features(
         if chosen
         else defaults
     )
+    if "AuthorizeNodeWithSelectors" in found and "AuthorizeWithSelectors" not in found:
+        raise ValueError(
+            "AuthorizeNodeWithSelectors feature requires AuthorizeWithSelectors feature to be enabled"
+        )
     for name, is_on in (runtime_config or {}).items():
         if is_on and any(name in change.resources for change in found.disabled_features()):
             raise ValueError(f"Kubernetes {found.version} does not serve {name} with these feature gates")
@@ -160,11 +164,12 @@ def fields_added_after_version(version: str) -> frozenset[str]:
 
 
 _CEL_FUNCTIONS: Final = {
+    "AuthorizeWithSelectors": ("fieldSelector", "labelSelector"),
     "1.34": ("isSemver", "semver"),
     "1.35": ("@sortByAssociatedKeys", "distinct", "flatten", "lists.range", "reverse", "slice", "sort"),
 }
-"""The CEL functions that become available to new expressions in each release. Upstream enables a function one
-release after adding it.
+"""The CEL functions that become available to new expressions with each gate or release. Upstream enables a
+function one release after adding it.
 """
 
 

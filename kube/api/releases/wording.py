@@ -50,7 +50,10 @@ _ERRORS: Final = (
 wording). The newest changes come first.
 """
 _WARNINGS: Final = (
-    ("1.37", "is excluded from admission webhooks; this rule will have no effect"),
+    (
+        "ExcludeAdmissionWebhookVirtualResources",
+        "is excluded from admission webhooks; this rule will have no effect",
+    ),
     ("1.37", "x-kubernetes-list-type: set for items of type"),
     ("1.36", "spec.externalIPs is deprecated"),
     ("1.36", "are reserved for static manifest-based configurations"),
@@ -59,7 +62,7 @@ _WARNINGS: Final = (
     ("1.34", "is ignored for headless services"),
     ("1.34", "unrecognized format "),
 )
-"""Each entry is (the release that added a warning, a substring of that warning)."""
+"""Each entry is (the release or gate that added a warning, a substring of that warning)."""
 _REASONS: Final = {"Invalid value": "FieldValueInvalid", "Required value": "FieldValueRequired", "Forbidden": "FieldValueForbidden"}  # fmt: skip
 _ODD_ADDRESS: Final = re.compile(r'(non-standard (?:IP address|CIDR value) "[^"]*") is invalid')
 _VALUE: Final = re.compile(

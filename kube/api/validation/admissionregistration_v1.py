@@ -3,33 +3,48 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Final
+from typing import Any, Final
 
 from kube.api.types import admissionregistration_v1 as admission
 from kube.api.validation import admission_policy, mutating_policy, webhooks
-from kube.api.validation.rules import KindValidators, make_update_validator_from_create
+from kube.api.validation.rules import Create, KindValidators, make_update_validator_from_create
+from kube.api.validation_base.field import Field
+
+
+def _reserving_static_names(validate: Create) -> Create:
+    """Extends the validator of new objects. Objects that already have such a name can still be updated."""
+
+    def validate_with_name(obj: Any, field: Field) -> None:
+        validate(obj, field)
+        name = obj.metadata.name
+        if name.endswith(".static.k8s.io") and "ManifestBasedAdmissionControlConfig" in field.features:
+            why = "are reserved for static manifest-based configurations and cannot be managed via the API"
+            field.child("metadata", "name").report_invalid(name, f'names ending with ".static.k8s.io" {why}')
+
+    return validate_with_name
+
 
 RULES: Final[Mapping[type, KindValidators]] = {
     admission.MutatingAdmissionPolicy: KindValidators(
-        mutating_policy.validate_policy, mutating_policy.validate_policy_update
+        _reserving_static_names(mutating_policy.validate_policy), mutating_policy.validate_policy_update
     ),
     admission.MutatingAdmissionPolicyBinding: KindValidators(
-        mutating_policy.validate_binding,
+        _reserving_static_names(mutating_policy.validate_binding),
         make_update_validator_from_create(mutating_policy.validate_binding, any_finalizer=True),
     ),
     admission.MutatingWebhookConfiguration: KindValidators(
-        webhooks.validate_configuration, webhooks.validate_configuration_update
+        _reserving_static_names(webhooks.validate_configuration), webhooks.validate_configuration_update
     ),
     admission.ValidatingAdmissionPolicy: KindValidators(
-        admission_policy.validate_policy,
+        _reserving_static_names(admission_policy.validate_policy),
         admission_policy.validate_policy_update,
         {"status": admission_policy.validate_policy_status_update},
     ),
     admission.ValidatingAdmissionPolicyBinding: KindValidators(
-        admission_policy.validate_binding,
+        _reserving_static_names(admission_policy.validate_binding),
         make_update_validator_from_create(admission_policy.validate_binding, any_finalizer=True),
     ),
     admission.ValidatingWebhookConfiguration: KindValidators(
-        webhooks.validate_configuration, webhooks.validate_configuration_update
+        _reserving_static_names(webhooks.validate_configuration), webhooks.validate_configuration_update
     ),
 }

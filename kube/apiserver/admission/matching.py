@@ -9,6 +9,7 @@ from typing import Any, Final
 from msgspec import Struct
 
 from kube.api.helpers.reviews import REVIEWS
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.api.types.admissionregistration_v1 import NamedRuleWithOperations, RuleWithOperations
 from kube.apimachinery.errors import internal_error
@@ -64,11 +65,12 @@ def match_criteria_from_rules(
     return MatchCriteria(rules, match_policy != "Exact", selectors[0], selectors[1], excluded, error)
 
 
-def is_exempt_from_dynamic_admission(attributes: AdmissionAttributes) -> bool:
+def is_exempt_from_dynamic_admission(attributes: AdmissionAttributes, features: EnabledFeatureGates) -> bool:
     group, _, kind = attributes.kind
     if group == "admissionregistration.k8s.io":
         return kind in EXEMPT
-    return (attributes.resource.group, attributes.resource.plural) in REVIEWS
+    is_review = (attributes.resource.group, attributes.resource.plural) in REVIEWS
+    return is_review and "ExcludeAdmissionWebhookVirtualResources" in features
 
 
 def find_matching_resource(

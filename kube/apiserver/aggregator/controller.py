@@ -7,6 +7,7 @@ from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, 
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.apiregistration_v1 import APIService
 from kube.apimachinery.errors import ApiError, is_already_exists, is_conflict, is_not_found
 from kube.apimachinery.meta.v1 import APIResourceList
@@ -60,6 +61,7 @@ class Aggregator:
         identity: Callable[[], KeyPair],
         lookups: tuple[ObjectLookup, ObjectLookup],
         clock: Clock,
+        features: EnabledFeatureGates = LATEST,
         substitutes: Iterable[ResourceHandlers] = (),
     ) -> None:
         """`add` stores a valid APIService, and `lookups` finds Services and EndpointSlices. `outgoing`
@@ -74,6 +76,7 @@ class Aggregator:
         self._add = add
         self._outgoing = outgoing
         self._identity = identity
+        self._sends_uid = "RemoteRequestHeaderUID" in features
         self._lookups = lookups
         self._clock = clock
         self._changed = asyncio.Event()
@@ -191,7 +194,7 @@ class Aggregator:
                 version_priority=spec.version_priority,
             )
             server = self._servers[group_version] = extension_server.ExtensionServer(
-                service, self._outgoing(), self._identity()
+                service, self._outgoing(), self._identity(), sends_uid=self._sends_uid
             )
             self._checks[group_version] = self._tasks.start(
                 self._monitor_availability(server), name=f"check {service.metadata.name}"

@@ -30,13 +30,16 @@ _UNSAFE: Final = re.compile(r"[^!#$&'*+.^_`|~0-9A-Za-z-]")
 
 
 class ExtensionServer:
-    def __init__(self, service: APIService, client: WebhookClient, identity: KeyPair) -> None:
+    def __init__(
+        self, service: APIService, client: WebhookClient, identity: KeyPair, *, sends_uid: bool = True
+    ) -> None:
         """`identity` is the front-proxy client certificate, which makes the server trust the user headers."""
         self.service = service
         spec, reference = service.spec, service.spec.service
         assert reference is not None
         self.group_version: GroupVersion = (spec.group, spec.version)
         self._client = client
+        self._sends_uid = sends_uid
         self._target = Target(
             service=ServiceReference(reference.namespace, reference.name, reference.port or 443),
             trust=TlsConfig(ca=spec.ca_bundle, insecure=spec.insecure_skip_tls_verify),
@@ -63,7 +66,7 @@ class ExtensionServer:
         limit: int = MAX_RESPONSE_BYTES,
     ) -> WholeAnswer:
         """Raises OutgoingRequestError."""
-        sent = [("Accept", _JSON), *user_headers(user), *headers]
+        sent = [("Accept", _JSON), *self._identify(user), *headers]
         if body:
             sent.append(("Content-Type", _JSON))
         return await self._client.request(
@@ -76,10 +79,13 @@ class ExtensionServer:
             return text_response(503, "service unavailable\n")
         try:
             return await proxy_request_to_backend(
-                request, lambda: self._client.connect(self._target), request.target, user_headers(user)
+                request, lambda: self._client.connect(self._target), request.target, self._identify(user)
             )
         except (OutgoingRequestError, ConnectionError) as error:
             return text_response(503, f"error trying to reach service: {error}\n")
+
+    def _identify(self, user: UserInfo) -> Iterator[tuple[str, str]]:
+        return user_headers(user if self._sends_uid else replace(user, uid=""))
 
 
 def user_headers(user: UserInfo) -> Iterator[tuple[str, str]]:

@@ -72,6 +72,8 @@ class AnonymousAuthConfig(_ConfigSection, frozen=True):
 
 
 ANYONE: Final = AnonymousAuthConfig(enabled=True)
+NO_ONE: Final = AnonymousAuthConfig(enabled=False)
+"""``ANYONE`` and ``NO_ONE`` are the values of ``--anonymous-auth``."""
 
 
 class AuthenticationConfiguration(_ConfigSection, frozen=True):

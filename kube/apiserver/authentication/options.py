@@ -5,7 +5,9 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from kube.apiserver.authentication.configuration import AuthenticationConfiguration
+from kube.api.releases.features import EnabledFeatureGates
+from kube.apimachinery.config_files import ConfigurationError
+from kube.apiserver.authentication.configuration import ANYONE, NO_ONE, AuthenticationConfiguration
 from kube.apiserver.authentication.jwt import ALGORITHMS, SigningKey, VerifyingKey
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
@@ -53,3 +55,28 @@ class AuthenticationOptions(Struct, frozen=True, kw_only=True):
 
     def __post_init__(self) -> None:
         require_non_async_function("changes", self.changes)
+
+
+def check_authentication_gates(options: AuthenticationOptions, features: EnabledFeatureGates) -> None:
+    """Raises ConfigurationError if a setting needs a feature gate that is off."""
+    has_file, anonymous = options.changes is not None, options.configuration.anonymous
+    if has_file and "StructuredAuthenticationConfiguration" not in features:
+        raise ConfigurationError(
+            "set --feature-gates=StructuredAuthenticationConfiguration=true to use authentication-config file"
+        )
+    is_from_flag = anonymous is None or anonymous is ANYONE or anonymous is NO_ONE
+    if not is_from_flag and "AnonymousAuthConfigurableEndpoints" not in features:
+        why = "anonymous is not supported when AnonymousAuthConfigurableEndpoints feature gate is disabled"
+        raise ConfigurationError(f"anonymous: Forbidden: {why}")
+    for number, each in enumerate(options.configuration.jwt):
+        egress = each.issuer.egress_selector_type
+        if egress and "StructuredAuthenticationConfigurationEgressSelector" not in features:
+            raise ConfigurationError(
+                f'jwt[{number}].issuer.egressSelectorType: Invalid value: "{egress}": egress selector is not '
+                "supported when StructuredAuthenticationConfigurationEgressSelector feature gate is disabled"
+            )
+    proxies = options.request_header
+    if proxies is not None and proxies.uid_headers and "RemoteRequestHeaderUID" not in features:
+        raise ConfigurationError(
+            '--requestheader-uid-headers requires the "RemoteRequestHeaderUID" feature to be enabled'
+        )

@@ -7,6 +7,7 @@ period is checked here on every request, because a certificate can expire while 
 from hashlib import sha256
 from typing import Final
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apiserver.authentication.interface import (
     CREDENTIAL_ID,
@@ -29,7 +30,8 @@ _VALIDITY: Final = tuple(
 
 
 class CertificateAuthenticator:
-    def __init__(self, clock: Clock, metrics: Metrics) -> None:
+    def __init__(self, clock: Clock, metrics: Metrics, features: EnabledFeatureGates = LATEST) -> None:
+        self._reads_uid = "AllowParsingUserUIDFromCertAuth" in features
         self._clock = clock
         self._remaining = metrics.histogram(
             "apiserver_client_certificate_expiration_seconds",
@@ -44,7 +46,7 @@ class CertificateAuthenticator:
             return None
         known = self._known.get(der)
         if known is None:
-            known = self._known[der] = _parse_certificate(der)
+            known = self._known[der] = _parse_certificate(der, reads_uid=self._reads_uid)
         user, not_before, not_after = known
         now = self._clock.now()
         self._remaining.observe(not_after - now)
@@ -53,7 +55,7 @@ class CertificateAuthenticator:
         return user
 
 
-def _parse_certificate(der: bytes) -> tuple[UserInfo | None, float, float]:
+def _parse_certificate(der: bytes, *, reads_uid: bool) -> tuple[UserInfo | None, float, float]:
     """Returns the user (None if there is no common name) and the validity period as Unix timestamps."""
     try:
         certificate = x509.read(der)
@@ -62,8 +64,14 @@ def _parse_certificate(der: bytes) -> tuple[UserInfo | None, float, float]:
     period, names = (certificate.not_before, certificate.not_after), certificate.common_names
     if not names or not names[-1]:
         return None, *period
+    uids = certificate.uids if reads_uid else ()
+    if len(uids) > 1:
+        raise InvalidCredentialsError(f"expected 1 UID, but found multiple: [{' '.join(uids)}]")
+    if "" in uids:
+        raise InvalidCredentialsError("UID cannot be an empty string")
     user = UserInfo(
         username=names[-1],
+        uid="".join(uids),
         groups=certificate.organizations,
         extra={CREDENTIAL_ID: (f"X509SHA256={sha256(der).hexdigest()}",)},
     )

@@ -12,6 +12,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.rbac_v1 import (
     AggregationRule,
     ClusterRole,
@@ -40,7 +41,7 @@ _Rules = Mapping[str, tuple[PolicyRule, ...]]
 
 
 def default_rbac_objects(
-    has_gangs: bool = False, *, aggregated: bool = True
+    has_gangs: bool = False, *, aggregated: bool = True, features: EnabledFeatureGates = LATEST
 ) -> tuple[AnyRole | AnyBinding, ...]:
     """Returns all default roles and bindings in upstream's order: ClusterRoles first, RoleBindings last.
 
@@ -48,6 +49,13 @@ def default_rbac_objects(
     are returned with their aggregated rules. Otherwise these roles have no rules.
     """
     objects = _build_default_rbac_objects(has_gangs)
+    if "KubeletFineGrainedAuthz" not in features:
+        objects = tuple(
+            replace(each, rules=tuple(rule for rule in each.rules if "nodes/configz" not in rule.resources))
+            if isinstance(each, ClusterRole) and each.metadata.name == "system:kubelet-api-admin"
+            else each
+            for each in objects
+        )
     if aggregated:
         return objects
     return tuple(

@@ -10,6 +10,7 @@ from typing import Any, Final, Protocol
 
 from kube.api.helpers import references
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Pod
 from kube.apimachinery import fields
@@ -72,9 +73,10 @@ def node_name_from_user(user: UserInfo) -> str | None:
 
 
 class NodeAuthorizer:
-    def __init__(self, caches: Caches) -> None:
+    def __init__(self, caches: Caches, features: EnabledFeatureGates = LATEST) -> None:
         self._caches = caches
-        self._checks: Mapping[tuple[str, str], Callable[[str, Attributes], AuthorizationVerdict]] = {
+        self._needs_selectors = "AuthorizeNodeWithSelectors" in features
+        self._checks: dict[tuple[str, str], Callable[[str, Attributes], AuthorizationVerdict]] = {
             ("", "secrets"): self._authorize_read,
             ("", "configmaps"): self._authorize_read,
             ("", "persistentvolumeclaims"): self._authorize_pvc,
@@ -89,6 +91,8 @@ class NodeAuthorizer:
             ("", "pods"): self._authorize_pod,
             ("certificates.k8s.io", "podcertificaterequests"): self._authorize_pod_certificate,
         }
+        if not self._needs_selectors:  # the static rules let a node read all nodes and pods
+            del self._checks["", "nodes"], self._checks["", "pods"]
 
     def authorize(self, attributes: Attributes) -> AuthorizationVerdict:
         node = node_name_from_user(attributes.user)
@@ -166,7 +170,7 @@ class NodeAuthorizer:
             return ALLOWED
         if verb in _WRITE:
             return self._authorize_if_used_by_node(node, attributes)
-        if _selector_requires(attributes, "spec.nodeName", node):
+        if not self._needs_selectors or _selector_requires(attributes, "spec.nodeName", node):
             return ALLOWED
         return _no_opinion("can only list/watch/deletecollection resourceslices with nodeName field selector")
 

@@ -3,12 +3,15 @@
 Source of the semantics: the page "Webhook Mode", and plugin/pkg/authorizer/webhook.
 """
 
+import re
 from hashlib import sha256
 from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.authorization_v1 import SubjectAccessReviewStatus
+from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.authorization.interface import (
     NO_OPINION,
@@ -28,6 +31,7 @@ from kube.base.logging import get_logger
 if TYPE_CHECKING:
     from kube.apiserver.authorization.match_conditions import ConditionMatcher
 
+_SELECTOR: Final = re.compile(r"resourceAttributes\.\??(field|label)Selector")
 _CACHE_SIZE: Final = 8192
 _MIN_CACHE_SECONDS: Final = 1.0
 """The minimum time in seconds that a webhook response is cached. It cannot be zero, because even the request
@@ -36,7 +40,19 @@ that called the webhook reads the response from the cache.
 
 
 class WebhookAuthorizer:
-    def __init__(self, reviewer: ReviewWebhookClient, options: WebhookAuthorization, clock: Clock) -> None:
+    def __init__(
+        self,
+        reviewer: ReviewWebhookClient,
+        options: WebhookAuthorization,
+        clock: Clock,
+        features: EnabledFeatureGates = LATEST,
+    ) -> None:
+        """Raises ConfigurationError if a match condition reads selectors, but their gate is off."""
+        self._sends_selectors = "AuthorizeWithSelectors" in features
+        if not self._sends_selectors and any(map(_SELECTOR.search, options.match_conditions)):
+            raise ConfigurationError(
+                "matchConditions: selectors require the feature gate AuthorizeWithSelectors"
+            )
         self._reviewer = reviewer
         self._options = options
         self._clock = clock
@@ -52,6 +68,8 @@ class WebhookAuthorizer:
 
     def authorize(self, attributes: Attributes) -> AuthorizationVerdict:
         """Raises AuthorizationPendingError if no webhook response is cached for this request."""
+        if not self._sends_selectors:
+            attributes = msgspec.structs.replace(attributes, field_selector="", label_selector="")
         if self._matcher is not None:
             matches, error = self._matcher.matches(build_cel_spec(attributes))
             if error:

@@ -18,6 +18,7 @@ from msgspec.structs import asdict, replace
 
 from kube.api.helpers.legacy_tokens import SINCE, TRACKING, TRACKING_NAMESPACE, format_date, parse_date
 from kube.api.helpers.services import RANGE_FINALIZER
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import POD_GROUPS
 from kube.api.types.core_v1 import ConfigMap, Endpoints, Namespace, Service
 from kube.api.types.discovery_v1 import EndpointSlice
@@ -86,9 +87,12 @@ class WakeOnChangeSink(asyncio.Event):
 
 
 class DefaultObjectBootstrapper:
-    def __init__(self, client: TypedClient, add: Add | None = None) -> None:
+    def __init__(
+        self, client: TypedClient, add: Add | None = None, features: EnabledFeatureGates = LATEST
+    ) -> None:
         """`client` is the loopback client. `add` is a faster way to store default objects, skipping validation."""
         self._client = client
+        self._features = features
         self._add = add or client.create
 
     async def ensure_namespaces(self) -> None:
@@ -116,7 +120,9 @@ class DefaultObjectBootstrapper:
 
     async def ensure_roles(self, *, aggregated: bool = True) -> None:
         """Write the default roles and bindings. The namespaces must exist. Raises ApiError."""
-        wanted = default_rbac_objects(POD_GROUPS in self._client.resources, aggregated=aggregated)
+        wanted = default_rbac_objects(
+            POD_GROUPS in self._client.resources, aggregated=aggregated, features=self._features
+        )
         await self._ensure_default_objects(wanted, reconcile)
 
     async def ensure_priority_classes(self) -> None:

@@ -11,7 +11,7 @@ from typing import Any, Final
 from msgspec import UNSET, Raw
 from msgspec.structs import replace
 
-from kube.api.discovery import AGGREGATED_GROUP, AGGREGATED_VERSIONS, DiscoveryDocuments
+from kube.api.discovery import AGGREGATED_GROUP, DiscoveryDocuments
 from kube.apimachinery.errors import not_acceptable
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints import negotiation
@@ -22,7 +22,7 @@ from kube.apiserver.http.messages import HttpRequest, HttpResponse
 _LIST: Final = "APIGroupDiscoveryList"
 
 
-def negotiate_aggregated_version(accept: str) -> str:
+def negotiate_aggregated_version(accept: str, served: tuple[str, ...]) -> str:
     """Returns the aggregated discovery version that the client prefers, or "" for legacy discovery.
 
     Raises ApiError 406 if the client accepts neither format.
@@ -32,7 +32,7 @@ def negotiate_aggregated_version(accept: str) -> str:
         if "as" in asked:
             version = asked.get("v", "")
             wanted = (asked["as"], asked.get("g")) == (_LIST, AGGREGATED_GROUP)
-            if wanted and version in AGGREGATED_VERSIONS and clause.matches(negotiation.MEDIA_TYPES[0]):
+            if wanted and version in served and clause.matches(negotiation.MEDIA_TYPES[0]):
                 return version
         elif any(clause.matches(media_type) for media_type in negotiation.MEDIA_TYPES):
             return ""
@@ -54,7 +54,9 @@ class DiscoveryHandler:
         """
         match parts := request.path.strip("/").split("/"):
             case ["api" | "apis" as root]:
-                version = negotiate_aggregated_version(request.header("Accept"))
+                version = negotiate_aggregated_version(
+                    request.header("Accept"), self._discovery.aggregated_versions
+                )
                 if version:
                     return self._serve_aggregated(request, root == "api", version)
                 document: Any = (

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import ResourceTable
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery import gofmt
@@ -138,10 +139,11 @@ class FilterChain:
         trace: Filter | None = None,
         test_bench: Sequence[Filter] = (),
         tuning: Tuning = DEFAULT_TUNING,
+        features: EnabledFeatureGates = LATEST,
     ) -> None:
         self._authenticator = authenticator
         self._authorizer = authorizer
-        self._impersonator = Impersonator(authorizer)
+        self._impersonator = Impersonator(authorizer, features)
         self._table = table
         self._extension_server = extension_server
         self._resources = resources
@@ -163,6 +165,7 @@ class FilterChain:
         self._log = get_logger(__name__)
         filters: list[Filter | None] = [
             self._record_metrics,
+            None if "APIResponseCompression" in features else _prevent_compression,
             None if auditor is None else partial(_audit_response, auditor),
             self._handle_errors,
             self._apply_timeout,
@@ -357,6 +360,14 @@ class FilterChain:
             self._metrics.record_deprecated_use(route.resource, info.subresource)
         request.served = True
         return await self._resources.handle(request, info, route, user, exchange.warnings)
+
+
+async def _prevent_compression(inner: Inner, exchange: RequestState) -> Answer:
+    """Keeps the connection from compressing an API response. OpenAPI and metrics do not depend on the gate."""
+    answer = await inner(exchange)
+    if not exchange.request.path.startswith(("/openapi/", "/metrics")):
+        exchange.request.headers.popall("Accept-Encoding", None)
+    return answer
 
 
 async def _audit_response(auditor: "Auditor", inner: Inner, exchange: RequestState) -> Answer:

@@ -14,6 +14,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 from multidict import CIMultiDict
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, bad_request
 from kube.apimachinery.gofmt import quote
@@ -93,7 +94,8 @@ _MODES: Final = (
     _ImpersonationMode("", lambda *_: True),
 )
 """The impersonation modes in upstream's order. The mode that allows the request determines the user's groups."""
-
+_UNCONSTRAINED: Final = _ImpersonationMode("", lambda *_: True)
+"""The only mode without the gate ConstrainedImpersonation. It is the legacy mode, but checks the UID last."""
 
 _CACHE_SIZE: Final = 10_000
 
@@ -105,8 +107,9 @@ class Impersonator:
     first, and gets that mode's error messages.
     """
 
-    def __init__(self, authorizer: Authorizer) -> None:
+    def __init__(self, authorizer: Authorizer, features: EnabledFeatureGates = LATEST) -> None:
         self._authorizer = authorizer
+        self._is_constrained = "ConstrainedImpersonation" in features
         self._last: LruCache[str, _ImpersonationMode] = LruCache(_CACHE_SIZE)
 
     async def impersonate(self, headers: CIMultiDict[str], request: Attributes) -> ImpersonationResult | None:
@@ -123,8 +126,15 @@ class Impersonator:
         if not wanted.username:
             if _has_only_username(wanted):
                 return None
-            error = bad_request(f"requested {_format_user_as_go(wanted)} without impersonating a user name")
+            error = bad_request(
+                f"requested {_format_user_as_go(wanted)} without impersonating a user name"
+                if self._is_constrained
+                else f"requested {_format_references_as_go(wanted)} without impersonating a user"
+            )
             raise AuthorizationDeniedError(error.code, error.reason, error.message)
+        if not self._is_constrained:
+            user = await _authorize_impersonation(wanted, _UNCONSTRAINED, request, self._authorizer)
+            return ImpersonationResult(user, "")
         caller, refusal = request.user, None
         last = self._last.get(caller.username)
         for mode in _MODES if last is None else (last, *(mode for mode in _MODES if mode is not last)):
@@ -188,8 +198,9 @@ def _required_permissions(
     else:
         yield replace(base, resource="users", name=wanted.username)
     extended = replace(base, api_group=_AUTHENTICATION)
-    if wanted.uid:
-        yield replace(extended, resource="uids", name=wanted.uid)
+    uids = (replace(extended, resource="uids", name=wanted.uid),) if wanted.uid else ()
+    if mode is not _UNCONSTRAINED:
+        yield from uids
     for each in wanted.groups:
         asked = replace(base, resource="groups", name=each)
         if mode.name and each in ("", identities.MASTERS):
@@ -202,6 +213,8 @@ def _required_permissions(
             raise build_forbidden_error(replace(asked, subresource=""), why)
         for value in values:
             yield replace(asked, name=value)
+    if mode is _UNCONSTRAINED:
+        yield from uids
 
 
 def _validate_extra(key: str, values: tuple[str, ...]) -> str:
@@ -241,6 +254,15 @@ def _parse_service_account_username(name: str) -> tuple[str, str] | None:
         return None
     namespace, colon, account = name[len(identities.SERVICE_ACCOUNT_PREFIX) :].partition(":")
     return (namespace, account) if colon and namespace and account and ":" not in account else None
+
+
+def _format_references_as_go(user: UserInfo) -> str:
+    """Formats the groups, extras and UID as Go's ``%v`` prints a list of ObjectReferences."""
+    version = f"{_AUTHENTICATION}/v1"
+    found = [("Group", name, "", "") for name in user.groups]
+    found += [("UserExtra", name, version, key) for key, names in user.extra.items() for name in names]
+    found += [("UID", user.uid, version, "")] if user.uid else []
+    return f"[{' '.join(f'{{{kind}  {name}  {api}  {path}}}' for kind, name, api, path in found)}]"
 
 
 def _format_user_as_go(user: UserInfo) -> str:

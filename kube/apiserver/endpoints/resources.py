@@ -95,7 +95,7 @@ class ResourceRequestHandler:
         if route.subresource is not None and (
             route.subresource.is_connect_subresource or route.subresource.options
         ):
-            return await self._connections.handle(request, info, route, user)
+            return await self._connections.handle(request, info, route, user, self._features)
         form = self._negotiate_response_format(request, route)
         include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options(info.verb, request.query)

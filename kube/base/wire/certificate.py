@@ -18,6 +18,8 @@ class Certificate(NamedTuple):
     not_after: float
     public_key: bytes
     """The DER-encoded SubjectPublicKeyInfo."""
+    uids: tuple[str, ...] = ()
+    """The values of Kubernetes' own subject attribute for a user's UID."""
 
 
 def read(der: bytes) -> Certificate:
@@ -30,6 +32,7 @@ def read(der: bytes) -> Certificate:
             found.not_valid_before_utc.timestamp(),
             found.not_valid_after_utc.timestamp(),
             found.public_key().public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo),
+            _get_name_attributes(found.subject, x509.ObjectIdentifier("1.3.6.1.4.1.57683.2")),
         )
     except (ValueError, x509.InvalidVersion, UnsupportedAlgorithm) as error:
         raise ValueError(f"malformed certificate: {error}") from None

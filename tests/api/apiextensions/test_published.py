@@ -7,6 +7,7 @@ import pytest
 from kube.api.apiextensions.rows import iter_served_custom_resources
 from kube.api.descriptions import OpenAPITypeDescriptions
 from kube.api.openapi.documents import OpenAPIDocumentBuilder
+from kube.api.releases.features import LATEST
 from kube.api.resources import build_builtin_resource_table
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.serializer import decode, encode
@@ -34,7 +35,7 @@ def published(path: str) -> dict:
     table = build_builtin_resource_table()
     for row in iter_served_custom_resources(decode(CustomResourceDefinition, encode(tree))):
         table.add(row)
-    documents = OpenAPIDocumentBuilder(table, "v1.37.0", texts=lambda: OpenAPITypeDescriptions("", {}))
+    documents = OpenAPIDocumentBuilder(table, LATEST, texts=lambda: OpenAPITypeDescriptions("", {}))
     if path == "v2":
         found = json.loads(documents.v2_json().body)["definitions"]
     else:

@@ -9,6 +9,7 @@ import pytest
 from kube.api.descriptions import OpenAPITypeDescriptions
 from kube.api.openapi import gnostic
 from kube.api.openapi.documents import OpenAPIDocumentBuilder
+from kube.api.releases.features import LATEST
 from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from kube.base.wire.protowire import encode_bool_field, encode_bytes_field, encode_varint
 
@@ -39,7 +40,7 @@ def table() -> ResourceTable:
 
 @pytest.fixture
 def openapi(table: ResourceTable) -> OpenAPIDocumentBuilder:
-    return OpenAPIDocumentBuilder(table, "v1.37.0", texts=lambda: NO_TEXTS)
+    return OpenAPIDocumentBuilder(table, LATEST, texts=lambda: NO_TEXTS)
 
 
 def v3(openapi: OpenAPIDocumentBuilder, path: str) -> Any:
@@ -120,7 +121,7 @@ class TestCustomResources:
         assert openapi.v2_json().etag == before.etag
 
     def test_publish_their_schema(self, table: ResourceTable) -> None:
-        openapi = OpenAPIDocumentBuilder(table, "v1.37.0", texts=lambda: NO_TEXTS)
+        openapi = OpenAPIDocumentBuilder(table, LATEST, texts=lambda: NO_TEXTS)
         table.add(widget())
         definitions = json.loads(openapi.v2_json().body)["definitions"]
         assert definitions["com.example.v1.Widget"]["type"] == "object"
@@ -129,7 +130,7 @@ class TestCustomResources:
 
 
 def test_descriptions_are_there_when_installed(table: ResourceTable) -> None:
-    openapi = OpenAPIDocumentBuilder(table, "v1.37.0")
+    openapi = OpenAPIDocumentBuilder(table, LATEST)
     if not openapi._texts().source:
         pytest.skip("needs the extra 'explain'")
     pod = v3(openapi, "api/v1")["components"]["schemas"]["io.k8s.api.core.v1.Pod"]

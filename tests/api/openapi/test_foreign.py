@@ -8,6 +8,7 @@ import pytest
 from kube.api.descriptions import OpenAPITypeDescriptions
 from kube.api.openapi.documents import OpenAPIDocumentBuilder
 from kube.api.openapi.foreign import ExtensionServerDocument
+from kube.api.releases.features import LATEST
 from kube.api.resources import Resource, ResourceTable, build_builtin_resource_table
 from tests.api.openapi.test_documents import widget
 
@@ -38,7 +39,7 @@ def merged(row: Resource, foreign: bytes) -> Any:
     pods = build_builtin_resource_table().get("", "v1", "pods")
     assert pods is not None
     table = ResourceTable([pods, row])
-    documents = OpenAPIDocumentBuilder(table, "v1.37.0", texts=lambda: OpenAPITypeDescriptions("", {}))
+    documents = OpenAPIDocumentBuilder(table, LATEST, texts=lambda: OpenAPITypeDescriptions("", {}))
     others = [ExtensionServerDocument("example.com", "v1", foreign, "1")]
     assert documents.make_v2_document_builder("protobuf", others)().body
     return json.loads(documents.make_v2_document_builder("json", others)().body)

@@ -9,6 +9,7 @@ from multidict import CIMultiDict
 
 from kube.api.openapi import documents
 from kube.api.openapi.documents import OpenAPIDocumentBuilder
+from kube.api.releases.features import LATEST
 from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.aggregator.documents import ExtensionDocuments
@@ -19,7 +20,7 @@ from kube.apiserver.http.messages import HttpRequest
 @pytest.fixture(scope="module")
 def handler():
     return OpenAPIHandler(
-        OpenAPIDocumentBuilder(build_builtin_resource_table(), "v1.37.0"), ExtensionDocuments({})
+        OpenAPIDocumentBuilder(build_builtin_resource_table(), LATEST), ExtensionDocuments({})
     )
 
 
@@ -65,7 +66,7 @@ def test_documents_of_v3_are_made_in_a_thread(monkeypatch):
     )
     assert ask(
         OpenAPIHandler(
-            OpenAPIDocumentBuilder(build_builtin_resource_table(), "v1.37.0"), ExtensionDocuments({})
+            OpenAPIDocumentBuilder(build_builtin_resource_table(), LATEST), ExtensionDocuments({})
         ),
         "/openapi/v3/version",
     )

@@ -11,10 +11,14 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
+from kube.api.helpers.csi_migration import migrated_plugin
 from kube.api.helpers.pods import MIRROR_POD_ANNOTATION
 from kube.api.helpers.references import find_api_object_reference
-from kube.api.types.core_v1 import PersistentVolumeClaim, Pod
+from kube.api.types.core_v1 import PersistentVolumeClaim, Pod, Volume
+from kube.apimachinery.errors import ApiError, is_not_found, not_found
+from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
+from kube.apimachinery.meta.v1 import StatusDetails
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Name, Stores, forbidden_error
 from kube.apiserver.authorization.interface import (
@@ -52,6 +56,9 @@ class NodeRestriction:
         self._authorizer = authorizer
         self._pods = CachedObjectReader(stores["", "pods"])
         self._nodes = CachedObjectReader(stores["", "nodes"])
+        self._claims = CachedObjectReader(stores["", "persistentvolumeclaims"])
+        self._volumes = CachedObjectReader(stores["", "persistentvolumes"])
+        self._drivers = CachedObjectReader(stores["storage.k8s.io", "csidrivers"])
         self._checks: Mapping[Name, Check] = {
             ("", "pods"): self._admit_pod_write,
             ("", "nodes"): _check_node_write,
@@ -128,9 +135,7 @@ class NodeRestriction:
             raise forbidden_error(ctx, f"{shown} can not create pods that reference {resource}")
 
     async def _check_token_request(self, ctx: AdmissionContext, node: str) -> None:
-        """Requires that the token is bound to a pod on this node, with an audience that one of the pod's
-        volumes uses.
-        """
+        """Requires that the token is bound to a pod on this node."""
         if ctx.operation != "CREATE" or ctx.subresource != "token":
             return
         spec = ctx.object.spec
@@ -148,14 +153,58 @@ class NodeRestriction:
             raise forbidden_error(ctx, why)
         if pod.spec.node_name != node:
             raise forbidden_error(ctx, "node requested token bound to a pod scheduled on a different node")
-        if len(spec.audiences) > 1:
+        if "ServiceAccountNodeAudienceRestriction" in ctx.features:
+            await self._check_audience(ctx, pod, spec.audiences)
+
+    async def _check_audience(self, ctx: AdmissionContext, pod: Pod, audiences: tuple[str, ...]) -> None:
+        """Requires that one of the pod's volumes uses the audience, or that the node is authorized for it."""
+        if len(audiences) > 1:
             raise forbidden_error(ctx, "node may only request 0 or 1 audiences")
-        audience = "".join(spec.audiences)
-        if not _pod_may_use_audience(pod, audience):
-            why = f"audience {quote(audience)} not found in pod spec volume"
-            raise forbidden_error(
-                ctx, f"{why}, {ctx.user.username} is not authorized to request tokens for this audience"
-            )
+        audience, missing = "".join(audiences), []
+        # Projected volumes come first, because they need no look-up.
+        if any(_projects_audience(volume, audience) for volume in pod.spec.volumes):
+            return
+        for volume in pod.spec.volumes:
+            try:
+                if audience in await self._get_driver_audiences(pod, volume):
+                    return
+            except ApiError as error:
+                if not is_not_found(error) or error.details is None:
+                    raise
+                missing.append(_format_lister_error(error.details))
+        if missing:
+            why = aggregate_error_messages(missing)
+            raise forbidden_error(ctx, f"error validating audience {quote(audience)}: {why}")
+        asked = Attributes(
+            user=ctx.user,
+            verb="request-serviceaccounts-token-audience",
+            api_version="v1",
+            resource=audience,
+            namespace=ctx.namespace,
+            name=ctx.name,
+        )
+        verdict = await retry_after_authz_webhooks(partial(self._authorizer.authorize, asked))
+        if verdict.decision is not Decision.ALLOW:
+            user, what = ctx.user.username, "to request tokens for this audience"
+            why = f"{user} is not authorized {what}"
+            if verdict.error:
+                why = f"error authorizing {user} {what}: {verdict.error}"
+            raise forbidden_error(ctx, f"audience {quote(audience)} not found in pod spec volume, {why}")
+
+    async def _get_driver_audiences(self, pod: Pod, volume: Volume) -> list[str]:
+        """Returns the audiences of the tokens that the volume's CSI driver requests. Raises ApiError (404)."""
+        source: Any = volume
+        if (claim := volume.persistent_volume_claim) is not None or volume.ephemeral is not None:
+            name = f"{pod.metadata.name}-{volume.name}" if claim is None else claim.claim_name
+            bound = (await self._claims.get_or_raise_not_found(pod.metadata.namespace, name)).spec.volume_name
+            if not bound:
+                raise not_found("persistentvolumes", "")
+            source = (await self._volumes.get_or_raise_not_found("", bound)).spec
+        plugin = source.csi or migrated_plugin(source)
+        if plugin is None:
+            return []
+        driver = await self._drivers.get_or_raise_not_found("", plugin.driver)
+        return [each.audience for each in driver.spec.token_requests]
 
     async def _check_pod_certificate_request(self, ctx: AdmissionContext, node: str) -> None:
         if ctx.operation != "CREATE":
@@ -206,23 +255,16 @@ def _mounts_signer(pod: Pod, signer: str) -> bool:
     )
 
 
-def _pod_may_use_audience(pod: Pod, audience: str) -> bool:
-    """Returns whether one of the pod's volumes uses this token audience. If the pod may have a CSI volume,
-    any audience is accepted, because CSI drivers can request tokens too.
-    """
-    for volume in pod.spec.volumes:
-        if (
-            volume.csi is not None
-            or volume.persistent_volume_claim is not None
-            or volume.ephemeral is not None
-        ):
-            return True
-        if volume.projected is not None and any(
-            source.service_account_token is not None and source.service_account_token.audience == audience
-            for source in volume.projected.sources
-        ):
-            return True
-    return False
+def _format_lister_error(details: StatusDetails) -> str:
+    """Words a missing object as client-go's listers do, with the singular of the resource."""
+    return f"{'.'.join(filter(None, (details.kind.removesuffix('s'), details.group)))} {quote(details.name)} not found"
+
+
+def _projects_audience(volume: Volume, audience: str) -> bool:
+    return volume.projected is not None and any(
+        source.service_account_token is not None and source.service_account_token.audience == audience
+        for source in volume.projected.sources
+    )
 
 
 async def _await_check_and_return_object(check: Coroutine[Any, Any, None], ctx: AdmissionContext) -> Any:
@@ -305,6 +347,8 @@ def _mask_resize_status(claim: PersistentVolumeClaim) -> PersistentVolumeClaim:
 
 def _check_csr_write(ctx: AdmissionContext, node: str) -> None:
     if ctx.operation != "CREATE" or ctx.object.spec.signer_name not in _NODE_SIGNERS:
+        return
+    if "AllowInsecureKubeletCertificateSigningRequests" in ctx.features:
         return
     try:
         name = certificate_request.parse_certificate_request(ctx.object.spec.request).common_name

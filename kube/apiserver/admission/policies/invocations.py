@@ -49,7 +49,7 @@ class PolicyInvocationResolver:
         self, ctx: AdmissionContext, subject: AdmissionAttributes, hooks: Sequence[PolicyHook[Any]]
     ) -> list[PolicyInvocation | MisconfiguredPolicy]:
         found: list[PolicyInvocation | MisconfiguredPolicy] = []
-        if subject.resource.group in _EXCLUDED or is_exempt_from_dynamic_admission(subject):
+        if subject.resource.group in _EXCLUDED or is_exempt_from_dynamic_admission(subject, ctx.features):
             return found
         for hook in hooks:
             binding = None

@@ -44,7 +44,7 @@ class Dispatcher:
 
     async def admit(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> Any:
         subject = build_attributes(ctx)
-        if is_exempt_from_dynamic_admission(subject):
+        if is_exempt_from_dynamic_admission(subject, ctx.features):
             return ctx.object
         calls = get_plugin_call_record(ctx, PLUGIN)
         calls.begin_admission_pass(ctx.object)

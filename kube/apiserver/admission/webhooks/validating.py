@@ -30,7 +30,7 @@ class Dispatcher:
     async def validate(self, ctx: AdmissionContext, configurations: Sequence[Configuration]) -> None:
         """Calls all matching webhooks. If several fail, raises the error of the first in configuration order."""
         subject = build_attributes(ctx)
-        if is_exempt_from_dynamic_admission(subject):
+        if is_exempt_from_dynamic_admission(subject, ctx.features):
             return
         forms: dict[tuple[str, str, str], VersionedAdmissionRequest] = {}
         chosen: list[tuple[ConfiguredWebhook, VersionedAdmissionRequest]] = []

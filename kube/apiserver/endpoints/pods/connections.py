@@ -6,10 +6,11 @@ serves its stream directly. Otherwise the request is proxied to the kubelet's se
 
 from asyncio import StreamReader, StreamWriter
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
+from kube.api.releases.features import EnabledFeatureGates
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import PodAttachOptions, PodExecOptions, PodLogOptions, PodPortForwardOptions
 from kube.apiserver.backend.interface import DirectBackend
@@ -30,6 +31,8 @@ if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 else:
     streams = LazyModule("kube.apiserver.endpoints.pods.streams")
+
+_SUBPROTOCOL: Final = "Sec-WebSocket-Protocol"
 
 
 class ConnectionHandler:
@@ -53,11 +56,18 @@ class ConnectionHandler:
         }
 
     async def handle(
-        self, request: HttpRequest, info: RequestInfo, route: ResourceRoute, user: UserInfo
+        self,
+        request: HttpRequest,
+        info: RequestInfo,
+        route: ResourceRoute,
+        user: UserInfo,
+        features: EnabledFeatureGates,
     ) -> Answer:
         """Raises ApiError."""
+        # A WebSocket opens with GET, but a command can change anything.
+        needs_create = "AuthorizePodWebsocketUpgradeCreatePermission" in features
         call = Request(
-            verb="create",
+            verb="get" if info.verb == "get" and not needs_create else "create",
             resource=route.resource,
             namespace=info.namespace,
             name=info.name,
@@ -68,6 +78,8 @@ class ConnectionHandler:
         handler = self._handlers.get(info.subresource)
         if handler is None:
             raise not_found_error()
+        if (refusal := _withdraw_subprotocol(request, info.subresource, features)) is not None:
+            return refusal
         return await handler(request, call, user)
 
     async def _serve_log(self, request: HttpRequest, call: Request, user: UserInfo) -> Answer:
@@ -107,9 +119,7 @@ class ConnectionHandler:
         user: UserInfo,
         open_: Callable[[KubeletStreamingAPI, PodStream], Run],
     ) -> Answer:
-        """Serves exec or attach. ``call.verb`` is ``create`` for every HTTP method, because a command can
-        change anything.
-        """
+        """Serves exec or attach."""
         found: PodStream = await self._backend.connect(call, user, observation=request.observation)
         kubelet = self._find_kubelet(found.node)
         if kubelet is None:
@@ -158,3 +168,27 @@ class ConnectionHandler:
             if page is None
             else HttpResponse(200, page[1], page[0])
         )
+
+
+def _withdraw_subprotocol(
+    request: HttpRequest, subresource: str, features: EnabledFeatureGates
+) -> HttpResponse | None:
+    """Removes the WebSocket subprotocol whose gate is off from the client's offer. Returns a 403 response if
+    no other is left, which makes kubectl fall back to SPDY.
+
+    Since 1.36 these gates change nothing for clients, because kubelets speak both subprotocols themselves.
+    """
+    if subresource == "portforward":
+        protocol, is_on = "SPDY/3.1+portforward.k8s.io", "PortForwardWebsockets" in features
+    else:
+        protocol, is_on = "v5.channel.k8s.io", "TranslateStreamCloseWebsocketRequests" in features
+    if is_on or "1.36" in features:
+        return None
+    offered = [
+        each.strip() for value in request.headers.getall(_SUBPROTOCOL, ()) for each in value.split(",")
+    ]
+    if offered == [protocol]:
+        return text_response(403, f"requested protocol(s) are not supported: [{protocol}]")
+    if protocol in offered:
+        request.headers[_SUBPROTOCOL] = ", ".join(each for each in offered if each != protocol)
+    return None

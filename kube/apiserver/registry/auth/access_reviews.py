@@ -46,7 +46,8 @@ class SubjectAccessReviewHandler(CreateOnlyRestHandler):
         self._authorizer = authorizer
         self._offload = offload
 
-    async def validate_body(self, _: Context, obj: Any) -> Any:
+    async def validate_body(self, ctx: Context, obj: Any) -> Any:
+        obj = _drop_disabled_selectors(ctx, obj)
         await self._offload(_validate_or_raise, _validate_review, obj)
         return obj
 
@@ -73,6 +74,7 @@ class LocalSubjectAccessReviewHandler(SubjectAccessReviewHandler):
     async def validate_body(
         self, ctx: Context, obj: v1.LocalSubjectAccessReview
     ) -> v1.LocalSubjectAccessReview:
+        obj = _drop_disabled_selectors(ctx, obj)
         await self._offload(_validate_or_raise, _validate_local_review, obj)
         asked = obj.spec.resource_attributes
         if asked is not None and asked.namespace != ctx.namespace:
@@ -83,7 +85,10 @@ class LocalSubjectAccessReviewHandler(SubjectAccessReviewHandler):
 class SelfSubjectAccessReviews(SubjectAccessReviewHandler):
     """Serves SelfSubjectAccessReviews, which check the caller's own access."""
 
-    async def validate_body(self, _: Context, obj: v1.SelfSubjectAccessReview) -> v1.SelfSubjectAccessReview:
+    async def validate_body(
+        self, ctx: Context, obj: v1.SelfSubjectAccessReview
+    ) -> v1.SelfSubjectAccessReview:
+        obj = _drop_disabled_selectors(ctx, obj)
         await self._offload(_validate_or_raise, _validate_self_review, obj)
         return obj
 
@@ -136,6 +141,14 @@ def build_access_review_handlers(
         (GROUP, "selfsubjectaccessreviews"): SelfSubjectAccessReviews(authorizer, offload),
         (GROUP, "selfsubjectrulesreviews"): SelfSubjectRulesReviews(rules, gap),
     }
+
+
+def _drop_disabled_selectors(ctx: Context, review: Any) -> Any:
+    asked = review.spec.resource_attributes
+    if asked is None or "AuthorizeWithSelectors" in ctx.features:
+        return review
+    asked = replace(asked, field_selector=None, label_selector=None)
+    return replace(review, spec=replace(review.spec, resource_attributes=asked))
 
 
 def _user_from_spec(spec: v1.SubjectAccessReviewSpec) -> UserInfo:

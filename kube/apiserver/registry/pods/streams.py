@@ -34,12 +34,17 @@ class LogRest:
 
     async def connect(self, ctx: Context, options: PodLogOptions, _path: str) -> PodStream | None:
         """Returns None if the pod is not scheduled yet and therefore has no log."""
-        if errors := _log_option_errors(options):
+        if errors := _log_option_errors(ctx, options):
             raise invalid("PodLogOptions", ctx.name, errors)
         pod = (await self._pods.get(ctx)).object
         container = resolve_container_name(pod, options.container)
         if not pod.spec.node_name:
             return None
+        if options.stream not in (None, "All"):  # the kubelet's answer: kubelets keep the gate's default
+            raise bad_request(
+                f'unable to return the given log stream: "{options.stream}". '
+                "Please enable PodLogsQuerySplitStreams feature gate in kubelet"
+            )
         return PodStream(pod.spec.node_name, ctx.namespace, ctx.name, container, options)
 
 
@@ -75,7 +80,7 @@ def resolve_container_name(pod: Pod, container: str) -> str:
     return spec.containers[0].name
 
 
-def _log_option_errors(options: PodLogOptions) -> list[FieldError]:
+def _log_option_errors(ctx: Context, options: PodLogOptions) -> list[FieldError]:
     """Validates the options of a log request, like upstream's ``ValidatePodLogOptions``."""
     errors: list[FieldError] = []
     if options.tail_lines is not None and options.tail_lines < 0:
@@ -92,6 +97,12 @@ def _log_option_errors(options: PodLogOptions) -> list[FieldError]:
             errors.append(
                 field.invalid(Path("sinceSeconds"), options.since_seconds, "must be greater than 0")
             )
-    if options.stream is not None:
+    if options.stream is not None and "PodLogsQuerySplitStreams" not in ctx.features:
         errors.append(field.forbidden(Path("stream"), "may not be specified"))
+    elif options.stream not in (None, "All"):
+        if options.stream not in ("Stderr", "Stdout"):
+            errors.append(field.not_supported(Path("stream"), options.stream, ("All", "Stderr", "Stdout")))
+        if options.tail_lines is not None:
+            why = "`tailLines` and specific `stream` are mutually exclusive for now"
+            errors.append(field.forbidden(Path(""), why))
     return errors
