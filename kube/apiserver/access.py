@@ -98,7 +98,9 @@ class AuthnAuthzStack:
                 self.issuer.keys, self._find_object, clock, self._record_token_use, token_metrics
             ),
             *(
-                ServiceAccountAuthenticator(self.issuer, self._find_object, clock, token_metrics, name)
+                ServiceAccountAuthenticator(
+                    self.issuer, self._find_object, clock, token_metrics, name, features=features
+                )
                 for name in ("", *authentication.other_issuers)
             ),
             BootstrapTokenAuthenticator(self._find_cached_object, clock),
@@ -220,7 +222,7 @@ class AuthnAuthzStack:
         return cast("ObjectCacheReader", self._stores[group, plural].storage)
 
     async def _find_object(self, plural: str, namespace: str, name: str) -> Any:
-        """Returns a core object, or None. The store is only queried on a cache miss."""
+        """Returns an object, or None. The store is only queried on a cache miss."""
         return await self._get_resource_lookup(plural).get_cached_or_live(namespace, name)
 
     async def _find_cached_object(self, plural: str, namespace: str, name: str) -> Any:
@@ -229,7 +231,8 @@ class AuthnAuthzStack:
 
     def _get_resource_lookup(self, plural: str) -> CachedObjectReader:
         if plural not in self._lookups:
-            self._lookups[plural] = CachedObjectReader(self._stores["", plural])
+            group = "admissionregistration.k8s.io" if plural.endswith("webhookconfigurations") else ""
+            self._lookups[plural] = CachedObjectReader(self._stores[group, plural])
         return self._lookups[plural]
 
     async def _record_token_use(self, secret: Secret, day: str) -> None:

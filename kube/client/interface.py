@@ -50,6 +50,7 @@ class RequestOptions(Struct, frozen=True, kw_only=True):
     label_selector: str = ""
     field_selector: str = ""
     metric_label_selector: str = ""
+    shard_selector: str = ""
     limit: int = 0
     continue_: str = ""
     timeout_seconds: int | None = None

@@ -17,6 +17,8 @@ POD_TOKEN_SECONDS: Final = 3607
 """The token lifetime that admission sets in a pod's projected service account volume. The unusual value
 identifies requests for these tokens.
 """
+ATTESTED_GROUPS: Final = "admissionReviewAPIGroups"
+"""The attestation that names the API group for which a token may be shown to an admission webhook."""
 
 
 class Reference(Struct, frozen=True, omit_defaults=True):
@@ -37,6 +39,9 @@ class TokenBinding(Struct, frozen=True, omit_defaults=True, kw_only=True):
     secret: Reference | None = None
     node: Reference | None = None
     """The bound node. In a pod-bound token this is the pod's node and is only informational."""
+    validatingwebhookconfiguration: Reference | None = None
+    mutatingwebhookconfiguration: Reference | None = None
+    attestations: dict[str, tuple[str, ...]] | None = None
     warnafter: float | None = None
 
 

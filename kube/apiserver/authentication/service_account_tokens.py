@@ -9,6 +9,7 @@ from typing import Any, Final, Generic, Protocol, TypeVar
 import msgspec
 from msgspec.structs import replace
 
+from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.gofmt import quote, quote_all
 from kube.apimachinery.time import to_seconds
@@ -20,7 +21,13 @@ from kube.apiserver.authentication.interface import (
     TokenAuthenticationResult,
     service_account_user,
 )
-from kube.apiserver.authentication.service_account_claims import Claims, Reference, TokenBinding, TokenIssuer
+from kube.apiserver.authentication.service_account_claims import (
+    ATTESTED_GROUPS,
+    Claims,
+    Reference,
+    TokenBinding,
+    TokenIssuer,
+)
 from kube.apiserver.authentication.service_account_metrics import TokenMetrics
 from kube.base.cache import LruCache
 from kube.base.clock import Clock
@@ -35,7 +42,7 @@ _CACHE_SIZE: Final = 4096
 """The number of verified tokens to cache. Verification takes 100 µs, and clients reuse their tokens."""
 
 Find = Callable[[str, str, str], Awaitable[Any]]
-"""Looks up a core API object by resource, namespace and name. Returns None if it does not exist."""
+"""Looks up an API object by resource, namespace and name. Returns None if it does not exist."""
 
 
 class _HasIssuer(Protocol):
@@ -83,11 +90,19 @@ class ServiceAccountAuthenticator:
     """Authenticates one issuer's service account tokens. Bound objects are looked up on every request."""
 
     def __init__(
-        self, issuer: TokenIssuer, find: Find, clock: Clock, metrics: TokenMetrics, name: str = ""
+        self,
+        issuer: TokenIssuer,
+        find: Find,
+        clock: Clock,
+        metrics: TokenMetrics,
+        name: str = "",
+        *,
+        features: EnabledFeatureGates = LATEST,
     ) -> None:
         """``name`` overrides the expected `iss` claim, for tokens signed under another issuer name."""
         self._claims = ClaimsVerifier(name or issuer.issuer, issuer.keys, Claims)
         self._find = find
+        self._accepts_webhook_tokens = "APIServerWebhookAuthenticationToken" in features
         self._metrics = metrics
         self._clock = clock
 
@@ -111,6 +126,10 @@ class ServiceAccountAuthenticator:
         return TokenAuthenticationResult(_user_from_claims(claims), common)
 
     async def _check_bound_objects(self, binding: TokenBinding, now: float) -> None:
+        if binding.attestations and not self._accepts_webhook_tokens:
+            raise InvalidCredentialsError(
+                'feature gate "APIServerWebhookAuthenticationToken" is disabled, but token is webhook bound'
+            )
         namespace, account = binding.namespace, binding.serviceaccount
         found = await self._find("serviceaccounts", namespace, account.name)
         if found is None:
@@ -122,7 +141,7 @@ class ServiceAccountAuthenticator:
         if _is_past_grace_period(found, now):
             raise InvalidCredentialsError(f"service account {namespace}/{account.name} has been deleted")
         for kind, bound in _bound_objects(binding).items():
-            found = await self._find(f"{kind}s", "" if kind == "node" else namespace, bound.name)
+            found = await self._find(f"{kind}s", namespace if kind in ("pod", "secret") else "", bound.name)
             if found is not None and found.metadata.uid != bound.uid:
                 raise InvalidCredentialsError(
                     f"{kind} UID ({found.metadata.uid}) does not match service account {kind} ref claim "
@@ -136,6 +155,9 @@ def _bound_objects(binding: TokenBinding) -> Mapping[str, Reference]:
     """Returns the objects that must exist for the token to be valid, keyed by kind."""
     node = binding.node if binding.pod is None else None
     bound = {"secret": binding.secret, "pod": binding.pod, "node": node}
+    if binding.attestations:
+        bound["validatingwebhookconfiguration"] = binding.validatingwebhookconfiguration
+        bound["mutatingwebhookconfiguration"] = binding.mutatingwebhookconfiguration
     return {kind: reference for kind, reference in bound.items() if reference is not None}
 
 
@@ -165,5 +187,11 @@ def _user_from_claims(claims: Claims) -> UserInfo:
             extra[NODE_UID] = (binding.node.uid,)
     if binding.pod is not None:
         extra[POD_NAME], extra[POD_UID] = (binding.pod.name,), (binding.pod.uid,)
+    if binding.attestations:
+        for kind, bound in _bound_objects(binding).items():
+            extra[f"authentication.kubernetes.io/{kind}-name"] = (bound.name,)
+            extra[f"authentication.kubernetes.io/{kind}-uid"] = (bound.uid,)
+        groups = binding.attestations.get(ATTESTED_GROUPS, ())
+        extra[f"attestation.authentication.kubernetes.io/{ATTESTED_GROUPS}"] = groups
     user = service_account_user(binding.namespace, binding.serviceaccount.name, binding.serviceaccount.uid)
     return replace(user, extra=extra)

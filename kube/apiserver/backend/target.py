@@ -92,7 +92,18 @@ class ServedResourceContext:
     def compile_selection(self, ctx: Context) -> Awaitable[Selection]:
         """Compiles the namespace, name and selectors of a list or watch request. Raises ApiError (400)."""
         labels, fields = ctx.options.label_selector, ctx.options.field_selector
+        if ctx.options.shard_selector and "ShardedListAndWatch" in ctx.features:
+            return offload(self._compile_sharded_selection, ctx)
         return offload(self._selectors.compile, ctx.namespace, ctx.name, labels, fields)
+
+    def _compile_sharded_selection(self, ctx: Context) -> Selection:
+        from kube.apiserver.registry.sharding import restrict_to_shard  # noqa: PLC0415  # imports CEL's parser
+
+        asked = ctx.options
+        selection = self._selectors.compile(
+            ctx.namespace, ctx.name, asked.label_selector, asked.field_selector
+        )
+        return restrict_to_shard(selection, asked.shard_selector)
 
     async def build_list_options(self, ctx: Context) -> ListOptions:
         asked = ctx.options

@@ -7,6 +7,8 @@ Both HTTP requests and in-process calls pass through here, in the caller's task.
 
 from typing import TYPE_CHECKING, Any, Final
 
+from msgspec.structs import replace
+
 from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import Resource
 from kube.api.types.authentication_v1 import UserInfo
@@ -111,7 +113,11 @@ class VerbDispatcher:
                 case "get":
                     result = await target.rest.get(ctx)
                 case _:
-                    result = await target.rest.list(ctx, await target.build_list_options(ctx))
+                    options = await target.build_list_options(ctx)
+                    result = await target.rest.list(ctx, options)
+                    # Upstream's lists of custom resources have no shardInfo.
+                    if options.selection.shard and not request.resource.is_custom:
+                        result = replace(result, shard=options.selection.shard)
             return result if target.is_stored_version else await target.to_served_result(result)
         except STORE_FAILURES as error:
             raise store_error_to_api_error(error, request) from error

@@ -15,7 +15,7 @@ from kube.api import protobuf
 from kube.api.printers.registry import printer_for
 from kube.api.resources import FOLDERS, Resource
 from kube.apimachinery.json.text import parse_json
-from kube.apimachinery.meta.v1 import ListMeta, Status
+from kube.apimachinery.meta.v1 import ListMeta, ShardInfo, Status
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints.negotiation import PLAIN, ResponseRepresentation, metadata_mismatch_error
 from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata, printer_for_list
@@ -195,6 +195,7 @@ def _encode_list(
         resource_version=result.resource_version,
         continue_=result.continue_,
         remaining_item_count=result.remaining,
+        shard_info=ShardInfo(selector=result.shard) if result.shard and not form.transform else None,
     )
     entries = result.entries
     if form.transform == "Table" and not entries:

@@ -9,6 +9,7 @@ import asyncio
 import logging
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterator, Sequence
 from functools import partial
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Final, Protocol
 
 from msgspec import Struct
@@ -18,6 +19,7 @@ from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import ResourceTable
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery import gofmt
+from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError, bad_request, internal_error, timeout_error
 from kube.apimachinery.meta.v1 import StatusCause
 from kube.apimachinery.time import duration_nanoseconds
@@ -51,14 +53,17 @@ from kube.base.cause import CauseFactory, because
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.cost import IS_LENGTHY
+from kube.base.extras import build_pip_install_command
 from kube.base.logging import get_logger
 from kube.base.offload import offload
 from kube.base.on_demand import LazyModule
 
 if TYPE_CHECKING:
     from kube.apiserver.audit.events import Auditor
+    from kube.apiserver.endpoints import cbor
     from kube.apiserver.flowcontrol import max_in_flight
 else:
+    cbor = LazyModule("kube.apiserver.endpoints.cbor")
     max_in_flight = LazyModule("kube.apiserver.flowcontrol.max_in_flight")
 
 REQUEST_TIMEOUT: Final = 60.0
@@ -163,10 +168,16 @@ class FilterChain:
             )
             limit = partial(self._limit_in_flight, slots)
         self._log = get_logger(__name__)
+        has_cbor = "CBORServingAndStorage" in features
+        if has_cbor and find_spec("cbor2") is None:
+            raise ConfigurationError(
+                f"CBORServingAndStorage needs a package: {build_pip_install_command('cbor2')}"
+            )
         filters: list[Filter | None] = [
             self._record_metrics,
             None if "APIResponseCompression" in features else _prevent_compression,
             None if auditor is None else partial(_audit_response, auditor),
+            self._respond_in_cbor if has_cbor else None,
             self._handle_errors,
             self._apply_timeout,
             self._authenticate,
@@ -176,6 +187,7 @@ class FilterChain:
             limit,
             trace,
             self._authorize,
+            self._decode_cbor if has_cbor else None,
         ]
         self._chain: Inner = self._dispatch
         for each in reversed(filters):
@@ -336,6 +348,26 @@ class FilterChain:
         asked = build_request_attributes(exchange.user, exchange.info)
         await authorize_or_raise(self._authorizer, asked, exchange.observation.decisions)
         return await inner(exchange)
+
+    async def _respond_in_cbor(self, inner: Inner, exchange: RequestState) -> Answer:
+        if self._serves_objects(exchange):
+            cbor.negotiate(exchange.request)
+        answer = await inner(exchange)
+        if exchange.request.transcode is not None:
+            await cbor.encode_response(answer)
+        return answer
+
+    async def _decode_cbor(self, inner: Inner, exchange: RequestState) -> Answer:
+        if self._serves_objects(exchange):
+            await cbor.decode_body(exchange.request)
+        return await inner(exchange)
+
+    def _serves_objects(self, exchange: RequestState) -> bool:
+        """Returns whether this server itself decodes and encodes the API objects of the request."""
+        info = exchange.info
+        root, group, version, *_ = (*info.path.strip("/").split("/"), "", "")
+        is_local = root == "api" or (root == "apis" and self._extension_server(group, version) is None)
+        return is_local and info.subresource not in _LONG_RUNNING and not exchange.request.upgrade
 
     async def _dispatch(self, exchange: RequestState) -> Answer:
         """Routes the request to an extension server, a non-resource path handler, or a local resource."""

@@ -103,6 +103,7 @@ def _make_list_parser(verb: str, features: EnabledFeatureGates = LATEST) -> Call
             resource_version_match=first_query_value(query, "resourceVersionMatch"),
             label_selector=first_query_value(query, "labelSelector"),
             field_selector=first_query_value(query, "fieldSelector"),
+            shard_selector=first_query_value(query, "shardSelector"),
             limit=_parse_int(query, "limit") or 0,
             continue_=first_query_value(query, "continue"),
             timeout_seconds=_parse_int(query, "timeoutSeconds"),

@@ -196,6 +196,7 @@ class ResourceRequestHandler:
             chunked=not websocket,
             gzipped=gzipped,
             tracer=tracer,
+            transcode=request.transcode if form.media == "json" else None,
         )
         stream = WatchStream(frames, self._flusher, self._events.get_or_create_series(*route.resource.gvr))
         try:

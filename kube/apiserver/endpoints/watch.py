@@ -104,17 +104,19 @@ class WatchFrameEncoder:
         chunked: bool,
         gzipped: bool = False,
         tracer: Tracer | None = None,
+        transcode: Callable[[bytes], bytes] | None = None,
     ) -> None:
         """`resource` is the watched resource. `now` is used to compute the ages shown in Tables.
 
         Set `chunked` for an HTTP body, and clear it for a WebSocket, where each frame is one message. With
         `gzipped`, frames are compressed when they are written. With a `tracer`, plain JSON events carry their
-        trace context.
+        trace context. `transcode` converts each JSON event to another format.
         """
         self._chunked = chunked
         self._gzipped = gzipped
         wrapped = chunked and not gzipped
-        self._wrap: Callable[[bytes], bytes] = encode_chunk if wrapped else bytes
+        wrap: Callable[[bytes], bytes] = encode_chunk if wrapped else bytes
+        self._wrap = wrap if transcode is None else lambda frame: wrap(transcode(frame))
         self._first = False
         self._now = now
         self._line = _protobuf_event_frame if form.media == "protobuf" else _json_event_frame
@@ -130,9 +132,11 @@ class WatchFrameEncoder:
             kind, self._make = "protobuf", lambda event: self._wrap(_encode_protobuf_event(event))
         elif tracer is not None:
             kind, self._make = "traced", lambda event: self._wrap(_encode_traced_event(event, tracer))
+        elif transcode is not None:
+            kind, self._make = "plain", lambda event: self._wrap(_encode_json_event(event))
         else:
             kind, self._make = "plain", _encode_json_event_chunk if wrapped else _encode_json_event
-        self._key = intern(f"{kind} {wrapped}")
+        self._key = intern(f"{kind} {wrapped} {transcode is None}")
         self.shared = self._key if chunked and not self._first else None
         """A cache key under which streams with the same format share their encoded batches, or None if this
         stream cannot share them.

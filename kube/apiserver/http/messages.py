@@ -82,6 +82,8 @@ class HttpRequest:
 
     originals: Mapping[tuple[str, str], bytes] = MappingProxyType({})
     """Maps the decoded (name, value) of each non-UTF-8 header to its original bytes."""
+    transcode: Callable[[bytes], bytes] | None = None
+    """Converts a JSON document to the format that the client prefers, if no handler knows that format."""
 
     def __init__(
         self,
@@ -174,6 +176,10 @@ class HttpRequest:
         if self.broken:
             raise bad_request("unexpected EOF")
         return b"".join(self._pieces)
+
+    def replace_body(self, data: bytes, content_type: str) -> None:
+        self._pieces, self._size = [data], len(data)
+        self.headers["Content-Type"] = content_type
 
 
 class HttpResponse:

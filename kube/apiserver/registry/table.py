@@ -138,13 +138,14 @@ def install_resource(
     *,
     store_of: Callable[[str, str], Store] | None = None,
     issuer: TokenIssuer | None = None,
+    authorizer: Authorizer = ALLOW_ALL,
 ) -> Store:
     """Installs a stored resource and its subresources. ``store_of`` looks up other stores that some
     subresources need.
     """
     name = (row.group, row.plural)
     store = STORES.get(name, Store)(strategy, _create_storage(row, make_storage), unattended)
-    subresources = {} if store_of is None else _build_action_subresources(store, store_of, issuer)
+    subresources = {} if store_of is None else _build_action_subresources(store, store_of, issuer, authorizer)
     for subresource in row.subresources:
         part = subresource.name
         make = SUBRESOURCE_STRATEGIES.get((*name, part), StatusStrategy if part == "status" else None)
@@ -159,14 +160,14 @@ def install_resource(
 
 
 def _build_action_subresources(
-    store: Store, store_of: Callable[[str, str], Store], issuer: TokenIssuer | None
+    store: Store, store_of: Callable[[str, str], Store], issuer: TokenIssuer | None, authorizer: Authorizer
 ) -> dict[str, Any]:
     """Returns the handlers for action subresources, such as proxy, eviction and token."""
     match store.resource.group, store.resource.plural:
         case "", "nodes":
             return {"proxy": NodeProxyRest(store)}
         case "", "serviceaccounts" if issuer is not None:
-            return {"token": TokenRest(issuer, store_of)}
+            return {"token": TokenRest(issuer, store_of, authorizer)}
         case "", "services":
             slices = store_of("discovery.k8s.io", "endpointslices")
             return {"proxy": ServiceProxyRest(store, slices, store_of("", "pods"))}
@@ -218,6 +219,7 @@ def install_all_resources(
             unattended,
             store_of=get_store,
             issuer=issuer,
+            authorizer=authorizer,
         )
 
     def build_resource_strategy(row: Resource) -> Strategy:

@@ -188,6 +188,8 @@ class Selection(msgspec.Struct, frozen=True, kw_only=True):
     residual: Callable[[Any], bool] | None = None
     work: int = 1
     """The relative cost of filtering one object. It is above 1 for selectors with very many terms."""
+    shard: str = ""
+    """The shard selector that ``matches`` includes, in canonical form."""
 
     @property
     def selects_whole_namespace(self) -> bool:
@@ -233,6 +235,7 @@ class ListResult(msgspec.Struct, frozen=True, kw_only=True):
     resource_version: str
     continue_: str = ""
     remaining: int | None = None
+    shard: str = ""
 
 
 class OptimisticKeyUpdate(Protocol):

@@ -32,7 +32,8 @@ async def server() -> AsyncIterator[HTTPSServer]:
         yield found
 
 
-async def test_the_client_cannot_name_its_user(server):
+@pytest.mark.parametrize("sends_uid", [False, True])
+async def test_the_client_cannot_name_its_user(server, sends_uid):
     service = Service(
         metadata=ObjectMeta(name="metrics"), spec=ServiceSpec(type="ExternalName", external_name="localhost")
     )
@@ -51,12 +52,15 @@ async def test_the_client_cannot_name_its_user(server):
     request = HttpRequest("GET", "/apis/m/v1/nodes?limit=1", forged)
     request.complete = True
     extension = ExtensionServer(
-        api_service, client, AUTHORITY.issue_client_cert("front-proxy-client", (), time.time())
+        api_service,
+        client,
+        AUTHORITY.issue_client_cert("front-proxy-client", (), time.time()),
+        sends_uid=sends_uid,
     )
     refused = await extension.forward(request, UserInfo(username="jane"))
     assert refused.status == 503, "it has not been found available"
     extension.service = with_available_condition(api_service, ("True", "Passed", ""), 0.0)
-    user = UserInfo(username="jane", extra={"example.com/a b": ("1",)})
+    user = UserInfo(username="jane", uid="7", extra={"example.com/a b": ("1",)})
     reply = await extension.forward(request, user)
     await client.aclose()
     assert isinstance(reply, HttpResponse)
@@ -68,4 +72,5 @@ async def test_the_client_cannot_name_its_user(server):
         for name, value in received.headers.items()
         if name.startswith(("x-remote", "imp", "auth"))
     }
+    assert named.pop("x-remote-uid", None) == ("7" if sends_uid else None)
     assert named == {"x-remote-user": "jane", "x-remote-extra-example.com%2fa%20b": "1"}

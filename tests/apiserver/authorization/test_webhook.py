@@ -1,10 +1,13 @@
 """Webhooks that know tokens and rights are asked once, and their answers are kept for a while."""
 
 import json
+from contextlib import nullcontext
 
 import pytest
 
+from kube.api.releases.features import resolve_features
 from kube.api.types.authentication_v1 import UserInfo
+from kube.apimachinery.config_files import ConfigurationError
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.authentication.interface import InvalidCredentialsError
 from kube.apiserver.authentication.webhook_tokens import WebhookTokenAuthenticator
@@ -155,3 +158,22 @@ async def test_neither_tokens_nor_long_requests_stay_in_the_caches(webhook):
     for cache in (tokens._known, authorizer._known):
         [key] = cache
         assert len(key) == 32
+
+
+@pytest.mark.parametrize("is_on", [False, True])
+async def test_a_gate_decides_whether_selectors_are_sent(webhook, is_on):
+    features = resolve_features(
+        "1.33", {"AuthorizeWithSelectors": is_on, "AuthorizeNodeWithSelectors": False}
+    )
+
+    def build(*conditions):
+        options = WebhookAuthorization(webhook=webhook.webhook, match_conditions=conditions)
+        return WebhookAuthorizer(webhook.reviewer, options, webhook.clock, features)
+
+    webhook.answers["jane"] = {"allowed": True}
+    await authorize_or_raise(
+        build(), Attributes(user=JANE, verb="list", resource="pods", label_selector="a=b")
+    )
+    assert (b"labelSelector" in webhook.received[0].body) == is_on
+    with nullcontext() if is_on else pytest.raises(ConfigurationError, match="AuthorizeWithSelectors"):
+        build("has(request.resourceAttributes.fieldSelector)")

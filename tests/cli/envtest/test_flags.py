@@ -42,7 +42,6 @@ def read(*flags: str) -> dict[str, Any]:
     ("flags", "message"),
     [
         ("--feature-gates=ImageVolume=false", "ImageVolume to false, feature is locked to true"),
-        ("--feature-gates=CBORServingAndStorage=true", "CBORServingAndStorage can't be turned on"),
         ("--feature-gates=Watchlist=true", "no gate Watchlist here: did you mean WatchList"),
         (f"--feature-gates=GenericWorkload=false --runtime-config={GANGS}=true", "must agree"),
         ("--runtime-config=apps/v1=maybe", "write apps/v1=true"),
