@@ -17,6 +17,7 @@ from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.interface import Attributes, Decision
 from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.followed_file import make_file_poller
+from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import generate_token_signing_key
 from kube.base.chance import SeededRandom
 from kube.base.metrics import Metrics
@@ -41,11 +42,12 @@ class Followed:
         changes = make_file_poller(path, b"", read)
         is_authorization = isinstance(next(iter(options.values())), AuthorizationOptions)
         self.access = AuthnAuthzStack(
-            authentication=AuthenticationOptions(changes=None if is_authorization else changes),
-            authorization=AuthorizationOptions(
-                modes=("AlwaysDeny",), changes=changes if is_authorization else None
+            ServerOptions(
+                authentication=AuthenticationOptions(changes=None if is_authorization else changes),
+                authorization=AuthorizationOptions(
+                    modes=("AlwaysDeny",), changes=changes if is_authorization else None
+                ),
             ),
-            tokens={},
             service_account_key=generate_token_signing_key(SeededRandom(1)),
             client=None,
             clock=self._clock,

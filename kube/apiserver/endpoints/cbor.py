@@ -17,7 +17,7 @@ import cbor2
 import msgspec
 
 from kube.apimachinery.errors import bad_request
-from kube.apimachinery.json.body_limits import MAX_DEPTH
+from kube.apimachinery.json.body_limits import MAX_DEPTH, MAX_VALUES, too_many_values_error
 from kube.apimachinery.json.text import parse_json
 from kube.apiserver.endpoints.negotiation import JSON, parse_accept, parse_media_type
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpStream
@@ -90,7 +90,7 @@ def _cbor_to_json(data: bytes) -> bytes:
         strict_hashable_types=True,
     )
     try:
-        found = _with_text_strings(decoder.decode())
+        found = _JsonTreeBuilder().build(decoder.decode())
     except (cbor2.CBORError, ValueError) as error:
         raise bad_request(f"cbor: {error}") from None
     if rest := len(stream.read()):
@@ -98,21 +98,28 @@ def _cbor_to_json(data: bytes) -> bytes:
     return msgspec.json.encode(found)
 
 
-def _with_text_strings(value: Any) -> Any:
-    """Raises ValueError for a value that Kubernetes objects cannot hold."""
-    match value:
-        case dict():
-            return dict(
-                zip(map(_with_text_strings, value), map(_with_text_strings, value.values()), strict=True)
-            )
-        case list():
-            return list(map(_with_text_strings, value))
-        case bytes():
-            return value.decode(errors="replace")
-        case str() | bool() | None:
-            return value
-        case int() if value in _INT64:
-            return value
-        case float() if isfinite(value):
-            return value
-    raise ValueError("unsupported simple value, tag or number")
+class _JsonTreeBuilder:
+    def __init__(self) -> None:
+        # The exact limits are checked on the JSON. They count metadata, managed fields and the rest separately.
+        self._values_left = 3 * MAX_VALUES
+
+    def build(self, value: Any) -> Any:
+        """Raises ValueError for a value that Kubernetes objects cannot hold, or ApiError 413."""
+        if isinstance(value, dict | list):
+            self._values_left -= len(value)
+            if self._values_left < 0:
+                raise too_many_values_error()
+        match value:
+            case dict():
+                return dict(zip(map(self.build, value), map(self.build, value.values()), strict=True))
+            case list():
+                return list(map(self.build, value))
+            case bytes():
+                return value.decode(errors="replace")
+            case str() | bool() | None:
+                return value
+            case int() if value in _INT64:
+                return value
+            case float() if isfinite(value):
+                return value
+        raise ValueError("unsupported simple value, tag or number")

@@ -53,7 +53,6 @@ from kube.base.cause import CauseFactory, because
 from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.cost import IS_LENGTHY
-from kube.base.extras import build_pip_install_command
 from kube.base.logging import get_logger
 from kube.base.offload import offload
 from kube.base.on_demand import LazyModule
@@ -170,6 +169,8 @@ class FilterChain:
         self._log = get_logger(__name__)
         has_cbor = "CBORServingAndStorage" in features
         if has_cbor and find_spec("cbor2") is None:
+            from kube.base.extras import build_pip_install_command  # noqa: PLC0415  # only for this message
+
             raise ConfigurationError(
                 f"CBORServingAndStorage needs a package: {build_pip_install_command('cbor2')}"
             )
