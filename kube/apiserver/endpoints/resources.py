@@ -95,7 +95,7 @@ class ResourceRequestHandler:
         if route.subresource is not None and (
             route.subresource.is_connect_subresource or route.subresource.options
         ):
-            return await self._connections.handle(request, info, route, user)
+            return await self._connections.handle(request, info, route, user, self._features)
         form = self._negotiate_response_format(request, route)
         include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options(info.verb, request.query)
@@ -196,6 +196,7 @@ class ResourceRequestHandler:
             chunked=not websocket,
             gzipped=gzipped,
             tracer=tracer,
+            transcode=request.transcode if form.media == "json" else None,
         )
         stream = WatchStream(frames, self._flusher, self._events.get_or_create_series(*route.resource.gvr))
         try:
