@@ -12,17 +12,13 @@ from msgspec.structs import astuple
 
 from kube.apimachinery.managedfields.elements import COST_PER_ITEM
 from kube.apimachinery.managedfields.fieldsets import FieldSet, Path, encode_list_key_path_element
-from kube.apimachinery.managedfields.schema import STRING, ListSchema, MapSchema, SchemaNode
+from kube.apimachinery.managedfields.schema import ListSchema, MapSchema, SchemaNode
 from kube.base.cost import charge_loop_work_budget
 
 _SCALARS = frozenset((str, int, float, bool))
 _STRUCT_METACLASS = type(Struct)
 """The metaclass of Structs, used for a type check that is faster than `isinstance`."""
 _FEW = 64
-
-
-def _is_string_map(node: SchemaNode) -> bool:
-    return node.map is not None and node.map.element is STRING
 
 
 def find_changed_value_paths(node: SchemaNode, old: Struct, new: Struct) -> FieldSet | None:

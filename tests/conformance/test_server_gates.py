@@ -106,6 +106,12 @@ def compression(server: Server) -> Any:
     return [bool(each.headers["Content-Encoding"] and gzip.decompress(each.body)) for each in replies]
 
 
+def node_reads_service_account(server: Server) -> Any:
+    server.ensure(f"{CORE}/serviceaccounts", "a")
+    server.ensure(f"{CORE}/pods", "with-account", spec=POD | {"nodeName": "n"})
+    return server.rest("GET", f"{CORE}/serviceaccounts/a", headers=NODE).status
+
+
 def node_reads(server: Server) -> Any:
     paths = ("/api/v1/pods", "/api/v1/nodes", "/api/v1/secrets")
     return [server.rest("GET", path, headers=NODE).status for path in paths]
@@ -252,6 +258,7 @@ IN_1_33: dict[str, tuple[Probe, Any, Any]] = {
     "KubeletFineGrainedAuthz": (
         kubelet_admin, ["nodes/log", "nodes/metrics", "nodes/proxy", "nodes/stats"], ["nodes/configz", "nodes/healthz", "nodes/pods"],
     ),
+    "KubeletServiceAccountTokenForCredentialProviders": (node_reads_service_account, 403, 200),
     "OpenAPIEnums": (enums, None, ["Always", "Never", "OnFailure"]),
     "PodLogsQuerySplitStreams": (log_streams, [NO_STREAM] * 3 + [422], [
         204, 204, "[]: Forbidden: `tailLines` and specific `stream` are mutually exclusive for now", 422,

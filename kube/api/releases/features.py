@@ -124,9 +124,8 @@ def resolve_features(
             raise ValueError(
                 f"PodGroups ({GANG_VERSION}, {GANG_GATES[0]}) need Kubernetes {LATEST.version} here"
             )
-        if chosen.keys().isdisjoint(
-            GANG_GATES
-        ):  # the runtime config alone enables all beta features of PodGroups
+        # The runtime config alone enables all beta features of PodGroups.
+        if chosen.keys().isdisjoint(GANG_GATES):
             chosen.setdefault("DRAWorkloadResourceClaims", True)
         chosen |= dict.fromkeys(GANG_GATES, True)
     found = (

@@ -76,6 +76,10 @@ class NodeAuthorizer:
     def __init__(self, caches: Caches, features: EnabledFeatureGates = LATEST) -> None:
         self._caches = caches
         self._needs_selectors = "AuthorizeNodeWithSelectors" in features
+        self._may_read_service_accounts = (
+            "KubeletServiceAccountTokenForCredentialProviders" in features
+            or "PodCertificateRequest" in features
+        )
         self._checks: dict[tuple[str, str], Callable[[str, Attributes], AuthorizationVerdict]] = {
             ("", "secrets"): self._authorize_read,
             ("", "configmaps"): self._authorize_read,
@@ -136,6 +140,8 @@ class NodeAuthorizer:
 
     def _authorize_service_account(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         if attributes.verb == "get" and not attributes.subresource:
+            if not self._may_read_service_accounts:
+                return _no_opinion("not allowed to get service accounts")
             return self._authorize_read(node, attributes)
         if attributes.verb != "create" or not attributes.name:
             return _no_opinion("can only create tokens for individual service accounts")
