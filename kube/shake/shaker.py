@@ -46,6 +46,7 @@ from kube.shake.core.plan import (
 )
 from kube.shake.core.records import RecordedRun
 from kube.shake.core.report import (
+    NOTHING_CHECKED,
     OUT_OF_BUDGET,
     Finding,
     Outcome,
@@ -241,7 +242,9 @@ class ShakeRunner:
             await _run_concurrently([verify_baseline(), *(run_worker() for _ in range(self._jobs))])
             reason = OUT_OF_BUDGET
             if waiting:
-                self.result.notes.append("The time budget ended before the last trials.")
+                self.result.notes.append(
+                    "The time budget ended before the last trials." if self.result.trials else NOTHING_CHECKED
+                )
         except _IncompleteBaselineError:
             faults, self.result.planned = (), 0
             raise

@@ -38,8 +38,9 @@ def shake(
     waiting takes no real time, but the functions can only use their client. Other keyword arguments are
     passed to ``Cluster``.
 
-    Unless ``check`` is False, raises AssertionError with the report if there are findings or if any trial was
-    not reached or not confirmed. Raises ShakeSetupError if the test does not pass without faults.
+    Unless ``check`` is False, raises AssertionError with the report if there are findings, if any trial was
+    not reached or not confirmed, or if ``budget`` left no time for any trial. Raises ShakeSetupError if the test
+    does not pass without faults.
     """
     __tracebackhide__ = True
     settings = build_settings(

@@ -10,6 +10,7 @@ from typing import Any
 import pytest
 
 from kube import AlreadyExistsError, ApiError, Client, Informer, NotFoundError
+from kube.shake.core.junit import to_junit_xml
 from kube.shake.core.report import exit_status, format_report
 from kube.testing import ShakeResult, ShakeSetupError, shake
 from tests.shake.planted import CRD
@@ -366,12 +367,24 @@ def test_a_child_of_a_deleted_owner_does_not_count_as_created_again(kind: str) -
     assert [each.verdict for each in result.outcomes] == ["clean"], format_report(result)
 
 
-def test_the_budget_ends_the_trials() -> None:
+def test_a_budget_that_ends_before_the_first_trial_is_not_a_success() -> None:
     result = shaken(careless, budget="1s")
-    assert (result.trials, result.planned) == (0, 6)
-    assert result.notes[0] == "The time budget ended before the last trials."
     assert [each.verdict for each in result.outcomes] == ["not run"] * 6
-    assert (exit_status(result), KILL in format_report(result)) == (0, False)
+    assert exit_status(result) == 3
+    assert "Nothing was checked: the time budget ended" in format_report(result)
+    assert b'errors="1"' in to_junit_xml(result)
+
+
+def test_trials_that_the_budget_leaves_out_are_only_counted() -> None:
+    async def operator(client: Client) -> None:
+        await put(client, "first")
+        await put(client, "second")
+        await forever()
+
+    result = shaken(operator, budget=shaken(operator, budget="1s").seconds + 0.2)
+    assert (result.trials, result.planned, exit_status(result)) == (1, 6, 0)
+    assert result.notes[0] == "The time budget ended before the last trials."
+    assert "Not run" not in format_report(result)
 
 
 @pytest.mark.long

@@ -165,7 +165,6 @@ def test_a_deletion_waits_for_longer_than_the_server_allows_a_request(
     monkeypatch.setattr(filters, "REQUEST_TIMEOUT", 4.0)
     test = [sys.executable, "-c", DELETING_TEST]
     # The budget leaves only the runs without faults. The first one waits for the patience at the deletion.
-    result = shake(
-        operator, test, patience=6, quiet=0.1, budget=0.001, jobs=1, runs=2, nodes=0, controllers=()
-    )
+    small: dict[str, Any] = {"jobs": 1, "runs": 2, "nodes": 0, "controllers": ()}
+    result = shake(operator, test, patience=6, quiet=0.1, budget=0.001, check=False, **small)
     assert result.planned

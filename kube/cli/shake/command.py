@@ -143,7 +143,7 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
       kube shake --setup config/crd --test ./create-and-scale.sh -- python operator.py
 
     The exit status is 1 if there are new findings, 2 if the test can't pass even without faults, and 3 if a trial was not
-    reached or not confirmed.
+    reached or not confirmed, or if --budget left no time for any trial.
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
     from kube.cli.shake import project  # noqa: PLC0415  # keeps --help fast
     from kube.cli.shake.process import ShakeProcess  # noqa: PLC0415  # keeps --help fast

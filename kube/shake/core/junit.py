@@ -5,7 +5,13 @@ from collections import Counter
 from typing import Final
 from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
-from kube.shake.core.report import ShakeResult, Verdict, format_finding
+from kube.shake.core.report import (
+    NOTHING_CHECKED,
+    ShakeResult,
+    Verdict,
+    format_finding,
+    has_budget_excluded_all_trials,
+)
 
 _TAGS: Final[dict[Verdict, str]] = {
     "not confirmed": "error",
@@ -31,6 +37,8 @@ def to_junit_xml(result: ShakeResult, error: str = "") -> bytes:
             SubElement(case, tag, message=prefix + outcome.reason).text = format_finding(number, finding)
         elif outcome.verdict != "clean":
             SubElement(case, _TAGS[outcome.verdict], message=f"{outcome.verdict}: {outcome.reason}")
+    if has_budget_excluded_all_trials(result):
+        error = NOTHING_CHECKED
     if error:
         case = SubElement(suite, "testcase", classname="shake", name="all trials")
         SubElement(case, "error", message=error.splitlines()[0]).text = error
