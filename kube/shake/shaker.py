@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from itertools import count
+from itertools import count, zip_longest
 from math import inf
 from typing import Any, Final
 
@@ -372,12 +372,14 @@ class ShakeRunner:
             plan_faults(self._baseline_runs, GeneratedNameNormalizer(self._baseline_runs), self._masks),
             self._plan_rbac_and_change_trials(),
         )
-        # Changes that add a field missing from the sample are tried last.
+        # Changes that add a field missing from the sample are tried last. The others alternate with the
+        # faults, so that a short budget covers both.
         late = [
             each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
         ]
+        pairs = zip_longest((each for each in others if each not in late), faults.faults)
         whole = FaultTrialPlan(
-            (*(each for each in others if each not in late), *faults.faults, *late),
+            (*(each for pair in pairs for each in pair if each is not None), *late),
             faults.left_out | {"with changes of immutable fields": immutable},
         )
         try:
@@ -449,6 +451,10 @@ class ShakeRunner:
                 return self._record_finding(fault, first.changed, found)
             second = await self._run_spec_change_experiment(fault, is_patient=True)
             if repeated := oracles.find_differences([first, second]):
+                errors = [oracles.find_blocking_connection(each, repeated) for each in (first, second)]
+                if all(errors):
+                    why = f"{repeated[0].what}, but the change needs a simulated pod to respond"
+                    return "not confirmed", f"{why}: {errors[1]}"
                 return self._record_finding(fault, second.changed, repeated)
             if unexplained := oracles.find_differences([first], [second]) + oracles.find_differences(
                 [second], [first]

@@ -9,6 +9,7 @@ import pytest
 
 from kube import ApiError, Client, Informer, NotFoundError
 from kube.shake.core.report import format_report
+from kube.shake.programs import FunctionProgram
 from kube.testing import ShakeResult, ShakeSetupError, shake
 from tests.shake import planted
 
@@ -117,11 +118,12 @@ class Shops:
         await client.patch(shop, {"status": {"currency": currency, "error": error}}, subresource="status")
 
 
-def shaken(bug: str = "", samples: str = SAMPLE, **options: Any) -> ShakeResult:
+def shaken(bug: str | Shops = "", samples: str = SAMPLE, **options: Any) -> ShakeResult:
     has_pods = "Invalid/Image" in options.get("only", "")
     options = {"patience": 2, **({} if has_pods else planted.SMALL_CLUSTER), **options}
+    operator = Shops(bug) if isinstance(bug, str) else bug
     return shake(
-        Shops(bug), setup=CRD, samples=samples, virtual_time=True, check=False, runs=2, jobs=1, **options
+        operator, setup=CRD, samples=samples, virtual_time=True, check=False, runs=2, jobs=1, **options
     )
 
 
@@ -181,6 +183,53 @@ def test_a_change_that_the_operator_refuses_to_take_back_is_counted() -> None:
 def test_the_correct_operator_recovers_from_a_bad_change(nodes: int) -> None:
     result = shaken(only='change:* to "Invalid/Image"', nodes=nodes)
     assert [each.verdict for each in result.outcomes] == ["clean"], format_report(result)
+
+
+class ShopsWithServers(Shops):
+    """Needs its pods to respond in order to scale them, and logs the error if they don't."""
+
+    def __init__(self, bug: str, error: str) -> None:
+        super().__init__(bug)
+        self.error = error
+        self.log = ""
+
+    async def __call__(self, client: Client) -> None:
+        self.log = ""
+        await super().__call__(client)
+
+    async def reconcile(self, client: Client, shop: Any) -> None:
+        now = asyncio.get_running_loop().time()
+        self.log += f"{now} cannot get the version: dial tcp: lookup shop.default.svc: no such host\n"
+        with suppress(NotFoundError):
+            if (await client.get("deployment", "shop")).spec.replicas != shop.spec["replicas"]:
+                self.log += f"{now} cannot scale: {self.error}\n"
+                return
+        await super().reconcile(client, shop)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("change", "error", "verdict"),
+    [
+        ("replicas to 2", "dial tcp: lookup shop.default.svc.cluster.local: no such host", "not confirmed"),
+        ("replicas to 2", "dial tcp: lookup example.com: no such host", "finding"),
+        ("public to false", "dial tcp: lookup shop.default.svc.cluster.local: no such host", "finding"),
+    ],
+    ids=["a simulated pod", "a host outside the cluster", "an error that the change does not cause"],
+)
+def test_a_change_that_needs_a_simulated_pod_to_respond_is_not_a_finding(
+    monkeypatch: pytest.MonkeyPatch, change: str, error: str, verdict: str
+) -> None:
+    operator = ShopsWithServers("never switches off", error)
+    monkeypatch.setattr(FunctionProgram, "read_output_tail", lambda _: operator.log)
+    (outcome,) = shaken(operator, only=f"change:* spec.{change}").outcomes
+    assert (outcome.verdict, error in outcome.reason) == (verdict, verdict == "not confirmed")
+
+
+@pytest.mark.long
+def test_changes_and_faults_alternate_so_that_a_short_budget_covers_both() -> None:
+    trials = [each.trial for each in shaken(budget="1s").outcomes]
+    assert [each.startswith("change:") for each in trials[:4]] == [True, False, True, False]
 
 
 @pytest.mark.long

@@ -10,6 +10,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kube.shake.core.connections import find_failed_connections
 from kube.shake.core.installation import Json
 from kube.shake.core.judge import Difference, find_cluster_state_differences, find_new_rbac_denials
 from kube.shake.core.masks import VolatileFieldMasks
@@ -25,6 +26,7 @@ HISTORY_PATTERNS: Final = (
     "status.conditions[*].message",
 )
 """``VolatileFieldMasks`` patterns for the objects and fields that are meant to keep a history of changes."""
+_UNLIKE_FRESH_PREFIX: Final = "unlike a fresh object: "
 AFTER_REVERT_PREFIX: Final = "after taking it back: "
 _REJECTION_KEYWORDS: Final = re.compile(
     rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
@@ -69,6 +71,27 @@ class HistoryIndependenceChecker:
             each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
         ]
 
+    def find_blocking_connection(self, experiment: SpecChangeRuns, found: Sequence[Difference]) -> str:
+        """Returns the log line of a failed connection to a simulated pod that may explain ``found``, or "".
+
+        Many operators log such an error all the time, and still apply most changes. So an error counts only
+        if the operator logged it neither before the change nor for the fresh object. It never explains a
+        crash or an RBAC denial.
+        """
+        changed, fresh = experiment.changed, experiment.fresh
+        if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
+            return ""
+        usual = {
+            key
+            for run in (changed.checkpoints[0], fresh)
+            if run is not None
+            for key in find_failed_connections(run, self._masks)
+        }
+        # An error after the revert can't explain a difference that was there before the revert.
+        is_unlike_fresh = any(each.what.startswith(_UNLIKE_FRESH_PREFIX) for each in found)
+        errors = find_failed_connections(changed.checkpoints[1] if is_unlike_fresh else changed, self._masks)
+        return next((line for key, line in errors.items() if key not in usual), "")
+
     def _compare_changed_and_fresh_runs(
         self, experiment: SpecChangeRuns, every: Sequence[SpecChangeRuns]
     ) -> Iterator[Difference]:
@@ -86,7 +109,7 @@ class HistoryIndependenceChecker:
         ):
             expected = [each.fresh for each in every if each.fresh is not None]
             for each in self._compare_states(expected, changed.checkpoints[1], self._noise):
-                yield Difference(f"unlike a fresh object: {each.what}", each.detail)
+                yield Difference(_UNLIKE_FRESH_PREFIX + each.what, each.detail)
         if is_change_reverted(experiment):
             before = [run for each in every for run in each.changed.checkpoints[:1]]
             for each in self._compare_states(before, changed, self._noise):

@@ -1,0 +1,34 @@
+"""Recognizes an operator's failed connections to the cluster's pods and Services in its log.
+
+Simulated pods run no servers, so an operator can't carry out a change for which it has to talk to them.
+"""
+
+import re
+from typing import Final
+
+from kube.shake.core.masks import VolatileFieldMasks
+from kube.shake.core.records import RecordedRun
+
+_FAILURE: Final = re.compile(
+    r"\bdial (?:tcp|udp)|\blookup \S+?(?: on \S+)?: |connection refused|no route to host|network is unreachable"
+    r"|failed to connect|connect(?:ion)? timed out|name or service not known|name resolution|UnknownHost"
+    r"|ECONNREFUSED|ENOTFOUND|Client\.Timeout exceeded",
+    re.IGNORECASE,
+)
+_DNS_SERVER: Final = re.compile(r" on \S+:53\b|\b(?:dial|read|write) udp \S+")
+_NUMBER: Final = re.compile(r"[0-9a-f]*[0-9][0-9a-f]*")
+
+
+def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict[str, str]:
+    """Returns the log lines that report a failed connection to a pod or a Service. Each line's key omits
+    times, ids and other numbers, so that it is equal for the same error in another run.
+    """
+    services = (re.escape(f"{ref.name}.{ref.namespace}") for ref, _ in run.objects if ref.kind == "Service")
+    # ``mask_text`` replaces only addresses in the cluster's ranges with <address>.
+    host = re.compile("|".join(("<address>", r"\.svc\b", *(rf"\b{each}\b" for each in services))))
+    found = {}
+    for line in filter(_FAILURE.search, run.log.splitlines()):
+        masked = masks.mask_text(_DNS_SERVER.sub("", line), run.suffixes)
+        if host.search(masked):
+            found[_NUMBER.sub("", masked)] = line
+    return found
