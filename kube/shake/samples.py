@@ -8,18 +8,23 @@ from functools import partial
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from kube.actors.cluster.cluster import Cluster
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
+from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery import serializer
 from kube.apimachinery.errors import ApiError, NotFoundError
+from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.patch.merge import create_merge_patch
+from kube.controllers.volume.local_path_provisioner import STANDARD
 from kube.sdk.client import Client
 from kube.shake import manifests
 from kube.shake.core.changes import (
     SampleCustomResource,
     SampleFieldChange,
     generate_single_field_changes,
+    iter_storage_class_names,
     split_sample_crs_from_others,
     without_metadata_and_status,
 )
@@ -49,6 +54,7 @@ async def load_sample_resource_tests(
         empty = [{"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": each}} for each in spaces]
         await client.apply(empty, field_manager="kube-shake")
         await client.apply(others, namespace=namespace)
+        await _create_missing_storage_classes(client, found, notes)
         await cluster.settled(settings.quiet, timeout=settings.timeout)
     except (ApiError, OSError, ValueError) as error:
         raise ShakeSetupError(f"cannot use the samples: {error}") from None
@@ -56,6 +62,19 @@ async def load_sample_resource_tests(
     if repeated := sorted({str(each.ref) for each in found if each is not samples[each.ref]}):
         notes.append(f"Only the first sample with each of these names was used: {', '.join(repeated)}.")
     return SampleTestGenerator([each for each in found if each is samples[each.ref]], settings.timeout)
+
+
+async def _create_missing_storage_classes(
+    client: Client, samples: Sequence[SampleCustomResource], notes: list[str]
+) -> None:
+    """Samples often name a StorageClass of their author's cluster, without which their pods never start."""
+    named = {*iter_storage_class_names([each.manifest for each in samples])}
+    if missing := sorted(named - {each.metadata.name for each in (await client.list(StorageClass)).items}):
+        for name in missing:
+            await client.create(replace(STANDARD, metadata=ObjectMeta(name=name)))
+        notes.append(
+            f"These StorageClasses were created, because the samples name them: {', '.join(missing)}."
+        )
 
 
 class SampleTestGenerator:

@@ -453,7 +453,7 @@ class ShakeRunner:
             if repeated := oracles.find_differences([first, second]):
                 errors = [oracles.find_blocking_connection(each, repeated) for each in (first, second)]
                 if all(errors):
-                    why = f"{repeated[0].what}, but the change needs a simulated pod to respond"
+                    why = f"{repeated[0].what}, but the operator can't reach a simulated pod"
                     return "not confirmed", f"{why}: {errors[1]}"
                 return self._record_finding(fault, second.changed, repeated)
             if unexplained := oracles.find_differences([first], [second]) + oracles.find_differences(

@@ -186,11 +186,13 @@ def test_the_correct_operator_recovers_from_a_bad_change(nodes: int) -> None:
 
 
 class ShopsWithServers(Shops):
-    """Needs its pods to respond in order to scale them, and logs the error if they don't."""
+    """Always logs that it can't reach ``host``. It needs that host to change the replicas or the currency, but
+    only the currency has an error of its own.
+    """
 
-    def __init__(self, bug: str, error: str) -> None:
-        super().__init__(bug)
-        self.error = error
+    def __init__(self, host: str) -> None:
+        super().__init__("never switches off")
+        self.host = host
         self.log = ""
 
     async def __call__(self, client: Client) -> None:
@@ -198,38 +200,54 @@ class ShopsWithServers(Shops):
         await super().__call__(client)
 
     async def reconcile(self, client: Client, shop: Any) -> None:
-        now = asyncio.get_running_loop().time()
-        self.log += f"{now} cannot get the version: dial tcp: lookup shop.default.svc: no such host\n"
+        error = f"dial tcp: lookup {self.host}: no such host at {asyncio.get_running_loop().time()}\n"
+        self.log += f"no version: {error}"
         with suppress(NotFoundError):
             if (await client.get("deployment", "shop")).spec.replicas != shop.spec["replicas"]:
-                self.log += f"{now} cannot scale: {self.error}\n"
+                return
+            if (await client.get("configmap", "shop")).data["currency"] != shop.spec["currency"]:
+                self.log += f"no conversion: {error}"
                 return
         await super().reconcile(client, shop)
 
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("change", "error", "verdict"),
+    ("change", "host", "verdict"),
     [
-        ("replicas to 2", "dial tcp: lookup shop.default.svc.cluster.local: no such host", "not confirmed"),
-        ("replicas to 2", "dial tcp: lookup example.com: no such host", "finding"),
-        ("public to false", "dial tcp: lookup shop.default.svc.cluster.local: no such host", "finding"),
+        pytest.param("currency", "shop.default.svc", "not confirmed", id="a new error"),
+        pytest.param("replicas", "shop.default.svc", "not confirmed", id="an old error and no rollout"),
+        pytest.param("public", "shop.default.svc", "finding", id="an old error and another bug"),
+        pytest.param("currency", "example.com", "finding", id="a host outside the cluster"),
     ],
-    ids=["a simulated pod", "a host outside the cluster", "an error that the change does not cause"],
 )
 def test_a_change_that_needs_a_simulated_pod_to_respond_is_not_a_finding(
-    monkeypatch: pytest.MonkeyPatch, change: str, error: str, verdict: str
+    monkeypatch: pytest.MonkeyPatch, change: str, host: str, verdict: str
 ) -> None:
-    operator = ShopsWithServers("never switches off", error)
+    operator = ShopsWithServers(host)
     monkeypatch.setattr(FunctionProgram, "read_output_tail", lambda _: operator.log)
-    (outcome,) = shaken(operator, only=f"change:* spec.{change}").outcomes
-    assert (outcome.verdict, error in outcome.reason) == (verdict, verdict == "not confirmed")
+    (outcome,) = shaken(operator, only=f"change:* set spec.{change} *").outcomes
+    assert (outcome.verdict, host in outcome.reason) == (verdict, verdict == "not confirmed")
 
 
 @pytest.mark.long
 def test_changes_and_faults_alternate_so_that_a_short_budget_covers_both() -> None:
     trials = [each.trial for each in shaken(budget="1s").outcomes]
     assert [each.startswith("change:") for each in trials[:4]] == [True, False, True, False]
+
+
+@pytest.mark.long
+def test_a_storage_class_that_only_the_sample_names_is_created() -> None:
+    async def operator(client: Client) -> None:
+        assert (await client.get("storageclass", "fast")).provisioner == "rancher.io/local-path"
+        await Shops("")(client)
+
+    options = {"setup": CRD.replace("banner", "dataStorageClass"), "runs": 2, "jobs": 1, "budget": 1}
+    sample = SAMPLE.replace("tier:", "dataStorageClass: fast, tier:")
+    result = shake(
+        operator, samples=sample, virtual_time=True, check=False, **options, **planted.SMALL_CLUSTER
+    )
+    assert "These StorageClasses were created, because the samples name them: fast." in result.notes
 
 
 @pytest.mark.long

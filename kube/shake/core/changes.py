@@ -20,6 +20,7 @@ _IMMUTABLE_DESCRIPTION: Final = re.compile(
 )
 _AMOUNT: Final = re.compile(r"([0-9]+)((?:[a-zA-Z]{1,2}|%)?)")
 _SIZE: Final = re.compile(r"replicas|size|count|instances|members", re.IGNORECASE)
+_STORAGE_CLASS: Final = re.compile(r"\w*[sS]torageClass(?:Name)?=[a-z0-9](?:[-.a-z0-9]*[a-z0-9])?")
 _MAX_DEPTH: Final = 8
 
 FieldPath = tuple[str | int, ...]
@@ -86,6 +87,18 @@ def split_sample_crs_from_others(
             "no sample is a custom resource whose CRD is in the set-up: give the CRDs with --setup"
         )
     return samples, others
+
+
+def iter_storage_class_names(value: Any, field: str = "") -> Iterator[str]:
+    """Yields the values of fields such as ``storageClassName`` and ``dataStorageClass``, at any depth."""
+    if isinstance(value, dict):
+        for key, item in value.items():
+            yield from iter_storage_class_names(item, key)
+    elif isinstance(value, list):
+        for item in value:
+            yield from iter_storage_class_names(item)
+    elif isinstance(value, str) and _STORAGE_CLASS.fullmatch(f"{field}={value}"):
+        yield value
 
 
 def generate_single_field_changes(sample: SampleCustomResource) -> list[SampleFieldChange]:

@@ -32,6 +32,7 @@ _REJECTION_KEYWORDS: Final = re.compile(
     rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
     re.IGNORECASE,
 )
+_WORKLOADS: Final = frozenset(("StatefulSet", "Deployment", "DaemonSet"))
 _CONDITION: Final = re.compile(r" differs in status\.conditions\[")
 
 
@@ -75,22 +76,22 @@ class HistoryIndependenceChecker:
         """Returns the log line of a failed connection to a simulated pod that may explain ``found``, or "".
 
         Many operators log such an error all the time, and still apply most changes. So an error counts only
-        if the operator logged it neither before the change nor for the fresh object. It never explains a
-        crash or an RBAC denial.
+        if it is new, or if it keeps the operator from a rollout: a workload differs, and the operator has not
+        tried to write one. An error never explains a crash or an RBAC denial.
         """
         changed, fresh = experiment.changed, experiment.fresh
         if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
             return ""
-        usual = {
-            key
-            for run in (changed.checkpoints[0], fresh)
-            if run is not None
-            for key in find_failed_connections(run, self._masks)
-        }
-        # An error after the revert can't explain a difference that was there before the revert.
-        is_unlike_fresh = any(each.what.startswith(_UNLIKE_FRESH_PREFIX) for each in found)
-        errors = find_failed_connections(changed.checkpoints[1] if is_unlike_fresh else changed, self._masks)
-        return next((line for key, line in errors.items() if key not in usual), "")
+        # Look at the first step with a difference, which an error in a later step can't explain.
+        step = 0 if found[0].what.startswith(_UNLIKE_FRESH_PREFIX) else 1
+        before, after = (*changed.checkpoints, changed)[step : step + 2]
+        errors = find_failed_connections(after, self._masks)
+        written = {each.ref.kind for each in after.writes[len(before.writes) :] if each.by == "operator"}
+        if not any(f": {kind} " in each.what for each in found for kind in _WORKLOADS - written):
+            for run in filter(None, (changed.checkpoints[0], fresh)):
+                for key in find_failed_connections(run, self._masks):
+                    errors.pop(key, None)
+        return next(iter(errors.values()), "")
 
     def _compare_changed_and_fresh_runs(
         self, experiment: SpecChangeRuns, every: Sequence[SpecChangeRuns]
