@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import Any, Final, cast
 
 from kube.actors.cluster.cluster import Cluster
+from kube.api.types.core_v1 import Namespace
 from kube.apimachinery.errors import ApiError
+from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.pki import CertificateAuthority
 from kube.base.chance import SeededRandom
 from kube.base.clock import SystemClock
@@ -19,6 +21,7 @@ from kube.base.version import KUBERNETES_GIT_VERSION
 from kube.client.objects import sources
 from kube.cri.programs.rules import image_name_variants
 from kube.cri.wildcard import matches_wildcard
+from kube.sdk.client import Client
 from kube.shake.core import installation
 from kube.shake.core.installation import Json, OperatorDeployment
 from kube.shake.settings import ShakeSettings, ShakeSetupError
@@ -99,6 +102,7 @@ async def apply_setup_manifests(
         # A missing CA matters only if an operator pod is deployed to serve the webhooks.
         if problems and deployed:
             raise ShakeSetupError(f"the set-up has failed: {problems[0]}")
+        await _create_missing_namespaces(cluster.client, objects, notes)
         # Apply webhook configurations last. The operator does not serve its webhooks yet, so they would block
         # the other objects, including the operator's own pod.
         late = [each for each in items if deployed and each.tree["kind"] in installation.WEBHOOKS]
@@ -116,6 +120,15 @@ async def apply_setup_manifests(
     except (ApiError, OSError, ValueError) as error:  # includes TimeoutError, a subclass of OSError
         raise ShakeSetupError(f"the set-up has failed: {error}") from None
     return deployed
+
+
+async def _create_missing_namespaces(client: Client, objects: Sequence[Json], notes: list[str]) -> None:
+    """Many projects create their namespace in a separate step of ``make deploy``."""
+    existing = {each.metadata.name for each in (await client.list(Namespace)).items}
+    if missing := sorted(installation.undeclared_namespaces(objects) - existing):
+        for name in missing:
+            await client.create(Namespace(metadata=ObjectMeta(name=name)))
+        notes.append(f"These namespaces were created, because the set-up uses them: {', '.join(missing)}.")
 
 
 def _image_matches(pattern: str, image: str) -> bool:

@@ -367,6 +367,18 @@ def test_a_child_of_a_deleted_owner_does_not_count_as_created_again(kind: str) -
     assert [each.verdict for each in result.outcomes] == ["clean"], format_report(result)
 
 
+def test_a_namespace_that_the_setup_only_uses_is_created() -> None:
+    setup = [
+        {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": "declared"}},
+        *(
+            {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "a", "namespace": each}}
+            for each in ("declared", "default", "system")
+        ),
+    ]
+    notes = shaken(careless, setup=setup, budget="1s").notes
+    assert notes[0] == "These namespaces were created, because the set-up uses them: system."
+
+
 def test_a_budget_that_ends_before_the_first_trial_is_not_a_success() -> None:
     result = shaken(careless, budget="1s")
     assert [each.verdict for each in result.outcomes] == ["not run"] * 6

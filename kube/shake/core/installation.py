@@ -125,6 +125,15 @@ def missing_add_ons(objects: Sequence[Json]) -> set[str]:
     return {*ADD_ONS} - {_get_nested_field(each, "spec", "group") for each in crds}
 
 
+def undeclared_namespaces(objects: Sequence[Json]) -> set[str]:
+    """Returns the namespaces that contain one of the objects, but are not among the objects themselves."""
+    used = (_get_nested_field(each, "metadata", "namespace") for each in objects)
+    declared = [
+        _get_nested_field(each, "metadata", "name") for each in objects if each["kind"] == "Namespace"
+    ]
+    return {each for each in used if each and isinstance(each, str) and each not in declared}
+
+
 def emulate_cert_manager(
     objects: Sequence[Json], issue: Callable[[Sequence[str]], dict[str, bytes]]
 ) -> tuple[list[Json], list[str]]:
