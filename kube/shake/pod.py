@@ -10,10 +10,9 @@ from collections.abc import Callable
 from pathlib import Path, PurePosixPath
 from typing import Final
 
-import msgspec
-
 from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import Container, Pod
+from kube.apimachinery import serializer
 from kube.client.kubeconfig import kubeconfig
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.probes import Streams, run_network_probe
@@ -59,9 +58,8 @@ class OperatorPod:
             await client.wait_for(
                 Pod, pod.name, _is_ready_after_restart, namespace=pod.namespace, timeout=seconds
             )
-            return _OperatorPodProcess(
-                command, folder, pod, msgspec.convert(deployed.container, Container), seconds
-            )
+            container = serializer.decode(Container, serializer.encode(deployed.container))
+            return _OperatorPodProcess(command, folder, pod, container, seconds)
         except (TimeoutError, RuntimeServiceError) as error:
             why = str(error) or f"the pod of {deployed.workload} does not run"
             raise ShakeSetupError(f"cannot start the operator: {why}") from None

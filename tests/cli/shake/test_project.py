@@ -116,6 +116,7 @@ spec:
         args: ["--metrics=:8443", "--debug=127.0.0.1:8080", --webhook-port=9443]
         ports: [{name: hook, containerPort: 9443}]
         env: [{name: WATCH_NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}]
+        resources: {limits: {cpu: 1}}
         readinessProbe: {tcpSocket: {port: hook}, initialDelaySeconds: 600}
         volumeMounts: [{name: serving, mountPath: CERTIFICATES}]
       volumes: [{name: serving, secret: {secretName: serving}}]
