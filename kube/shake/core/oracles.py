@@ -33,6 +33,7 @@ _REJECTION_KEYWORDS: Final = re.compile(
     re.IGNORECASE,
 )
 _WORKLOADS: Final = frozenset(("StatefulSet", "Deployment", "DaemonSet"))
+_EXTRA: Final = " instead of nothing"
 _CONDITION: Final = re.compile(r" differs in status\.conditions\[")
 
 
@@ -109,11 +110,13 @@ class HistoryIndependenceChecker:
             and not _fails_on_fresh_object(experiment.sample, changed, fresh)
         ):
             expected = [each.fresh for each in every if each.fresh is not None]
-            for each in self._compare_states(expected, changed.checkpoints[1], self._noise):
+            found = [*self._compare_states(expected, changed.checkpoints[1], self._noise)]
+            for each in _drop_bookkeeping_annotations(experiment.sample, found):
                 yield Difference(_UNLIKE_FRESH_PREFIX + each.what, each.detail)
         if is_change_reverted(experiment):
             before = [run for each in every for run in each.changed.checkpoints[:1]]
-            for each in self._compare_states(before, changed, self._noise):
+            found = [*self._compare_states(before, changed, self._noise)]
+            for each in _drop_bookkeeping_annotations(experiment.sample, found):
                 yield Difference(AFTER_REVERT_PREFIX + each.what, each.detail)
 
     def _compare_states(
@@ -136,10 +139,22 @@ class HistoryIndependenceChecker:
         ):
             # An extra condition is not a bug, because operators usually keep a condition once they have set
             # it.
-            is_history = _CONDITION.search(each.what) and each.detail.endswith(" instead of nothing")
+            is_history = _CONDITION.search(each.what) and each.detail.endswith(_EXTRA)
             is_rollout = is_stalled and " differs in status." in each.what
             if not (is_history or is_rollout or each.what in noise):
                 yield each
+
+
+def _drop_bookkeeping_annotations(sample: ObjectRef, found: Sequence[Difference]) -> list[Difference]:
+    """Drops the sample's extra annotations, and their copies on other objects. Operators use them to remember
+    an earlier spec, such as the replicas before scaling to zero.
+    """
+    extra = tuple(
+        each.what.removeprefix(str(sample))
+        for each in found
+        if each.what.startswith(f"{sample} differs in metadata.annotations.") and each.detail.endswith(_EXTRA)
+    )
+    return [each for each in found if not each.what.endswith(extra)]
 
 
 def _decode_objects(run: RecordedRun, kind: str = "") -> Iterator[Json]:
