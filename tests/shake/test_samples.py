@@ -187,19 +187,13 @@ def test_the_correct_operator_recovers_from_a_bad_change(nodes: int) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize(("kinds", "verdict"), [("shop cm", "clean"), ("cm", "finding")])
-def test_an_operator_may_record_an_earlier_spec_in_an_annotation_of_the_sample(
-    kinds: str, verdict: str
-) -> None:
+def test_an_operator_may_record_history_in_an_annotation_of_the_sample(kinds: str, verdict: str) -> None:
     class ShopsWithMemory(Shops):
         async def reconcile(self, client: Client, shop: Any) -> None:
-            with suppress(NotFoundError):
-                if (before := (await client.get("deployment", "shop")).spec.replicas) != shop.spec[
-                    "replicas"
-                ]:
-                    for kind in kinds.split():
-                        target = await client.get(kind, "shop")
-                        await client.patch(target, {"metadata": {"annotations": {"before": str(before)}}})
             await super().reconcile(client, shop)
+            annotations = {"applied": str(shop.metadata.generation)}
+            for kind in kinds.split():
+                await client.patch(await client.get(kind, "shop"), {"metadata": {"annotations": annotations}})
 
     result = shaken(ShopsWithMemory(""), only="change:* spec.replicas to 2")
     assert [each.verdict for each in result.outcomes] == [verdict], format_report(result)

@@ -33,7 +33,6 @@ _REJECTION_KEYWORDS: Final = re.compile(
     re.IGNORECASE,
 )
 _WORKLOADS: Final = frozenset(("StatefulSet", "Deployment", "DaemonSet"))
-_EXTRA: Final = " instead of nothing"
 _CONDITION: Final = re.compile(r" differs in status\.conditions\[")
 
 
@@ -139,22 +138,19 @@ class HistoryIndependenceChecker:
         ):
             # An extra condition is not a bug, because operators usually keep a condition once they have set
             # it.
-            is_history = _CONDITION.search(each.what) and each.detail.endswith(_EXTRA)
+            is_history = _CONDITION.search(each.what) and each.detail.endswith(" instead of nothing")
             is_rollout = is_stalled and " differs in status." in each.what
             if not (is_history or is_rollout or each.what in noise):
                 yield each
 
 
 def _drop_bookkeeping_annotations(sample: ObjectRef, found: Sequence[Difference]) -> list[Difference]:
-    """Drops the sample's extra annotations, and their copies on other objects. Operators use them to remember
-    an earlier spec, such as the replicas before scaling to zero.
+    """Drops the differences in the sample's annotations, and in their copies on other objects. Operators use
+    them to remember the last applied object, or an earlier spec such as the replicas before scaling to zero.
     """
-    extra = tuple(
-        each.what.removeprefix(str(sample))
-        for each in found
-        if each.what.startswith(f"{sample} differs in metadata.annotations.") and each.detail.endswith(_EXTRA)
-    )
-    return [each for each in found if not each.what.endswith(extra)]
+    prefix = f"{sample} differs in metadata.annotations."
+    suffixes = tuple(each.what.removeprefix(str(sample)) for each in found if each.what.startswith(prefix))
+    return [each for each in found if not each.what.endswith(suffixes)]
 
 
 def _decode_objects(run: RecordedRun, kind: str = "") -> Iterator[Json]:
