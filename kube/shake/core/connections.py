@@ -23,9 +23,13 @@ def find_failed_connections(run: RecordedRun, masks: VolatileFieldMasks) -> dict
     """Returns the log lines that report a failed connection to a pod or a Service. Each line's key omits
     times, ids and other numbers, so that it is equal for the same error in another run.
     """
-    services = (re.escape(f"{ref.name}.{ref.namespace}") for ref, _ in run.objects if ref.kind == "Service")
     # ``mask_text`` replaces only addresses in the cluster's ranges with <address>.
-    host = re.compile("|".join(("<address>", r"\.svc\b", *(rf"\b{each}\b" for each in services))))
+    patterns = ["<address>", r"\.svc\b"]
+    for ref in (ref for ref, _ in run.objects if ref.kind == "Service"):
+        name = re.escape(ref.name)
+        # Inside its namespace, a Service is also reached as "db", and a StatefulSet's pod as "db-0.db".
+        patterns += [rf"\b{name}\.{ref.namespace}\b", rf"(?:lookup |//|-\d+\.){name}(?![\w.-])"]
+    host = re.compile("|".join(patterns))
     found = {}
     for line in filter(_FAILURE.search, run.log.splitlines()):
         masked = masks.mask_text(_DNS_SERVER.sub("", line), run.suffixes)
