@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Coroutine, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from itertools import count
+from itertools import count, zip_longest
 from math import inf
 from typing import Any, Final
 
@@ -46,6 +46,7 @@ from kube.shake.core.plan import (
 )
 from kube.shake.core.records import RecordedRun
 from kube.shake.core.report import (
+    NOTHING_CHECKED,
     OUT_OF_BUDGET,
     Finding,
     Outcome,
@@ -241,7 +242,9 @@ class ShakeRunner:
             await _run_concurrently([verify_baseline(), *(run_worker() for _ in range(self._jobs))])
             reason = OUT_OF_BUDGET
             if waiting:
-                self.result.notes.append("The time budget ended before the last trials.")
+                self.result.notes.append(
+                    "The time budget ended before the last trials." if self.result.trials else NOTHING_CHECKED
+                )
         except _IncompleteBaselineError:
             faults, self.result.planned = (), 0
             raise
@@ -369,12 +372,14 @@ class ShakeRunner:
             plan_faults(self._baseline_runs, GeneratedNameNormalizer(self._baseline_runs), self._masks),
             self._plan_rbac_and_change_trials(),
         )
-        # Changes that add a field missing from the sample are tried last.
+        # Changes that add a field missing from the sample are tried last. The others alternate with the
+        # faults, so that a short budget covers both.
         late = [
             each for each in others if each.action == "change" and self._samples.changes[each.target].rank > 2
         ]
+        pairs = zip_longest((each for each in others if each not in late), faults.faults)
         whole = FaultTrialPlan(
-            (*(each for each in others if each not in late), *faults.faults, *late),
+            (*(each for pair in pairs for each in pair if each is not None), *late),
             faults.left_out | {"with changes of immutable fields": immutable},
         )
         try:
@@ -446,6 +451,10 @@ class ShakeRunner:
                 return self._record_finding(fault, first.changed, found)
             second = await self._run_spec_change_experiment(fault, is_patient=True)
             if repeated := oracles.find_differences([first, second]):
+                errors = [oracles.find_blocking_connection(each, repeated) for each in (first, second)]
+                if all(errors):
+                    why = f"{repeated[0].what}, but the operator can't reach a simulated pod"
+                    return "not confirmed", f"{why}: {errors[1]}"
                 return self._record_finding(fault, second.changed, repeated)
             if unexplained := oracles.find_differences([first], [second]) + oracles.find_differences(
                 [second], [first]

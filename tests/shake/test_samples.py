@@ -9,6 +9,7 @@ import pytest
 
 from kube import ApiError, Client, Informer, NotFoundError
 from kube.shake.core.report import format_report
+from kube.shake.programs import FunctionProgram
 from kube.testing import ShakeResult, ShakeSetupError, shake
 from tests.shake import planted
 
@@ -117,11 +118,12 @@ class Shops:
         await client.patch(shop, {"status": {"currency": currency, "error": error}}, subresource="status")
 
 
-def shaken(bug: str = "", samples: str = SAMPLE, **options: Any) -> ShakeResult:
+def shaken(bug: str | Shops = "", samples: str = SAMPLE, **options: Any) -> ShakeResult:
     has_pods = "Invalid/Image" in options.get("only", "")
     options = {"patience": 2, **({} if has_pods else planted.SMALL_CLUSTER), **options}
+    operator = Shops(bug) if isinstance(bug, str) else bug
     return shake(
-        Shops(bug), setup=CRD, samples=samples, virtual_time=True, check=False, runs=2, jobs=1, **options
+        operator, setup=CRD, samples=samples, virtual_time=True, check=False, runs=2, jobs=1, **options
     )
 
 
@@ -181,6 +183,85 @@ def test_a_change_that_the_operator_refuses_to_take_back_is_counted() -> None:
 def test_the_correct_operator_recovers_from_a_bad_change(nodes: int) -> None:
     result = shaken(only='change:* to "Invalid/Image"', nodes=nodes)
     assert [each.verdict for each in result.outcomes] == ["clean"], format_report(result)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("kinds", "verdict"), [("shop cm", "clean"), ("cm", "finding")])
+def test_an_operator_may_record_history_in_an_annotation_of_the_sample(kinds: str, verdict: str) -> None:
+    class ShopsWithMemory(Shops):
+        async def reconcile(self, client: Client, shop: Any) -> None:
+            await super().reconcile(client, shop)
+            annotations = {"applied": str(shop.metadata.generation)}
+            for kind in kinds.split():
+                await client.patch(await client.get(kind, "shop"), {"metadata": {"annotations": annotations}})
+
+    result = shaken(ShopsWithMemory(""), only="change:* spec.replicas to 2")
+    assert [each.verdict for each in result.outcomes] == [verdict], format_report(result)
+
+
+class ShopsWithServers(Shops):
+    """Always logs that it can't reach ``host``. It needs that host to change the replicas or the currency, but
+    only the currency has an error of its own.
+    """
+
+    def __init__(self, host: str) -> None:
+        super().__init__("never switches off")
+        self.host = host
+        self.log = ""
+
+    async def __call__(self, client: Client) -> None:
+        self.log = ""
+        await super().__call__(client)
+
+    async def reconcile(self, client: Client, shop: Any) -> None:
+        error = f"dial tcp: lookup {self.host}: no such host at {asyncio.get_running_loop().time()}\n"
+        self.log += f"no version: {error}"
+        with suppress(NotFoundError):
+            if (await client.get("deployment", "shop")).spec.replicas != shop.spec["replicas"]:
+                return
+            if (await client.get("configmap", "shop")).data["currency"] != shop.spec["currency"]:
+                self.log += f"no conversion: {error}"
+                return
+        await super().reconcile(client, shop)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("change", "host", "verdict"),
+    [
+        pytest.param("currency", "shop.default.svc", "not confirmed", id="a new error"),
+        pytest.param("replicas", "shop.default.svc", "not confirmed", id="an old error and no rollout"),
+        pytest.param("public", "shop.default.svc", "finding", id="an old error and another bug"),
+        pytest.param("currency", "example.com", "finding", id="a host outside the cluster"),
+    ],
+)
+def test_a_change_that_needs_a_simulated_pod_to_respond_is_not_a_finding(
+    monkeypatch: pytest.MonkeyPatch, change: str, host: str, verdict: str
+) -> None:
+    operator = ShopsWithServers(host)
+    monkeypatch.setattr(FunctionProgram, "read_output_tail", lambda _: operator.log)
+    (outcome,) = shaken(operator, only=f"change:* set spec.{change} *").outcomes
+    assert (outcome.verdict, host in outcome.reason) == (verdict, verdict == "not confirmed")
+
+
+@pytest.mark.long
+def test_changes_and_faults_alternate_so_that_a_short_budget_covers_both() -> None:
+    trials = [each.trial for each in shaken(budget="1s").outcomes]
+    assert [each.startswith("change:") for each in trials[:4]] == [True, False, True, False]
+
+
+@pytest.mark.long
+def test_a_storage_class_that_only_the_sample_names_is_created() -> None:
+    async def operator(client: Client) -> None:
+        assert (await client.get("storageclass", "fast")).provisioner == "rancher.io/local-path"
+        await Shops("")(client)
+
+    options = {"setup": CRD.replace("banner", "dataStorageClass"), "runs": 2, "jobs": 1, "budget": 1}
+    sample = SAMPLE.replace("tier:", "dataStorageClass: fast, tier:")
+    result = shake(
+        operator, samples=sample, virtual_time=True, check=False, **options, **planted.SMALL_CLUSTER
+    )
+    assert "These StorageClasses were created, because the samples name them: fast." in result.notes
 
 
 @pytest.mark.long

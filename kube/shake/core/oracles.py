@@ -10,6 +10,7 @@ import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from kube.shake.core.connections import find_failed_connections
 from kube.shake.core.installation import Json
 from kube.shake.core.judge import Difference, find_cluster_state_differences, find_new_rbac_denials
 from kube.shake.core.masks import VolatileFieldMasks
@@ -25,11 +26,13 @@ HISTORY_PATTERNS: Final = (
     "status.conditions[*].message",
 )
 """``VolatileFieldMasks`` patterns for the objects and fields that are meant to keep a history of changes."""
+_UNLIKE_FRESH_PREFIX: Final = "unlike a fresh object: "
 AFTER_REVERT_PREFIX: Final = "after taking it back: "
 _REJECTION_KEYWORDS: Final = re.compile(
     rb"immutable|invalid|forbidden|refus|reject|unsupported|not (?:supported|allowed)|can(?:not|'t) ",
     re.IGNORECASE,
 )
+_WORKLOADS: Final = frozenset(("StatefulSet", "Deployment", "DaemonSet"))
 _CONDITION: Final = re.compile(r" differs in status\.conditions\[")
 
 
@@ -69,6 +72,27 @@ class HistoryIndependenceChecker:
             each for each in found[-1] if all(each.what in {one.what for one in other} for other in found)
         ]
 
+    def find_blocking_connection(self, experiment: SpecChangeRuns, found: Sequence[Difference]) -> str:
+        """Returns the log line of a failed connection to a simulated pod that may explain ``found``, or "".
+
+        Many operators log such an error all the time, and still apply most changes. So an error counts only
+        if it is new, or if it keeps the operator from a rollout: a workload differs, and the operator has not
+        tried to write one. An error never explains a crash or an RBAC denial.
+        """
+        changed, fresh = experiment.changed, experiment.fresh
+        if not all(each.what.startswith((_UNLIKE_FRESH_PREFIX, AFTER_REVERT_PREFIX)) for each in found):
+            return ""
+        # Look at the first step with a difference, which an error in a later step can't explain.
+        step = 0 if found[0].what.startswith(_UNLIKE_FRESH_PREFIX) else 1
+        before, after = (*changed.checkpoints, changed)[step : step + 2]
+        errors = find_failed_connections(after, self._masks)
+        written = {each.ref.kind for each in after.writes[len(before.writes) :] if each.by == "operator"}
+        if not any(f": {kind} " in each.what for each in found for kind in _WORKLOADS - written):
+            for run in filter(None, (changed.checkpoints[0], fresh)):
+                for key in find_failed_connections(run, self._masks):
+                    errors.pop(key, None)
+        return next(iter(errors.values()), "")
+
     def _compare_changed_and_fresh_runs(
         self, experiment: SpecChangeRuns, every: Sequence[SpecChangeRuns]
     ) -> Iterator[Difference]:
@@ -85,11 +109,13 @@ class HistoryIndependenceChecker:
             and not _fails_on_fresh_object(experiment.sample, changed, fresh)
         ):
             expected = [each.fresh for each in every if each.fresh is not None]
-            for each in self._compare_states(expected, changed.checkpoints[1], self._noise):
-                yield Difference(f"unlike a fresh object: {each.what}", each.detail)
+            found = [*self._compare_states(expected, changed.checkpoints[1], self._noise)]
+            for each in _drop_bookkeeping_annotations(experiment.sample, found):
+                yield Difference(_UNLIKE_FRESH_PREFIX + each.what, each.detail)
         if is_change_reverted(experiment):
             before = [run for each in every for run in each.changed.checkpoints[:1]]
-            for each in self._compare_states(before, changed, self._noise):
+            found = [*self._compare_states(before, changed, self._noise)]
+            for each in _drop_bookkeeping_annotations(experiment.sample, found):
                 yield Difference(AFTER_REVERT_PREFIX + each.what, each.detail)
 
     def _compare_states(
@@ -116,6 +142,15 @@ class HistoryIndependenceChecker:
             is_rollout = is_stalled and " differs in status." in each.what
             if not (is_history or is_rollout or each.what in noise):
                 yield each
+
+
+def _drop_bookkeeping_annotations(sample: ObjectRef, found: Sequence[Difference]) -> list[Difference]:
+    """Drops the differences in the sample's annotations, and in their copies on other objects. Operators use
+    them to remember the last applied object, or an earlier spec such as the replicas before scaling to zero.
+    """
+    prefix = f"{sample} differs in metadata.annotations."
+    suffixes = tuple(each.what.removeprefix(str(sample)) for each in found if each.what.startswith(prefix))
+    return [each for each in found if not each.what.endswith(suffixes)]
 
 
 def _decode_objects(run: RecordedRun, kind: str = "") -> Iterator[Json]:
