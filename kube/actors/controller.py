@@ -42,8 +42,8 @@ LOG_INTERVAL_SECONDS: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
 STALE_RETRIES: Final = 5
-"""The number of consecutive Conflict or NotFound errors that are attributed to a stale cache. For a
-user-defined controller, any further ones are treated as real errors.
+"""How many times in a row a user-defined controller may fail with Conflict or NotFound before this counts as
+a real error. Until then, a stale cache is assumed to be the cause.
 """
 
 MAX_DELAY_SECONDS: Final = 600.0

@@ -54,8 +54,8 @@ class ActivateController(Struct, frozen=True):
 
 
 class CheckControllerStateRequest(Request[dict[str, list[str]]]):
-    """A request for tests on an idle cluster. The reply lists how each controller's in-memory state differs
-    from the state that a restart would rebuild.
+    """Asks the manager to check its controllers' in-memory state, in tests on an idle cluster. The reply
+    lists, per controller, the differences from the state that a restart would rebuild.
     """
 
 
@@ -122,10 +122,12 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
         activated: set[str] | None = None,
         watch_crds: bool = True,
     ) -> None:
-        """``resources`` are the served resources, by default the built-in ones. If ``watch_crds`` is false,
-        they must include the custom resources. ``activated`` records which on-demand controllers have been
-        started. Pass the same set to the next manager, which then starts them immediately to clean up after
-        deletions that it missed.
+        """``resources`` are the resources that the API serves, by default the built-in ones. If
+        ``watch_crds`` is false, include the custom resources.
+
+        The manager adds each controller that it starts on demand to the set ``activated``. A later manager
+        that gets the same set starts those controllers immediately, so that they clean up after missed
+        deletions.
         """
         self._watch_crds = watch_crds
         self._activated = set() if activated is None else activated
@@ -294,8 +296,8 @@ class ControllerManager(Actor[WaitSynced | ActivateController]):
             controller = initializer(environment)
             self._running[name] = controller, store
             changes = FailedChangeRetrier(controller, self.informers, enqueue_after)
-            # Requeue the keys that were pending when the controller last failed. Informers would not resend
-            # the keys of deleted objects.
+            # After a restart, requeue the keys that were still pending. Informers only resend the keys of
+            # objects that still exist.
             first = (
                 *store.keys_awaiting_cache_sync(),
                 *getattr(controller, "startup_reconcile_keys", tuple)(),

@@ -41,9 +41,8 @@ class LeaderElectionSettings(Struct, frozen=True, kw_only=True):
     namespace: str = "kube-system"
     predecessors: tuple[str, ...] = ()
     part: str = ""
-    """The name of the subset of controllers that this process runs, or empty if it runs all of them. Each
-    subset has its own Lease. A subset yields to any process that runs all controllers, so the two never run
-    together.
+    """A name for the subset of controllers that this process runs, or "" if it runs all of them. Each subset
+    has its own Lease. The subset stops while another process runs all controllers.
     """
 
 
@@ -79,7 +78,7 @@ class LeaderElectedRunner(Actor[None]):
         transport: Transport,
         candidacy: LeaderElectionSettings,
     ) -> None:
-        """``make`` creates the component. ``make`` is passed a transport that rejects writes as soon as
+        """``make`` creates the component from a transport. That transport rejects writes as soon as
         leadership may have been lost.
         """
         self._component = component
@@ -95,8 +94,8 @@ class LeaderElectedRunner(Actor[None]):
             unwrap_stall_guard(context.clock)
         )  # Lease times must follow the host's clock, which other processes also use
         client = TypedClient(self._transport)
-        # Use the stopwatch, which also counts time during which the process was suspended. The event loop's
-        # time is only updated between iterations.
+        # Measure Lease expiry with the stopwatch, which also counts time in which the process was suspended.
+        # The event loop's time would be stale, because it is only updated between iterations.
         elapsed = context.system.stopwatch if isinstance(clock, SystemClock) else clock.monotonic
         whole = f"kube-{self._component}"
         lease = candidacy.lease or "-".join(filter(None, (whole, candidacy.part)))

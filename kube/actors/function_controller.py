@@ -34,10 +34,13 @@ class Controller:
     object that it owns changes, and with backoff after an exception. The function may return the delay until
     its next call.
 
-    ``watches`` maps other kinds to predicates. When an object of such a kind changes, each of the
-    controller's objects is reconciled if ``predicate(obj, changed)`` is true. ``finalizers`` are added to
-    each object before it is reconciled. When the object is deleted, each finalizer function is called instead
-    of ``reconcile``, until it returns None. ``name`` is used in logs and by ``apply``.
+    ``watches`` maps other kinds to predicates. When an object of such a kind changes, the controller
+    reconciles each ``obj`` for which ``predicate(obj, changed)`` is true.
+
+    ``finalizers`` are added to each object before it is reconciled. When the object is deleted, each
+    finalizer's function is called instead of ``reconcile``, until it returns None.
+
+    ``name`` is used in logs and by ``apply``.
     """
 
     def __init__(

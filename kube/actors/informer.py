@@ -50,16 +50,19 @@ return a falsy value, which is faster than an empty iterator.
 """
 
 Missed = Callable[[T | None, T | None], str]
-"""A function that returns the fallback key to send if the ``Keys`` function raised an exception for a change."""
+"""A fallback that maps a change (old, new) to one key. It is called if computing the change's normal keys
+raised an exception.
+"""
 
 
 class WatchStream(ListWatch[T]):
-    """Lists and watches for one actor. Changes arrive as messages in the actor's mailbox, which needs
-    Overflow.CLOSE.
+    """Lists and watches a resource for one actor, and delivers the changes to the actor's mailbox. An idle
+    stream has no task.
 
-    The actor must call ``start`` in ``on_start`` and in ``on_overflow``, and ``stop`` in ``on_stop``. The
-    actor passes each ``ListWatchResultMessage`` to this stream's ``receive`` and iterates over the result. An
-    idle stream has no task.
+    The actor must:
+    - use a mailbox with Overflow.CLOSE;
+    - call ``start`` in ``on_start`` and ``on_overflow``, and ``stop`` in ``on_stop``;
+    - pass each ``ListWatchResultMessage`` to ``receive``, and iterate over the result.
     """
 
     def __init__(
@@ -244,8 +247,8 @@ class InformerFactory:
         detector = self._detector
         if detector is not None:
             informer.listen(lambda _, new: None if new is None else detector.observe(new))
-        # Use an empty contextvars context, so that the informer isn't attributed to the message being
-        # handled.
+        # Start the informer in an empty contextvars context, so that it doesn't inherit the context of the
+        # message that this actor is currently handling.
         start = self._context.tasks.start
         task = self._tasks[resource.gvr] = contextvars.Context().run(
             start, informer.run(), name=f"informer {resource.group_resource}"

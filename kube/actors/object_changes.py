@@ -11,10 +11,11 @@ from kube.client.typed import TypedClient
 
 
 class ObjectChanged(msgspec.Struct, frozen=True):
-    """A change to an object. A message with neither ``old`` nor ``new`` marks the end of the initial list.
+    """A change to an object. If ``old`` and ``new`` are both None, the message marks the end of the initial
+    list.
 
-    ``to`` is the actor instance that subscribed. After a restart, messages for the previous instance may
-    still arrive.
+    ``to`` is the actor instance that subscribed. It lets a restarted actor recognize messages that were meant
+    for its previous instance.
     """
 
     to: Actor[Any]

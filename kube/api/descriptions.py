@@ -60,8 +60,8 @@ _NONE: Final = OpenAPITypeDescriptions("", {})
 
 
 def select_version_directory(names: Mapping[int, str]) -> str:
-    """Returns the directory of the newest Kubernetes version that is at most ``MINOR``. Falls back to the
-    oldest version, or to "" if there are no directories.
+    """Returns the directory for the preferred Kubernetes version, or for the closest older one. Falls back to
+    the oldest version, or to "" if there are no directories.
     """
     older = [minor for minor in names if minor <= MINOR]
     if older:

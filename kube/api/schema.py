@@ -93,9 +93,7 @@ _V1 = {
     "coordination/v1alpha2": "coordination/v1",
     "coordination/v1beta1": "coordination/v1",
 }
-"""Maps a Go package to the package that it imports under the alias ``v1``. In packages that are not listed,
-``v1`` is core/v1.
-"""
+"""Maps a Go package to the package that it means by ``v1.`` in a type name. The default is core/v1."""
 _NAMED_STRINGS = {"UID", "NodeName", "ResourceName", "ConditionStatus", "Protocol", "StatusReason",
                   "ReinvocationPolicyType", "CoordinatedLeaseStrategy", "PreemptionPolicy",
                   "PersistentVolumeReclaimPolicy", "PersistentVolumeMode", "PersistentVolumeAccessMode",
@@ -139,7 +137,7 @@ class Field(Struct, frozen=True, kw_only=True):
 
     @property
     def is_message(self) -> bool:
-        """Whether this list is encoded in protobuf as a wrapper message with a repeated field 1."""
+        """Whether protobuf wraps this list in a message of its own, instead of encoding it as a repeated field."""
         return "=[]" in self.go_type and self.proto_kind == "bytes"
 
 

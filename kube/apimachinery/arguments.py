@@ -58,8 +58,8 @@ def identity_converter(value: Any) -> Any:
 def coerce_argument(owner: str, parameter: inspect.Parameter, value: Any, conversions: Conversions) -> Any:
     """Return the value to use for an argument, or raise TypeError.
 
-    If the parameter's default is falsy, and None, 0 or "" is passed where the annotation does not allow it,
-    the default is used instead.
+    None, 0 or "" of the wrong type means "not given", and is replaced by the parameter's default if that is
+    also falsy.
     """
     __tracebackhide__ = True
     name, default = parameter.name, parameter.default
@@ -98,7 +98,7 @@ def _wrap_with_type_checks(
         if each.annotation is not each.empty
         and all(map(_is_isinstance_checkable, _union_members(each.annotation)))
     }
-    """Maps each argument name to the types that need no further check or conversion."""
+    """For each argument, the types that are accepted immediately, without the full type check."""
     if not usual:
         return method
     takes_any = any(each.kind is each.VAR_KEYWORD for each in parameters.values())
@@ -161,7 +161,7 @@ def _item_type_error_message(path: str, value: Any, form: Any) -> str:
 
 
 def _is_instance(value: Any, kind: type) -> bool:
-    if kind in _LISTS:  # A string does not count as a list, except that "*" may stand for ["*"].
+    if kind in _LISTS:  # A string is not a list, unless it has at most one character, like "*".
         return isinstance(value, Collection) and not (isinstance(value, str | bytes) and len(value) > 1)
     return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))
 

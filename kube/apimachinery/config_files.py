@@ -72,8 +72,8 @@ class ConfigFile:
     """A configuration document, given as bytes or as a mapping. ``source`` is its name in error messages. All
     methods raise ConfigFileError.
 
-    Unknown fields and duplicate keys are errors unless ``lenient`` is set. With ``verbatim``, string fields
-    also accept unquoted numbers and booleans, and keep their spelling.
+    ``lenient`` allows unknown fields and duplicate keys. ``verbatim`` lets string fields accept unquoted
+    numbers and booleans, exactly as written.
     """
 
     def __init__(
@@ -186,8 +186,8 @@ def decode_file(data: bytes, source: str, form: type[F], decode: Decode | None =
 
 
 def decode_config_text(data: bytes, source: str, warnings: list[str] | None = None) -> str:
-    """Decodes a file's bytes, or raises ConfigFileError. If ``warnings`` is given, as for CSV files,
-    Windows-1252 is accepted too.
+    """Converts a file's bytes to a string, or raises ConfigFileError. For a CSV file, pass a ``warnings``
+    list: Windows-1252 is then accepted too, with a warning.
     """
     try:
         if warnings is None:

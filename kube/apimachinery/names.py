@@ -279,7 +279,7 @@ def check_port_number(value: int) -> Complaints:
 
 
 def check_user_id(value: int) -> Complaints:
-    """The API limits IDs to the int32 range, although Linux allows uint32."""
+    """Validates a user ID. The API limits IDs to the int32 range, although Linux allows uint32."""
     return check_in_range(value, 0, 2**31 - 1)
 
 

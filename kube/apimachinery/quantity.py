@@ -52,8 +52,8 @@ _BINARY_SUFFIX: Final = ("", *_BINARY)
 
 _MAX_DIGITS: Final = 18
 _MAX_BINARY_DIGITS: Final = {"Ki": 11, "Mi": 8, "Gi": 5, "Ti": 2}
-"""Maps each binary suffix to a number of digits. Up to that many digits, upstream keeps a quantity's original
-spelling.
+"""For each binary suffix, the maximum number of digits with which upstream may print a quantity as it was
+written instead of in canonical form.
 """
 
 
@@ -111,7 +111,9 @@ def parse_quantity(text: str) -> int:
 
 
 def as_scaled_int64(text: str) -> tuple[int, int] | None:
-    """Returns `(number, scale)` for `number * 10**scale`, or None if upstream would use a big decimal."""
+    """Returns the quantity as `(number, scale)`, meaning `number * 10**scale`. Returns None for a quantity
+    that upstream stores as an arbitrary-precision decimal instead of an int64.
+    """
     _, whole, fraction, suffix = cast("re.Match[str]", _SCAN.fullmatch(text)).groups(default="")
     whole = whole.lstrip("0") or "0"
     if (binary := _BINARY.get(suffix)) is not None:

@@ -33,8 +33,8 @@ needed because RE2 expands repetitions before it checks its own memory limit.
 _COUNT: Final = re.compile(r"([0-9]{1,4}),?\}")
 _UNCLOSED: Final = "missing closing )"
 _MAX_JOINED: Final = 2_000
-"""Patterns with more optional repetitions than this are rewritten, because RE2 would take quadratic time to
-compile them.
+"""The limit on optional repetitions in a pattern: `?` counts as 1 and `{0,9}` as 9. Above it, the pattern is
+rewritten, because RE2 would take quadratic time to compile it.
 """
 _OPTIONAL: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
@@ -72,7 +72,7 @@ class Regexp:
         """Returns whether the pattern matches anywhere in the string."""
         if text.isascii():
             return self._program.search(text.encode()) is not None
-        # find_all skips RE2's false \B matches inside multibyte characters.
+        # RE2 can wrongly match \B inside a multibyte character. find_all skips such matches.
         return next(self.find_all(text), None) is not None
 
     def find_all(self, text: str) -> Iterator[str]:
@@ -129,8 +129,8 @@ def _compile_char_class(pattern: str) -> Any:
 
 
 def _check_pattern_syntax(parts: list[tuple[str, str]]) -> None:
-    """Raises RegexpError if the pattern has invalid syntax. An unclosed group is added on purpose, so that
-    RE2 parses the whole pattern but stops before the expensive compilation.
+    """Raises RegexpError if the pattern has invalid syntax. To avoid an expensive compilation, RE2 is given
+    the pattern with an unclosed parenthesis, so that it fails right after parsing.
     """
     classes = {key: "a" for key in parts if key[0][0] in "[\\" and "\\p" in key[0].lower()}
     rest = "".join(classes.get(key, key[0]) for key in parts)

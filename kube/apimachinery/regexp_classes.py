@@ -39,8 +39,8 @@ _TOKEN: Final = re.compile(
 _PART: Final = re.compile(rf"(?P<named>{_NAMED})|{_ESCAPE}", re.DOTALL)
 _NON_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _UNICODE_SENSITIVE_TOKEN: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
-"""Matches the pattern tokens that can tell non-ASCII characters apart. Other tokens can't, except for the
-case folding of the characters in ``_FOLD_TO_ASCII``.
+"""Matches the regex tokens that may treat some non-ASCII characters differently from others. The only other
+such case is case folding to ASCII (``_FOLD_TO_ASCII``).
 """
 _FOLD_TO_ASCII: Final = ((0x17F, 0x180), (0x212A, 0x212B))
 
@@ -173,7 +173,8 @@ def translate_class_names(token: str, flags: str, compile_class: _Compile) -> st
             return known
         ranges = _format_ranges(_matching_code_points(_NOT_IN_RE2[name], compile_class))
         ranges = _format_ranges(_matching_code_points(f"{flags}[{'^' * is_negated}{ranges}]", compile_class))
-        # \P{Any} matches nothing, but stops an adjacent dash from forming a range.
+        # Surround the ranges with \P{Any}, which matches nothing, so that an adjacent dash can't extend a
+        # range.
         return rf"\P{{Any}}{ranges}\P{{Any}}"
 
     replaced = _PART.sub(replace, token)

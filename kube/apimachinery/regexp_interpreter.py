@@ -13,7 +13,7 @@ from kube.apimachinery.regexp_classes import REPETITION, TooLargeError
 _COUNTS: Final = {"*": (0, -1), "+": (1, -1), "?": (0, 1)}
 _MAX_SIZE: Final = (128 << 20) // 40
 _MAX_DEPTH: Final = 1000
-"""The size and depth limits are the same as Go's."""
+"""The maximum nesting depth of a pattern, the same as in Go's regexp package."""
 
 
 class _RepetitionInstruction(NamedTuple):

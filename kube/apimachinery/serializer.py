@@ -91,8 +91,10 @@ encode_into: Final = _ENCODER.encode_into
 
 
 def ensure_decoder(kind: type[T]) -> type[T]:
-    """Creates the type's decoder under a lock, and returns the type. msgspec's own decoder creation is not
-    thread-safe, so call this before passing it a type that contains API types or is shared between threads.
+    """Creates the type's msgspec decoder under a lock, and returns the type.
+
+    msgspec creates decoders in a way that is not thread-safe. Call this before passing msgspec any type that
+    contains API types or is shared between threads.
     """
     _DECODERS[kind]
     return kind
@@ -125,11 +127,10 @@ def decode_strict(
     """Decodes an object and, unless the mode is Ignore, reports its unknown and duplicate fields. Raises
     DecodeError.
 
-    If ``encoded`` is true, this process encoded the data, so the check for duplicate fields is skipped.
-    ``converts`` is passed to ``DecodeContext``.
+    ``encoded`` skips the check for duplicates, for data that this process encoded. ``converts`` accepts
+    floats such as 1.0 in integer fields.
 
-    The caller turns the reported fields into warnings in Warn mode, or into ``strict_decoding_message`` in
-    Strict mode.
+    The caller turns the reported fields into warnings in Warn mode, or into an error in Strict mode.
     """
     try:
         found: T = _DECODERS[kind].decode(data)

@@ -17,7 +17,7 @@ _PATH: Final = re.compile(f"[^{_LETTERS}$&+,/:;=@]")
 _FRAGMENT: Final = re.compile(f"[^{_LETTERS}!$&()*+,/:;=?@]")
 _USER: Final = re.compile(f"[^{_LETTERS}$&+,;=]")
 _HOST: Final = re.compile(rf"""[^{_LETTERS}!"$&'()*+,:;<=>\[\]]""")
-"""Each of these patterns matches the characters that must be escaped in that part of a URL."""
+"""Matches the characters that must be escaped in a URL's host."""
 
 _KEPT: Final = re.compile(r"[!$&'()*+,;=:@\[\]%]")
 """Characters that stay escaped or unescaped in a path or fragment, exactly as they were written."""

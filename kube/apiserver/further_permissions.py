@@ -1,5 +1,5 @@
-"""Determines the permissions a request needs beyond its verb and resource, so that the request log can print
-a complete role.
+"""Determines the extra RBAC rules that a request needs, besides the rule for its own verb and resource. They
+complete the role that is generated from the recorded requests.
 """
 
 from collections.abc import Iterator
@@ -17,8 +17,8 @@ _DISCOVERY: Final = RULES["system:discovery"][0].non_resource_urls
 
 
 def rbac_rules_for_path(verb: str, path: str) -> Iterator[PolicyRule]:
-    """Yields the RBAC rule needed for a non-resource URL. Skips public paths, test bench paths, and paths
-    that a rule cannot match exactly.
+    """Yields the RBAC rule needed for a non-resource URL. Yields nothing for a GET of a public path, for
+    `/testbench/` paths, and for paths that no rule can match exactly.
     """
     is_public = any(path == each or (each[-1] == "*" and path.startswith(each[:-1])) for each in _DISCOVERY)
     is_real = path.isascii() and not path.endswith("*") and not path.startswith("/testbench/")

@@ -1,7 +1,6 @@
-"""Intercepts requests and watches, for the request log and for the test bench's fault injection.
+"""Intercepts requests and watches in order to log them, and to let tests inject faults.
 
-This is the only part of the test bench that every cluster runs. The rest is in ``testbench``, which is
-imported on first use.
+Every cluster runs this module. The other test helpers are in ``testbench``, which is imported on first use.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -23,8 +22,8 @@ from kube.client.interface import Request, WatchHandle
 T = TypeVar("T")
 
 Route = Callable[[dict[str, str], bytes], Awaitable[object]]
-"""A test bench route handler. Takes the query and body, and returns a string or a JSON-encodable value.
-Raises ValueError for bad input.
+"""A handler for an HTTP route below /testbench/. It takes the query and body, and returns a string or a
+JSON-encodable value. Raises ValueError for bad input.
 """
 Routes = dict[tuple[str, str], Route]
 """The routes below /testbench/, by method and name."""
@@ -35,7 +34,9 @@ _STORING: Final = ("create", "update", "patch")
 
 
 class InterceptedCall:
-    """An intercepted request and its sender. ``agent`` is None for an in-process component."""
+    """An intercepted request and its sender. ``agent`` is the client program's name, or None for a built-in
+    component.
+    """
 
     __slots__ = ("agent", "request", "result", "user")
 
@@ -87,7 +88,9 @@ def _changed_stored_state(request: Request, result: Result) -> bool:
 
 
 class InterceptedWatch:
-    """An intercepted watch, acting as both its sink and its handle. An injected fault replaces ``sink``."""
+    """Relays a watch's events to ``sink``, and is also the handle to cancel the watch. Fault injection can
+    replace ``sink``, for example to delay events.
+    """
 
     __slots__ = ("_open", "call", "handle", "sink")
 
@@ -130,16 +133,18 @@ class ApiRequestInterceptor:
         self.requests = RequestLog()
         self.watches: dict[InterceptedWatch, None] = {}
         self.faults: FaultInjector | None = None
-        """None while no fault rules are active."""
+        """The fault injector, or None while no faults are configured."""
         self.listeners: list[Callable[[LoggedRequest], None]] = []
         """Called with every request, including those from components, before the client gets the response."""
         self.deadline: RequestDeadline | None = None
-        """The timeout for HTTP write requests, or None before the first request. The fault injector suspends
-        it to delay a request beyond the timeout.
+        """The timeout for HTTP write requests, or None before the first request. Fault injection suspends it,
+        so that an injected delay can outlast it.
         """
 
     async def filter(self, inner: Inner, exchange: RequestState) -> Answer:
-        """An HTTP filter that drops connections on injected faults, and logs requests that never reach the backend."""
+        """An HTTP filter that closes the connection if an injected fault demands it. It also adds requests to
+        the log that ended before they reached the backend.
+        """
         observation, self.deadline = exchange.observation, exchange.deadline
         observation.agent = exchange.request.header("User-Agent").partition("/")[0][:_MAX_LOGGED_LENGTH]
         try:
@@ -184,7 +189,7 @@ async def _abort_connection(connection: UpgradableConnection, *_: object) -> Non
 
 class InterceptedBackend:
     """Wraps a Backend to log requests and inject faults. If ``is_outside`` is true, in-process requests are
-    logged as coming from ``Cluster.client``.
+    attributed to the user's ``Cluster.client``, not to a built-in component.
     """
 
     def __init__(self, backend: Any, interceptor: ApiRequestInterceptor, *, is_outside: bool = True) -> None:

@@ -83,7 +83,7 @@ class LocalTransport:
         return watch
 
     async def aclose(self) -> None:
-        """Closes every watch started through this transport and calls ``closed`` on its sink."""
+        """Closes every watch that was started through this transport, and notifies each watch's sink."""
         self._closed = True
         for watch in tuple(self._watches):
             watch.cancel_and_notify()
@@ -118,13 +118,13 @@ class _LocalWatch:
         self._sink.closed(error)
 
     def cancel_and_notify(self) -> None:
-        """Cancels the watch and calls ``closed``, unless it is already closed."""
+        """Cancels the watch and notifies its sink, unless the watch is already closed."""
         if not self._over:
             self.cancel()
             self.closed(None)
 
     def cancel(self) -> None:
-        """Cancels the watch without calling ``closed``. Idempotent."""
+        """Cancels the watch without notifying its sink. It is safe to call this more than once."""
         self._over = True
         self._watches.pop(self, None)
         if self._handle is not None:

@@ -24,7 +24,7 @@ ADMIN: Final = UserInfo(username="kubernetes-admin", groups=(MASTERS, ALL_AUTHEN
 
 
 class _OptionValidatingBackend:
-    """Delegates to the current instance's backend, validating and defaulting options as for an HTTP query."""
+    """Validates and defaults a request's options as the HTTP layer would, then passes it to the running API server."""
 
     def __init__(self, find: Callable[[], ApiServerInstance]) -> None:
         self._find = find
@@ -56,7 +56,7 @@ class LoopbackBackend:
     """
 
     def __init__(self, *, intercepts_http: bool = False) -> None:
-        """If ``intercepts_http`` is true, HTTP requests also pass through the interceptor, at about 12 µs each."""
+        """``intercepts_http`` enables the request log and fault injection for HTTP requests, at about 12 µs each."""
         self.intercepts_http = intercepts_http
         self.instance: ApiServerInstance | None = None
         self.interceptor = ApiRequestInterceptor()

@@ -63,8 +63,8 @@ class FailureTrackingBackend:
         return result
 
     def find_failed_requests(self, concerns: Concerns, *, outages: bool = False) -> dict[str, str]:
-        """Returns the failed or stuck requests that match the predicate `concerns`. The result maps each
-        request's description to the reason.
+        """Returns {description: reason} for the requests that have failed or are stuck on a webhook. Only
+        requests for which `concerns` returns true are included.
         """
         found = {}
         if webhooks := self._unanswered():

@@ -28,7 +28,9 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     port: int = 0
     """0 picks a free port."""
     entrance: NetworkListener | None = None
-    """The address that the `kubernetes` Service points to. If None, it points to ``host`` and ``port``."""
+    """The server's listener in a separate network, if any. The `kubernetes` Service then points to it instead
+    of to ``host`` and ``port``.
+    """
     tokens: Mapping[str, UserInfo] = field(default_factory=dict)
     """Static bearer tokens and their users."""
     authentication: AuthenticationOptions = AuthenticationOptions()
@@ -49,11 +51,15 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """The Service CIDR, or two comma-separated CIDRs for dual-stack."""
     tuning: Tuning = Tuning()
     aggregates_roles: bool = True
-    """Whether the clusterrole-aggregation controller runs. If so, the default roles are created already aggregated."""
+    """Whether the clusterrole-aggregation controller runs. If so, the admin, edit and view roles are created
+    with their aggregated rules already filled in.
+    """
     enabled_plugins: frozenset[str] = frozenset()
     disabled_plugins: frozenset[str] = frozenset()
     unscripted: "Unscripted | None" = None
-    """If set, the server warns about Helm test pods that will only be simulated."""
+    """Returns the images of a pod that nothing would run. If set, the server uses it to warn about
+    meaningless Helm tests.
+    """
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""
     max_events: int = MAX_EXPIRING

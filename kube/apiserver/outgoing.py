@@ -46,7 +46,7 @@ class OutboundClients:
         metrics: Metrics,
     ) -> None:
         self.entrance: NetworkListener | None = None
-        """Provides access to the pod network if it differs from this process's network."""
+        """The listener through which the pod network is reached, if that network is separate from this process's."""
         self._stores = stores
         self._authority = authority
         self._find_kubelet = find_kubelet

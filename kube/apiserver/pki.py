@@ -61,8 +61,8 @@ _BACKDATE: Final = timedelta(days=1)
 """Certificates are backdated to tolerate clock skew on clients and on other control planes that share the CA."""
 _REQUEST_BACKDATE: Final = timedelta(minutes=5)
 _SHORT: Final = timedelta(hours=8)
-"""The lifetime below which a certificate for a CSR counts as short-lived. As upstream, backdating moves only
-the start of a short-lived certificate, but both the start and the expiry of a longer one.
+"""A certificate for a CSR is short-lived if its lifetime is below this. As in upstream, backdating does not
+move the expiry of such a certificate.
 """
 
 _FLAGS: Final = (
@@ -279,8 +279,9 @@ def _sign_certificate(
 ) -> x509.Certificate:
     """Sets the certificate's validity period and signs it.
 
-    `cryptography` accepts only the ``datetime`` class that it saw first. That is a subclass if a test had frozen
-    the time, so the dates are also tried as instances of each subclass.
+    `cryptography` remembers the first ``datetime`` class that it sees, and rejects any other. If a test had
+    frozen the time at that moment, the remembered class is a subclass, so this function tries each subclass
+    too.
     """
     deterministic = True if IS_REPRODUCIBLE and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())
@@ -296,7 +297,7 @@ def _sign_certificate(
 
 
 def _random_serial_number(chance: SeededRandom) -> int:
-    """Serials are positive and have at most 159 bits (RFC 5280)."""
+    """Returns a random certificate serial number. RFC 5280 requires it to be positive and at most 159 bits long."""
     return chance.getrandbits(158) | 1
 
 
@@ -307,8 +308,8 @@ def _default_key_usage(*, sign_certificates: bool) -> x509.KeyUsage:
 
 
 def _build_x509_key_usage(*names: str) -> x509.KeyUsage:
-    """Builds a KeyUsage. `encipher_only` and `decipher_only` are dropped without ``key_agreement``, because
-    `cryptography` rejects that combination.
+    """Builds a KeyUsage with the named flags. `encipher_only` and `decipher_only` are ignored unless
+    `key_agreement` is also named, because `cryptography` would reject them.
     """
     known = _FLAGS if "key_agreement" in names else _FLAGS[:-2]
     return x509.KeyUsage(**{name: name in names and name in known for name in _FLAGS})

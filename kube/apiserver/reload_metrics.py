@@ -7,7 +7,7 @@ from kube.base.metrics import Metrics
 
 _LABELS: Final = ("status", "apiserver_id_hash")
 _NO_ID: Final = ""
-"""Upstream's value for an API server without an identity."""
+"""The apiserver_id_hash label. As in upstream, it is empty for an API server without an identity."""
 
 
 class ReloadMetrics:

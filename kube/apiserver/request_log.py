@@ -14,8 +14,8 @@ IN_PROCESS: Final = "cluster.client"
 """The agent name recorded for requests from ``Cluster.client``."""
 _SEVERAL: Final = ""
 _STREAMS: Final = ("pods/exec", "pods/attach", "pods/portforward")
-"""The streaming subresources. They need both `get` and `create` permissions, because clients may use either
-WebSocket (GET) or SPDY (POST). Since Kubernetes 1.35, WebSocket itself needs both.
+"""These subresources need both `get` and `create` permission, because a client may connect by WebSocket (GET)
+or SPDY (POST). Since Kubernetes 1.35, even WebSocket alone needs both.
 """
 
 
@@ -68,8 +68,8 @@ class RequestLog:
         """The number of older requests that have been dropped from the log."""
         self._requests: deque[LoggedRequest] = deque(maxlen=LIMIT)
         self._needs: dict[tuple[str, str, str, str, str], str] = {}
-        """Maps each permission (user, agent, group, resource, verb) to the namespace in which it was needed,
-        or to _SEVERAL if there was more than one.
+        """Maps each needed permission (user, agent, group, resource, verb) to its namespace, or to "" if it
+        was needed cluster-wide or in several namespaces.
         """
         self._rules: dict[tuple[str, str, str, PolicyRule], None] = {}
         """An ordered set of (user, agent, namespace, rule) for permissions that cannot be derived from a verb
@@ -101,7 +101,7 @@ class RequestLog:
         self._record_required_permission(request, request.verb)
         if request.status == 201 and request.verb != "create":  # an apply or update created the object
             self._record_required_permission(request, "create")
-        # A watching client also needs `list` on servers without streaming lists.
+        # Clients list before they watch if a server lacks streaming lists, so grant `list` too.
         elif request.verb == "watch":
             self._record_required_permission(request, "list")
         elif request.resource in _STREAMS:
@@ -109,7 +109,9 @@ class RequestLog:
             self._record_required_permission(request, "create")
 
     def add_rule(self, user: str, agent: str, namespace: str, rule: PolicyRule) -> None:
-        """Adds a rule to the output of ``role``. An empty namespace puts it in the ClusterRole."""
+        """Adds a rule to the roles that ``role()`` generates. If the namespace is empty, the rule goes in the
+        ClusterRole.
+        """
         if len(self._rules) < LIMIT:
             self._rules[user, agent, namespace, rule] = None
 
@@ -122,7 +124,7 @@ class RequestLog:
             self._needs[key] = _SEVERAL
 
     def clear(self) -> None:
-        """Discards all requests so far, including the permissions collected for ``role``."""
+        """Discards all logged requests, and the permissions that were collected from them for ``role()``."""
         self._requests.clear()
         self._needs.clear()
         self._rules.clear()

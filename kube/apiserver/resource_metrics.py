@@ -93,8 +93,8 @@ _DECODER: Final = msgspec.json.Decoder(KubeletStatsSummary)
 def to_measurement(consumer: _UsageStats) -> ResourceUsageSample | None:
     """Returns the usage of a node or container, or None unless both CPU and memory usage are known.
 
-    The first report for a real container has only its cumulative CPU time, so the average since its start is
-    used.
+    A container's first stats have a cumulative CPU time but no rate. In that case, the CPU usage is the
+    average since the container started.
     """
     cpu, memory = consumer.cpu, consumer.memory
     if cpu is None or memory is None or memory.working_set_bytes is None:

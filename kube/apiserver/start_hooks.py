@@ -25,8 +25,8 @@ from kube.store.errors import StoreError
 
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)
 _STARTUP_ATTEMPTS: Final = 3
-"""The number of failed attempts after which startup stops waiting for a hook. One is too few, because API
-servers that start together can conflict.
+"""Startup stops waiting for a hook after this many failures. A single failure may be just a write conflict
+with another API server that is starting too.
 """
 WEBHOOK_SECONDS: Final = 1.0
 """How often to check whether a running hook is blocked by an unresponsive webhook."""
@@ -58,7 +58,7 @@ _HTTP_ONLY_HOOKS: Final = frozenset(
         PostStartHook.LEGACY_TRACKING,
     }
 )
-"""The hooks that create objects which only HTTP clients need."""
+"""These hooks create objects that only HTTP clients need."""
 
 _HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
     PostStartHook.NAMESPACES: (
@@ -76,8 +76,8 @@ _HOOK_ALIASES: Final[Mapping[PostStartHook, tuple[str, ...]]] = {
         "apiservice-openapi-controller",
     ),
 }
-"""Maps each hook to the names of other upstream hooks whose work it covers. Those names get health checks
-too, because monitoring tools query them.
+"""Maps each hook to other upstream hooks whose work it also does. These get health checks too, because
+monitoring tools query them by name.
 """
 
 
@@ -139,8 +139,8 @@ class StartHooks:
         await self._done.wait()
 
     async def _run_with_retries(self, name: PostStartHook, work: Work, refusals: float) -> bool:
-        """Retries ``work`` until it succeeds (returns True) or has failed ``refusals`` times (returns False).
-        Store outages don't count as failures.
+        """Retries ``work`` and returns whether it succeeded. It gives up after ``refusals`` failures, not
+        counting those caused by a store outage.
         """
         attempt = 0
         while True:

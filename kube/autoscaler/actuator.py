@@ -27,7 +27,9 @@ UNREMOVABLE: Final = "autoscaler.kube-actors.dev/unremovable"
 _EFFECTS: Final = {TO_BE_DELETED: NO_SCHEDULE, DELETION_CANDIDATE: PREFER_NO_SCHEDULE}
 
 _STEP: Final = 5.0
-"""The value of --node-delete-delay-after-taint, and also the interval between checks of a draining node."""
+"""The seconds between tainting a node and draining it (--node-delete-delay-after-taint). A draining node is
+also checked at this interval.
+"""
 _MAX_EVICTION_TIME: Final = 120.0
 _MAX_GRACEFUL_TERMINATION: Final = 600
 _HEADROOM: Final = 30.0

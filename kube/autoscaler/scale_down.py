@@ -82,12 +82,16 @@ class ScaleDownPlanner:
         self._budgets = budgets
         self._threshold = threshold
         self.unneeded: dict[str, float] = {}
-        """Maps each unneeded node to the time when it became unneeded. All of these nodes can be removed together."""
+        """Maps each unneeded node to the time when it became unneeded. The other nodes have room for the pods
+        of all of them.
+        """
         self.unremovable: dict[str, tuple[str, float]] = {}
         """Maps each underutilized node that cannot be removed to the reason and the time of the next check."""
 
     async def update(self, candidates: Iterable[Node], leaving: Collection[str], now: float) -> None:
-        """Recomputes the unneeded nodes. ``leaving`` lists the draining nodes, whose pods also need room elsewhere."""
+        """Recomputes which nodes are unneeded. ``leaving`` names the nodes already being drained, whose pods
+        also need room.
+        """
         snapshot, before = self._snapshot, self.unneeded
         underused = [
             node.metadata.name
@@ -123,8 +127,8 @@ class ScaleDownPlanner:
     async def _simulate_removal(
         self, name: str, destinations: set[str], disrupted: Counter[str], now: float
     ) -> str:
-        """Simulates moving the node's pods to other nodes, and counts the evictions in ``disrupted``. Returns
-        the reason if that fails, or "".
+        """Simulates moving the node's pods to other nodes. Returns why that fails, or "" on success.
+        ``disrupted`` counts the simulated evictions per PodDisruptionBudget.
         """
         snapshot = self._snapshot
         pods = pods_to_move(snapshot.pods_on(name))

@@ -29,7 +29,7 @@ GCE prices.
 
 class ScaleUpOption(Struct, frozen=True):
     """A way to make room for ``pods`` by adding nodes to ``group``. ``zones`` has the zone of each new node.
-    ``requested`` and ``capacity`` are the CPU and memory totals of the new nodes.
+    ``capacity`` is the new nodes' total CPU and memory, and ``requested`` is how much of it pods request.
     """
 
     group: NodeGroup

@@ -34,7 +34,9 @@ def is_expendable_pod(pod: Pod) -> bool:
 
 class Snapshot:
     def __init__(self, lister: ListerOf, rest: Callable[[], Awaitable[None]], **profiles: Any) -> None:
-        """Awaiting ``rest()`` lets other tasks run. ``profiles`` are keyword arguments for ``Scheduler``."""
+        """``rest`` is awaited to let other tasks run during a simulation. ``profiles`` are passed on to
+        ``Scheduler``.
+        """
         self._lister = lister
         self._rest = rest
         self._copies: dict[type[Any], Indexer[Any]] = {Node: Indexer(), Pod: Indexer()}

@@ -16,13 +16,13 @@ from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner
 
 ONE_ITERATION_SECONDS: Final = 1e-6
-"""A minimal sleep, which ends only after the current loop iteration has handled its socket events. Without
-it, asyncio reports an error if a connection arrives just as ``sock_accept`` is cancelled.
+"""Sleeping this long lets the event loop handle its pending socket events. Otherwise asyncio reports an error
+if a connection arrives just as ``sock_accept`` is cancelled.
 """
 
 PLAIN_CONNECT_ITERATIONS: Final = 4
-"""The number of loop iterations needed to attach a protocol to a non-TLS connection. The attaching task must
-not be cancelled sooner, or uvloop never tells the protocol that the connection closed.
+"""The number of event loop iterations needed to set up an accepted non-TLS connection. If the setup is
+cancelled sooner, uvloop never calls the protocol's ``connection_lost``.
 """
 
 WARNING_INTERVAL_SECONDS: Final = 10.0
@@ -42,7 +42,9 @@ log = get_logger(__name__)
 
 
 class _AcceptTrackingSocket(socket.socket):
-    """Remembers accepted connections until a task handles them, because a cancelled ``sock_accept`` would lose them."""
+    """A listening socket that remembers accepted connections until a task takes them over. Otherwise a
+    cancelled ``sock_accept`` would leak them.
+    """
 
     def __init__(self, listening: socket.socket) -> None:
         super().__init__(listening.family, listening.type, fileno=listening.detach())
@@ -108,7 +110,9 @@ class ConnectionAcceptor:
                 if error.errno != errno.EADDRNOTAVAIL:
                     await self.aclose()
                     raise
-                missing = error  # skip this address: localhost can resolve to ::1 on a host without IPv6
+                # Skip an unavailable address. For example, localhost can resolve to ::1 on a host without
+                # IPv6.
+                missing = error
         if missing is not None and not self._listeners:
             raise missing
 

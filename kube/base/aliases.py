@@ -97,8 +97,8 @@ class AliasFinder:
 
 
 def build_legacy_getattr(package: str) -> Callable[[str], Any]:
-    """Returns a ``__getattr__`` for a package that took over the name of a moved module. It forwards
-    attribute lookups to that module's new location.
+    """Returns a ``__getattr__`` for a package whose name used to belong to a module that has moved. Unknown
+    attributes are looked up in the moved module.
     """
 
     def get_attribute(name: str) -> Any:

@@ -8,14 +8,14 @@ T = TypeVar("T")
 
 MAX_BYTES: Final = 32 << 20
 UNMEASURED_QUEUE_LENGTH: Final = 16
-"""The byte limit applies only once the queue is longer than this. A reader that keeps up thus avoids the cost
-of measuring, and a watch's initial state can be of any size.
+"""Bytes are counted only for items added while the queue is longer than this. That costs nothing for a reader
+that keeps up, and lets a watch's initial events be of any size.
 """
 
 
 class QueueByteLimitTracker(Generic[T]):
-    """Enforces a byte limit on a FIFO queue. Callers report only added items and the queue's length, from
-    which removals are inferred.
+    """Enforces a byte limit on a FIFO queue. Callers need not report removed items, because the tracker
+    infers them from the queue's length.
     """
 
     __slots__ = ("_bytes", "_size_of", "_sizes")

@@ -20,15 +20,15 @@ Values = TypeVarTuple("Values")
 
 MAX_BYTES: Final = 1 << 20
 _LARGEST_SHARE: Final = 64
-"""A result is not memoized if its size exceeds the cache's byte limit divided by this number."""
+"""A single result may use at most 1/N of the cache's byte limit. Larger results are not cached."""
 _MAX_RECENT_CALLS: Final = 4
 
 _MEMOIZED: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResults"]] = WeakValueDictionary()
 
 
 def _get_struct_encoded_field_names(part: object) -> object:
-    """Encodes a Struct class as its field names. ``estimate_size_bytes`` must count those, because a CRD can
-    make them arbitrarily long.
+    """Returns a Struct class's field names, so that ``estimate_size_bytes`` counts them. A CRD can make them
+    arbitrarily long.
     """
     return getattr(part, "__struct_encode_fields__", None)
 
@@ -51,12 +51,12 @@ def _estimate_key_bytes(key: object, _: object) -> int:
 
 
 class LruCache(OrderedDict[K, V]):
-    """An LRU cache. An entry counts as used when it is set or passed to ``move_to_end``, but not when it is
-    read.
+    """An LRU cache. Reading an entry does not mark it as recently used. Only setting it or calling
+    ``move_to_end`` does.
 
-    It holds at most ``size`` entries and ``max_bytes`` bytes, but always keeps the newest entry. ``weigh(key,
-    value)`` estimates an entry's bytes, by default from the key alone. Its result must not change when a
-    key's value is replaced. Remove entries only with ``del`` or ``clear``.
+    The cache holds at most ``size`` entries and ``max_bytes`` bytes, but always keeps the newest entry.
+    ``weigh(key, value)`` estimates an entry's bytes, by default from the key alone. The estimate must not
+    change when a key's value is replaced. Remove entries only with ``del`` or ``clear``.
     """
 
     __slots__ = ("_bytes", "_max_bytes", "_size", "_weigh")

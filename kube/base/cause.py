@@ -11,7 +11,9 @@ from msgspec import Struct
 
 
 class Cause(Struct, frozen=True, gc=False):
-    """One link in a causal chain: a request, a timer or a watch event."""
+    """Something that triggered work, such as a request, a timer or a watch event. It links to whatever
+    triggered it in turn.
+    """
 
     id: str
     """The identifier of the cause, which is unique within a cluster."""
@@ -76,7 +78,7 @@ class Tracer(Protocol):
     def span(
         self, service: str, name: str, attributes: Mapping[str, str | int] = ...
     ) -> AbstractContextManager[Attributes]:
-        """Records a span in the trace of the current cause. Does nothing if there is no such trace."""
+        """Records a span in the current trace. Does nothing if the running code is not being traced."""
 
     def trace_external_request(
         self,

@@ -1,8 +1,8 @@
 """Cooperative scheduling: a busy task awaits `checkpoint` before each unit of work.
 
-One event loop iteration runs every ready task, and there may be thousands, so a per-task limit would not
-bound its duration. Instead, all tasks that do the same kind of work share one time slice per iteration. When
-the slice is used up, they continue in later iterations in FIFO order.
+One event loop iteration runs every ready task, and there may be thousands, so limiting each task would not
+keep the iteration short. Instead, all tasks that do the same kind of work share one time slice per iteration.
+When the slice is used up, they continue in later iterations in FIFO order.
 """
 
 import asyncio
@@ -31,12 +31,12 @@ QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
 
 
 async def checkpoint(cost: int = STEP, queue: Queue | None = None) -> None:
-    """Waits until the next unit of work may start. Returns immediately while the queue's time slice has time
-    left.
+    """Yields to other tasks if the queue has used up its time slice for this event loop iteration. Otherwise
+    returns immediately.
 
-    If ``queue`` is omitted, the task's previous queue is used. ``cost`` estimates the next unit of work, in
-    microseconds. A slice ends when either the elapsed time or the sum of these estimates reaches its length.
-    The estimates are needed because virtual time does not advance during an iteration.
+    ``queue`` defaults to the one that the task used last. ``cost`` estimates the next unit of work, in
+    microseconds. A slice is used up when either the elapsed time or the sum of these estimates exceeds it.
+    The estimates are needed because simulated time does not advance during an iteration.
     """
     if queue is None:
         queue = QUEUE.get()
@@ -72,13 +72,13 @@ class _EventLoopTimeSlice:
         self.end = 0.0
         self.waiting: dict[object, asyncio.Future[None]] = {}
         self.holder: asyncio.Task[object] | None = None
-        """The most recently woken task. It may use the rest of the time slice, unless many tasks are
-        waiting.
+        """The most recently woken task, which may pass further checkpoints ahead of the waiting tasks. None
+        if many are waiting.
         """
 
     def renew(self) -> None:
-        """Starts a new time slice, and wakes about twice as many tasks as ran in the previous one. Tasks that
-        get no time keep their place in the queue.
+        """Starts a new time slice and wakes waiting tasks, about twice as many as ran in the last slice. A
+        woken task that finds the slice used up keeps its place in the queue.
         """
         for woken in islice(self.waiting.values(), 2 * self.entered + _FEW):
             if not woken.done():
@@ -97,7 +97,9 @@ class CheckpointScheduler:
             loop.time if isinstance(loop, asyncio.BaseEventLoop) else time.perf_counter
         )
         self._slices: dict[Queue, _EventLoopTimeSlice] = {}
-        """The time slices of the active queues. ``_renew_time_slices`` keeps running until there are none."""
+        """The time slice of each queue in use. They are renewed in every event loop iteration until this dict
+        is empty.
+        """
         self._context = Context()
 
     def try_pass_checkpoint(self, cost: int, queue: Queue) -> bool:
@@ -114,7 +116,9 @@ class CheckpointScheduler:
         return self._try_charge_time_slice(found, cost)
 
     async def wait_for_time_slice(self, cost: int, queue: Queue) -> None:
-        """Wait at the end of the queue, after `try_pass_checkpoint` has failed."""
+        """Waits in line until the queue's time slice has room. Call this after `try_pass_checkpoint` has
+        returned False.
+        """
         found, place = self._slices[queue], object()
         try:
             while True:

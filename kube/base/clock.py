@@ -65,8 +65,8 @@ class SystemClock:
 
 
 class _JumpingTimer:
-    """A timer of an `AdvanceableClock`. While the clock is being advanced, the timer is not scheduled on the
-    loop and has no `handle`.
+    """A timer of an `AdvanceableClock`. `handle` is its event loop timer, which is None while a test advances
+    the clock.
     """
 
     __slots__ = ("callback", "deadline", "handle", "pending")
@@ -148,8 +148,8 @@ class AdvanceableClock:
 
     @asynccontextmanager
     async def suspend_timers(self) -> AsyncIterator[None]:
-        """Suspends the timers so that `ahead` can be increased. In the block, timers fire only in `run_due`.
-        Only one task can enter at a time.
+        """Suspends all timers, so that the caller can advance the clock. Within the block, timers fire only
+        when `run_due` is called. Only one task can be in the block at a time.
         """
         async with self._lock:
             for alarm in self._pending:
@@ -233,8 +233,8 @@ class StallTolerantClock:
         if not self._counting:
             self._counting = True
             loop = asyncio.get_running_loop()
-            # Read the loop's time directly, because calling these clocks costs a system call. `record_jump`
-            # accounts for clock jumps.
+            # These clocks need a system call per reading, so read the event loop's time instead. It misses
+            # the time that tests skip, which `record_jump` adds.
             if type(self._clock) in (SystemClock, AdvanceableClock):
                 self._read = loop.time
             self._anchor = self._read()

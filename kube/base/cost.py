@@ -1,7 +1,7 @@
 """Limits how long synchronous code may block the event loop. Async code uses `kube.base.checkpoints` instead.
 
-A computation reports its cost with `charge_loop_work_budget`. If it exceeds one time slice, it is rerun in a
-thread without a limit (see `kube.base.offload`).
+A computation reports its estimated cost with `charge_loop_work_budget`. If the cost exceeds one time slice,
+the computation is aborted and rerun in a thread (see `kube.base.offload`).
 """
 
 from collections.abc import Callable, Sequence

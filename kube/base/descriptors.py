@@ -38,8 +38,8 @@ else:
                 wanted //= 2
 
     def are_file_descriptors_scarce() -> bool:
-        """Returns whether only the reserved descriptors are left. It relies on the OS allocating the lowest
-        free descriptor.
+        """Returns whether the process has almost run out of file descriptors. The OS always allocates the
+        lowest free descriptor, so opening a file shows how many are in use.
         """
         limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
         if limit == resource.RLIM_INFINITY:

@@ -23,7 +23,7 @@ _PACKAGE: Final = __file__[: -len("base/logging.py")]
 
 
 class _LastResortLogHandler(logging.Handler):
-    """If logging is not configured, passes records about user code to ``logging.lastResort`` and drops all others."""
+    """If the application has not configured logging, prints the records that concern user code and drops all others."""
 
     def emit(self, record: logging.LogRecord) -> None:
         handlers = (each for name in (record.name, ROOT, None) for each in logging.getLogger(name).handlers)

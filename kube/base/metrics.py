@@ -22,7 +22,7 @@ MAX_FAMILY_BYTES: Final = 8 << 20
 as webhook names.
 """
 _CHILD_BYTES: Final = 512
-"""The approximate memory size of a histogram, excluding its label values."""
+"""The approximate memory size of one histogram series, excluding its label values."""
 
 _ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
 
@@ -130,7 +130,7 @@ C = TypeVar("C", Counter, Gauge, Histogram)
 
 
 class MetricFamily(Generic[C]):
-    """A metric with one child (time series) per combination of label values."""
+    """A metric with one time series per combination of label values."""
 
     __slots__ = ("_bytes", "_children", "_has_warned", "_make", "help", "kind", "labels", "name")
 
@@ -145,9 +145,10 @@ class MetricFamily(Generic[C]):
         self._has_warned = False
 
     def get_or_create_series(self, *values: str) -> C:
-        """Returns the child with these label values, creating it if needed. Hot paths should keep the result.
+        """Returns the series with these label values, creating it if needed. Hot paths should keep the
+        result.
 
-        If the metric has reached ``MAX_FAMILY_BYTES``, a new child can be used but is not exported.
+        If the metric has reached ``MAX_FAMILY_BYTES``, a new series can be used but is not exported.
         """
         child = self._children.get(values)
         if child is None:
@@ -168,14 +169,14 @@ class MetricFamily(Generic[C]):
             )
 
     def add_callback_child(self: "MetricFamily[Gauge]", read: Callable[[], float], *values: str) -> None:
-        """Adds a child whose value is computed by `read` at each scrape. It holds a reference to `read` until
+        """Adds a series whose value is computed by `read` at each scrape. `read` stays referenced until
         `remove` is called.
         """
         self.remove(*values)
         self._add_series_within_limit(values, CallbackGauge(read))
 
     def remove(self, *values: str) -> None:
-        """Removes the child with these label values, if it exists."""
+        """Removes the series with these label values, if it exists."""
         if self._children.pop(values, None) is not None:
             self._bytes -= _series_size(values)
 
@@ -247,7 +248,7 @@ class Metrics:
         self._collectors[name] = add
 
     def remove_series(self, **labels: str) -> None:
-        """Removes the children with these label values from all metrics."""
+        """Removes the series with these label values from all metrics."""
         for family in self._families.values():
             if labels.keys() <= set(family.labels):
                 wanted = [(family.labels.index(name), value) for name, value in labels.items()]

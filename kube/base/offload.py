@@ -26,8 +26,8 @@ T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
 _NEGLIGIBLE: Final = LOOP_BUDGET // 8
-"""During a client request, a computation cheaper than this does not yield to the event loop afterwards. API
-Priority and Fairness already limits how many requests run per loop iteration.
+"""After a computation cheaper than this, an API request does not yield to the event loop. API Priority and
+Fairness already limits how many requests run per iteration.
 """
 _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]] = WeakKeyDictionary()
 """One lock per event loop, so that only one computation at a time runs in a thread. More threads would
@@ -65,8 +65,8 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
 async def run_in_thread(work: Callable[[], T]) -> T:
     """Runs blocking work in a thread and returns its result.
 
-    A virtual-time loop has no thread pool and runs the work inline, since its clock does not advance in the
-    meantime.
+    An event loop with simulated time has no thread pool, so there the work runs directly and takes no
+    simulated time.
     """
     loop = asyncio.get_running_loop()
     try:

@@ -79,8 +79,8 @@ def _read_open_file_limit() -> float:
 
 @cache
 def _read_process_start_time() -> float:
-    """Returns the process start time as Unix time. Fields are counted from the end of the program's name,
-    which may contain spaces.
+    """Returns the process's start time as Unix time. The program name in /proc/self/stat may contain spaces,
+    so fields are counted from after the name.
     """
     boot = next(line for line in Path("/proc/stat").read_text().splitlines() if line.startswith("btime"))
     ticks = int((_PROC_SELF / "stat").read_text().rpartition(")")[2].split()[19])

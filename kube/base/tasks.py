@@ -126,7 +126,9 @@ async def wait_for_task(task: "asyncio.Task[Any]", seconds: float | None = None)
 
 @asynccontextmanager
 async def loop_lag_tolerant_timeout(seconds: float) -> AsyncIterator[None]:
-    """Like `asyncio.timeout`, but does not expire until the event loop has also run several iterations."""
+    """Like `asyncio.timeout`, but it also waits for several event loop iterations, so that a lagging loop
+    cannot cause it to expire before the block has had a chance to run.
+    """
     async with asyncio.timeout(None) as limit:
         timer = _LoopLagTolerantTimer(seconds, lambda: limit.reschedule(0))
         try:

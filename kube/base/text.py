@@ -27,7 +27,9 @@ _UNMARKED: Final = (
     (re.compile(rb"[^\0]\0"), "utf-16-le"),
     (re.compile(rb"\0[^\0]"), "utf-16-be"),
 )
-"""If a text begins with an ASCII character, the zero bytes around it show the encoding (YAML 1.2, §5.2)."""
+"""Detects UTF-16 and UTF-32 without a byte order mark, from the zero bytes around a leading ASCII character
+(YAML 1.2, §5.2).
+"""
 
 _MARK: Final = "\ufeff"
 _MISREAD_MARK: Final = codecs.BOM_UTF8.decode("cp1252")
@@ -47,8 +49,8 @@ def decode_and_normalize_text(data: bytes | str) -> str:
 
 
 def decode_csv(data: bytes) -> tuple[str, int]:
-    """Like ``decode_and_normalize_text``, but falls back to Windows-1252, which Excel uses for CSV. Also
-    returns the first non-UTF-8 line number, or 0.
+    """Decodes a CSV file, falling back to Windows-1252, which Excel uses. Returns the normalized text and the
+    number of the first line that is not valid UTF-8, or 0.
     """
     try:
         return decode_and_normalize_text(data), 0

@@ -72,10 +72,9 @@ class TimerScheduler:
         return timer
 
     def wait_on_shared_timer(self, moment: float, period: float) -> asyncio.Future[float]:
-        """Returns a future that resolves to the current time at ``moment``, rounded up to a multiple of
-        ``period``.
+        """Returns a future that completes at ``moment``, with the current time as its result.
 
-        All futures that are due in the same period share one timer.
+        ``moment`` is rounded up to a multiple of ``period``, so that many futures share one timer.
         """
         deadline = math.ceil(moment / period) * period
         waiting = self._coalesced_waiters.get(deadline)
@@ -110,8 +109,8 @@ class TimerScheduler:
         self._sleeper = None
 
     def _fire_due_timers(self, now: float, fence: int) -> None:
-        """Runs the callbacks that are due. Timers with a sequence number of `fence` or higher were added
-        during this run, and must wait.
+        """Runs the callbacks that are due, except for timers added by these callbacks. Such timers have a
+        sequence number of at least `fence`.
         """
         while self._heap and self._heap[0][0] <= now and self._heap[0][1] < fence:
             _, _, timer, context = heapq.heappop(self._heap)

@@ -144,8 +144,8 @@ class Checker:
             if overload.member != member:
                 continue
             if _are_obviously_incompatible(given, overload.arguments):
-                # Advance the type variable counter even for a skipped overload, because these numbers appear
-                # in error messages.
+                # Error messages show numbered type variables, so a skipped overload must use up its numbers
+                # too.
                 self.fresh += len(overload.parameters)
                 continue
             wanted, returned = self.instantiate_signature(overload)

@@ -26,7 +26,7 @@ from kube.cel.validators import validate_literals
 PER_CALL_LIMIT: Final = 1_000_000
 """The cost limit of one evaluation, as in Kubernetes."""
 _COMPILATION: Final = 50
-"""The compile time per source character, in `kube.base.cost` units."""
+"""The estimated time to compile one character of source, in tenths of a microsecond (`kube.base.cost`)."""
 
 
 def _group_by_name(functions: Iterable[Overload]) -> dict[str, tuple[Overload, ...]]:
@@ -65,8 +65,8 @@ class Program:
     def evaluate(self, values: Mapping[str, Any], budget: int = PER_CALL_LIMIT) -> tuple[Any, int]:
         """Returns the value and its cost. Raises EvaluationError, or CostExceeded if the budget is too small.
 
-        The variables are JSON values, which are neither copied nor modified. Inside `offload`,
-        raises TooSlowForLoopError if the evaluation would block the event loop for too long.
+        The variables are JSON values, which are neither copied nor modified. When called through
+        `kube.base.offload`, a slow evaluation raises TooSlowForLoopError, so that it is rerun in a thread.
         """
         short = remaining_work_budget()
         if short is None:

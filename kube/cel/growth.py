@@ -13,8 +13,8 @@ _MAX_STEPS: Final = 10_000_000
 
 
 def enforce_work_limit(steps: int) -> None:
-    """Raises CostExceeded if ``steps`` exceeds the limit. Count one step per output character or per 100 ns
-    of work.
+    """Raises CostExceeded if an operation would take too many ``steps``. A step is one character of output,
+    or 100 ns of work.
     """
     if steps > _MAX_STEPS:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")

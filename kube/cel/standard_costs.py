@@ -60,7 +60,7 @@ def _estimate_comparison(sizes: SizeEstimator, left: Node, right: Node) -> Estim
 
 
 def _estimate_equality(sizes: SizeEstimator, left: Node, right: Node) -> Estimate:
-    """Estimates the cost of `==`. Comparing values of opaque types has a constant cost."""
+    """Estimates the cost of `==`. The cost is constant for most library types, such as quantities."""
     name = left.type.name
     if left.type == right.type and left.type.kind is Kind.OPAQUE and name not in _MEASURED:
         return EstimateRange(1, _LONGEST_FORMAT if name == "kubernetes.NamedFormat" else 1).scaled(

@@ -148,7 +148,8 @@ def equal(left: Any, right: Any, seen: EqualityVisitTracker | None = None) -> bo
     if isinstance(left, Mapping) and isinstance(right, Mapping):
         return equal(dict(left), dict(right), seen)
     if _is_list_like(left) and _is_list_like(right):
-        # A list of type set or map has its own `==`, which is used only if that list is on the left.
+        # Lists with x-kubernetes-list-type set or map define their own `==`. It applies only if such a list
+        # is the left operand.
         return equal(left, list(right), seen) if kind is list else bool(left == right)
     return False
 

@@ -12,7 +12,7 @@ PACKAGE = Path(__file__).parents[1]
 
 class _PassthroughCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Passes the arguments through, because click's parser would drop the ``--`` before an operator's command."""
+        """Stores the arguments unparsed. click's parser would drop the ``--`` in ``kube bench NAME -- COMMAND``."""
         ctx.params["arguments"] = tuple(args)
         return []
 
@@ -27,7 +27,7 @@ def bench(arguments: tuple[str, ...]) -> None:
 
 def _import_benchmarks() -> None:
     """Imports the ``benchmarks`` package by path, ignoring any other package of that name on ``sys.path``."""
-    # In a wheel the directory is inside this package, so that it does not occupy a top-level name.
+    # A wheel ships the benchmarks in kube/bundled, to avoid installing a top-level `benchmarks` package.
     bundled = PACKAGE / "bundled"
     folder = (bundled if bundled.is_dir() else PACKAGE.parent) / "benchmarks"
     spec = spec_from_file_location("benchmarks", folder / "__init__.py")

@@ -33,8 +33,8 @@ GUARD_SECONDS: Final = 10
 COLUMNS: Final = ("name", "status", "server", "nodes", "store", "kubeconfig")
 
 Facts = dict[str, Any]
-"""The output of ``kube up --output json``, plus the ``process_identity`` of the cluster's process under the
-key ``process``.
+"""Information about a running cluster: the output of ``kube up --output json``, plus a ``process`` key that
+identifies the cluster's process.
 """
 
 
@@ -68,9 +68,11 @@ class NamedCluster:
 
     @contextlib.contextmanager
     def _hold_guard_lock(self) -> Iterator[None]:
-        """Holds a short-lived lock that guards access to the cluster name's lock. ``is_running`` briefly
-        acquires the name's lock to test it, and a starting cluster must not mistake that for a running
-        cluster. Raises CommandError.
+        """Keeps other processes from testing or reserving the cluster name during the block. Raises
+        CommandError.
+
+        ``is_running`` tests the name's lock by taking it briefly. Without this guard, a starting cluster
+        could conclude that the name is in use.
         """
         with contextlib.closing(OsDisk(self.directory / "guard")) as guard:
             for attempts_left in reversed(range(GUARD_SECONDS * 100)):

@@ -31,8 +31,8 @@ def exit_on_ctrl_c() -> None:
 
 
 def install_stop_handlers(stop: Callable[[], object]) -> None:
-    """Calls ``stop`` on the running loop on SIGINT or SIGTERM, or when the reader of a stdout pipe exits
-    (``kube up | head -1``). Does nothing on Windows.
+    """Arranges for ``stop`` to be called on SIGINT or SIGTERM. It is also called when stdout is a pipe whose
+    reader exits, as in ``kube up | head -1``. Does nothing on Windows.
     """
     if sys.platform != "win32":
         loop = asyncio.get_running_loop()
@@ -72,8 +72,8 @@ def run(main: Coroutine[Any, Any, T]) -> T:
 async def run_until_stopped(
     stopped: asyncio.Event, work: Coroutine[Any, Any, object], *beside: Coroutine[Any, Any, None]
 ) -> bool:
-    """Runs ``work`` until it finishes (returns True) or ``stopped`` is set (returns False). The ``beside``
-    coroutines run concurrently.
+    """Runs ``work`` until it finishes or ``stopped`` is set, and returns whether it finished. The ``beside``
+    coroutines run in the background meanwhile.
 
     Exceptions from ``work`` propagate, except that a permanent actor failure becomes a CommandError.
     """

@@ -28,9 +28,10 @@ def find_kubeconfig(given: Path | None) -> Path | None:
 
 
 def find_kube_up_kubeconfig(given: Path | None, name: str | None) -> Path:
-    """Returns the kubeconfig path for commands that create or print credentials. The file may not exist.
-    $KUBECONFIG is used only if it selects a ``kube up`` cluster, because it often points to production.
-    Raises CommandError.
+    """Returns the kubeconfig path of a ``kube up`` cluster. The file may not exist. Raises CommandError.
+
+    $KUBECONFIG is ignored if it selects any other cluster. It often points to production, and the callers
+    create or print credentials.
     """
     if given is not None:
         return given.expanduser()
@@ -66,7 +67,7 @@ def _kubeconfig_from_environment() -> Path | None:
         if facts["server"] == server:
             return Path(facts["kubeconfig"])
     is_own = config.current_context.startswith(NamedCluster().context)
-    # Clusters without a name are not listed as running, so recognize them by their kubeconfig.
+    # An unnamed cluster is missing from the list above, so recognize it by the context in its kubeconfig.
     if is_own and len(config.files) == len(config.contexts) == 1:
         return config.files[0]
     warn(

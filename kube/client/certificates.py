@@ -96,8 +96,8 @@ def compute_renewal_time(certificate: str, chance: SeededRandom) -> float:
 async def _wait_until_renewal(certificate: str, clock: Clock, chance: SeededRandom) -> None:
     """Waits until the renewal time, or until the clock is set back to before the certificate became valid."""
     due = compute_renewal_time(certificate, chance)
-    # A clock that is already before notBefore lags behind the signer's, so a new certificate would not be
-    # valid either. In that case, renew early only if the clock is set back further.
+    # If this clock lags behind the signer's, it may be before notBefore from the start. A new certificate
+    # would not help then, so renew early only if the clock goes back even further.
     begin = min(validity_period(certificate)[0], clock.now() - _CHECK_SECONDS)
     while begin <= (now := clock.now()) < due:
         await clock.sleep(min(due - now, _CHECK_SECONDS))

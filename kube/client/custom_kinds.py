@@ -27,10 +27,10 @@ class CustomResourceTracker:
     def apply_crd_change(
         self, old: CustomResourceDefinition | None, new: CustomResourceDefinition | None
     ) -> "tuple[CustomResource | None, CustomResource | None]":
-        """Applies a CRD change. Returns the resource that stopped being served and the one that started,
-        either of which may be None.
+        """Applies a CRD change, and returns (resource that is no longer served, resource that is newly
+        served). Either may be None.
 
-        Each result stands for the whole kind, even if the kind has several versions.
+        A kind with several versions is represented by one of them.
         """
         definition = new or old
         assert definition is not None

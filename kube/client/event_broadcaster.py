@@ -1,4 +1,4 @@
-"""Writes events in the background, using a bounded queue and tasks that run while it is not empty.
+"""Writes events in the background, from a bounded queue. Writer tasks exist only while events are queued.
 
 Modelled on client-go's ``record.EventBroadcaster``. An event that the server rejects is dropped. If the
 server is unreachable, the event is tried 12 times, 10 s apart. Unlike client-go, this module merges queued
@@ -42,8 +42,9 @@ share a broadcaster.
 """
 CONCURRENT_WRITES: Final = 16
 WRITES_BEFORE_CONCURRENCY: Final = 64
-"""Concurrent writes begin only after this many writes without a new event. Until then, events are written one
-at a time, as in client-go, so that they don't slow down a burst of pod starts.
+"""Events are written concurrently only once this many have been written with no new event arriving. While
+events keep arriving, they are written one at a time, as in client-go, so that they don't slow down pod
+starts.
 """
 STALL_TIMEOUT: Final = 1.0
 """More writers are started after this many seconds without a response, because the busy writers may be stuck
@@ -75,7 +76,7 @@ class _PendingWrite(Struct, eq=False, gc=False):
     event: Event
     is_new: bool
     tries: int = 0
-    """The number of failed attempts since the event's host lost its connection."""
+    """The number of failed attempts since the node that reported the event lost its connection to the API server."""
 
 
 class EventBroadcaster:
@@ -115,8 +116,8 @@ class EventBroadcaster:
         concurrency limit.
         """
         self._paused_writers = 0
-        """The number of writers that are waiting for a time slice. Starting more writers would not help
-        them.
+        """The number of writers that are waiting for their share of event loop time. More writers would have
+        to wait too.
         """
         self._is_detecting_stalls = False
         self._writes_since_last_event = 0
@@ -165,8 +166,7 @@ class EventBroadcaster:
             self.dropped += 1
             return
         self._queue.append(record)
-        # Resetting this counter postpones concurrent writes. Skip the reset if the queue is half full, so
-        # that it does not overflow.
+        # A new event postpones concurrent writing, unless the queue is half full and could overflow.
         if waiting < self._max_queued // 2:
             self._writes_since_last_event = 0
         self._start_writer_if_needed()
@@ -215,7 +215,8 @@ class EventBroadcaster:
             while True:
                 if self._ready_writes or self._queue:
                     self._paused_writers += 1
-                    # Events share the pods' time slice, so they queue behind pod work.
+                    # Let other tasks run. Events share the pods' budget of event loop time, and so wait
+                    # behind pod work.
                     await checkpoint(queue="pods")
                     self._paused_writers -= 1
                 self._is_writer_starting = False

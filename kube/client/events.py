@@ -37,7 +37,9 @@ AGGREGATE_FROM: Final = 10
 AGGREGATE_INTERVAL: Final = 600.0
 SPAM_BURST: Final = 25
 SPAM_RATE: Final = 1 / 300
-"""The refill rate in tokens per second. After its burst, a source can write one event per object every 5 minutes."""
+"""The rate limit in events per second. After the first 25 events about an object, a source may write one
+every 5 minutes.
+"""
 
 COMBINED: Final = "(combined from similar events): "
 
@@ -169,7 +171,7 @@ class EventCorrelator:
             this = _EventWithTimestamp(event, now)
             if len(history) < AGGREGATE_FROM - 1 and _content_of(this) not in map(_content_of, history):
                 self._histories[about] = (*history, this)
-                return event  # too few distinct events to aggregate or drop
+                return event  # the object has too few events to need aggregation or rate limiting
             earlier, history = history, _EventHistory(history[0].at)
             for each in earlier:
                 history.add(each.event, each.at)

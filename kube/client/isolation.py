@@ -59,7 +59,7 @@ class CopyingTransport:
     async def call(self, request: Request) -> Any:
         """See ``Transport.call``. Raises ApiError (400) for a body whose fields do not have their declared types."""
         self._calls += 1
-        # Yield only after the call, so that requests keep their order.
+        # Occasionally let other tasks run. Do so after the call, so that requests keep their order.
         must_yield = not self._calls % _CALLS_PER_YIELD
         try:
             answer = await self._inner.call(_copy_request(request))

@@ -1,4 +1,4 @@
-"""Resolves the ways of specifying a kind to an entry in the resource table."""
+"""Looks up a kind in the resource table, given its Python type, its kubectl name or its group, version and plural."""
 
 from collections.abc import Iterator
 from difflib import get_close_matches

@@ -33,7 +33,8 @@ ARGUMENT_CONVERSIONS: Final[Conversions] = {
     "dry_run": bool,
     "grace_period_seconds": int,
     "limit": int,
-    "name": models.to_manifest,  # in the call patch(obj, model), the second positional argument is `name`
+    # In patch(obj, model), the patch arrives as `name`, the second positional argument.
+    "name": models.to_manifest,
     "preconditions": lambda given: msgspec.convert(given, serializer.ensure_decoder(Preconditions)),
     "resource_version": str,
     "timeout_seconds": lambda given: ceil(float(given)),
@@ -103,7 +104,9 @@ def warn_of_unknown_keys(obj: Any) -> None:
 
 
 def warn_about_unknown_fields(answers: Iterable[str], written: Any) -> None:
-    """Re-issues the server's unknown-field warnings with a suggested field name. ``written`` is the stored object."""
+    """Turns the server's unknown-field warnings into Python warnings that suggest the correct field name.
+    ``written`` is the stored object.
+    """
     for why in answers:
         if unknown := _UNKNOWN.search(why):
             _warn_at_user_call_site(

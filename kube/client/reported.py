@@ -36,7 +36,7 @@ class ErrorLoggingTransport:
         try:
             result = await response
         except ApiError as error:
-            # Some errors are routine: candidates race for a Lease that may not exist yet, and watches expire.
+            # Don't log routine errors: conflicts and 404s from leader election, and expired watches.
             is_usual = error.code in (409, 410) or (error.code, request.verb) == (404, "get")
             if not is_usual and self._failures.get(what) != error.code:
                 self._failures[what] = error.code

@@ -1,4 +1,4 @@
-"""A transport that can start a trace for each request, for programs that embed a cluster."""
+"""Tracing of the API requests of a program that embeds a cluster."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from kube.client.interface import Request, Transport
 
 
 class TracedTransport:
-    """A Transport that can start a trace for each request."""
+    """A transport that records a span for each request. The span may start a new trace."""
 
     def __init__(self, inner: Transport, tracer: Tracer) -> None:
         self._inner = inner

@@ -1,4 +1,5 @@
-"""The typed API verbs for all kinds. This module only awaits a transport, so reconcilers can use it.
+"""``TypedClient``, which has a method for each API verb. It awaits nothing but its transport, so reconcilers
+can use it.
 
 ``kube.sdk.client`` adds watches and waits, which need an event loop.
 """

@@ -168,8 +168,8 @@ async def watch_until_predicate_holds(
 
 
 def build_deleted_predicate(uid: str) -> Callable[[Any], bool]:
-    """Returns a predicate that is true once the object with this UID is deleted or replaced. An empty UID
-    means the first object seen.
+    """Returns a predicate that is true once the object with this UID is deleted or replaced. If ``uid`` is
+    empty, the predicate uses the UID of the first object that it receives.
     """
 
     def predicate(obj: Any) -> bool:

@@ -19,8 +19,8 @@ from kube.base.metrics import Counter, Gauge, Histogram, MetricFamily, Metrics
 K = TypeVar("K", bound=Hashable)
 
 _RESOLUTION: Final = 1e-6
-"""A delayed item counts as due this many seconds early. Otherwise a timer that fires slightly early because
-of rounding would be set again forever under a simulated clock. Every delay is at least twice this long.
+"""A delayed item counts as due this many seconds early, because rounding can make its timer fire early. With
+a simulated clock, that timer would otherwise be restarted forever. Every delay is at least twice this long.
 """
 
 

@@ -42,8 +42,8 @@ def _is_custom_or_terminating_cidr(cidr: Any) -> bool:
 
 
 def _lacks_ttl_annotation(node: Any) -> bool:
-    """Returns whether the node lacks the TTL annotation, so that the TTL controller must add it. Only nodes
-    with an external kubelet lack it.
+    """Returns whether the TTL controller must annotate the node. The built-in kubelets set the annotation
+    themselves.
     """
     return TTL_ANNOTATION not in node.metadata.annotations
 

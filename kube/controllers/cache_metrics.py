@@ -51,7 +51,9 @@ def _collect_metric_per_zone(measure: Callable[[list[bool]], float], nodes: Iter
 def _sum_slice_counts_per_service(
     manager: str, count: Callable[[list[Any]], int], slices: Iterable[Any]
 ) -> Reading:
-    """Sums ``count`` over all Services. ``count`` is called with the EndpointSlices of one Service."""
+    """Groups the EndpointSlices that ``manager`` manages by Service, and returns the sum of ``count(slices)``
+    over the groups.
+    """
 
     def service_key(each: Any) -> tuple[str, str]:
         return each.metadata.namespace, each.metadata.labels.get(SERVICE_NAME, "")
@@ -82,8 +84,8 @@ def _count_traffic_distributions(services: Iterable[Any]) -> Reading:
 
 
 def _count_volume_attachments(state: str, attachments: Iterable[Any]) -> Reading:
-    """Counts VolumeAttachments per volume plugin. ``state`` is the metric label for the desired or the actual
-    state.
+    """Counts VolumeAttachments per volume plugin. The label ``state`` says whether to count those that are
+    attached (actual state) or those that should be (desired state).
     """
     found = Counter(
         f"kubernetes.io/csi:{each.spec.attacher}"

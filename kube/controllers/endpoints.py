@@ -164,8 +164,8 @@ def truncate_subsets(
 
 
 def _divide_proportionally(sizes: Sequence[int], most: int) -> list[int]:
-    """Splits ``most`` into shares in proportion to ``sizes``. Shares are rounded up, so the last ones may get
-    less.
+    """Divides the number ``most`` into shares in proportion to ``sizes``. Shares are rounded up, so the last
+    shares may be smaller than their proportion.
     """
     left, total = most, sum(sizes)
     shares = []
@@ -231,8 +231,8 @@ class EndpointController:
         )
 
     def _keys_for_endpoints(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
-        """Enqueues Endpoints that someone else has changed. At startup, it also enqueues existing Endpoints,
-        so that those of deleted Services are cleaned up.
+        """Enqueues managed Endpoints after any change that this controller did not make. That includes the
+        Endpoints found at startup, so those of deleted Services are cleaned up.
         """
         (key,) = own_key(old, new)
         if new is None:

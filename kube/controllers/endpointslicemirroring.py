@@ -139,7 +139,9 @@ class EndpointSliceMirroringController:
         )
 
     def _keys_for_endpoints(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
-        """Skips the Endpoints of Services with a selector, whose slices come from the EndpointSlice controller."""
+        """Enqueues changed Endpoints, unless their Service has a selector. The EndpointSlice controller
+        handles such Services.
+        """
         (key,) = own_key(old, new)
         service = self._services.get_by_key(key)
         return () if service is not None and service.spec.selector else (key,)

@@ -80,10 +80,12 @@ _CONTROLLERS: Final = {
 
 
 class ControllerSettings(Struct, frozen=True, kw_only=True):
-    """The kube-controller-manager flags that controllers read. Periods are in seconds. ``root_ca`` is the PEM
-    bundle that in-cluster clients trust. ``cluster_cidr`` is an IPv4 CIDR, optionally followed by a comma and
-    an IPv6 CIDR. Each node gets a subnet with the prefix length ``node_mask``. If ``cluster_cidr`` is empty,
-    10.244.0.0/16 is used first, and then the rest of 10.128.0.0/9.
+    """The kube-controller-manager flags that controllers read. Periods are in seconds.
+
+    - ``root_ca`` is the PEM bundle that in-cluster clients trust.
+    - ``cluster_cidr`` is an IPv4 CIDR, optionally followed by a comma and an IPv6 CIDR. If it is empty,
+      10.244.0.0/16 is used first, and then the rest of 10.128.0.0/9.
+    - ``node_mask`` is the prefix length of each node's subnet.
     """
 
     root_ca: str
@@ -102,7 +104,7 @@ class ControllerSettings(Struct, frozen=True, kw_only=True):
     ``--service-account-private-key-file``.
     """
     machines: "SimulatedMachines | None" = None
-    """Runs simulated kubelets for nodes with KWOK's annotation."""
+    """Runs simulated kubelets for the nodes that have the ``kwok.x-k8s.io/node`` annotation."""
     sign_certificate: Callable[[CertificateRequest, Sequence[str], int, float], bytes] | None = None
     """Signs CSRs (see ``certificates.signer.Sign``). It replaces upstream's ``--cluster-signing-cert-file``
     and ``--cluster-signing-key-file``.

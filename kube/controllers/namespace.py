@@ -33,7 +33,7 @@ FINALIZER_ESTIMATE: Final = 15
 """The estimated time, in seconds, that a namespace's objects need to run their finalizers."""
 FIRST_RETRY: Final = 0.25
 """The seconds before the first retry for a namespace that is not empty yet. The delay doubles with each
-retry. It is capped at half the estimated remaining time plus one second.
+retry, up to ``estimate / 2 + 1``, where ``estimate`` is the expected time until it is empty.
 """
 
 OK_CONDITIONS: Final[Mapping[str, tuple[str, str]]] = {
@@ -125,8 +125,8 @@ def update_deletion_conditions(
 
 
 def estimate_grace_period(pods: Iterable[Pod], deleted_at: float, now: float) -> int:
-    """Returns the longest grace period among the pods. Returns 0 if the namespace was deleted longer ago than
-    that.
+    """Returns the longest termination grace period among the pods. Returns 0 if that much time has already
+    passed since the namespace was deleted.
     """
     longest = max(
         (pod.spec.termination_grace_period_seconds or 0 for pod in pods if not is_pod_terminal(pod)),

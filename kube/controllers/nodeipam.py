@@ -44,8 +44,8 @@ class CidrSet:
         self._shift = self.cluster.max_prefixlen - mask
         self._base = int(self.cluster.network_address)
         self.size = self._open = 1 << (mask - self.cluster.prefixlen)
-        """The total number of subnets. Only ``_open`` of them, starting at index ``_first``, are currently
-        used for allocation.
+        """``size`` is the total number of subnets. Allocation starts with the ``_open`` subnets from index
+        ``_first``, and uses the rest once those are taken.
         """
         self._first = 0
         if not cluster_cidr:
@@ -166,7 +166,9 @@ class NodeIpamController:
         return ()
 
     def differences(self) -> Iterable[str]:
-        """Compares the number of allocated CIDRs with the number that nodes actually have."""
+        """A consistency check. Yields a message if the number of allocated CIDRs differs from the number that
+        nodes have.
+        """
         for cidrs, range_ in zip(self._sets, self._cidrs, strict=True):
             fresh = CidrSet(*range_)
             for node in self._nodes.list():

@@ -157,7 +157,8 @@ class ResourceClaimController:
                 made[each.name] = claim.metadata.name
         if made:
             await self._patch_claim_statuses(pod, made)
-        if pod.spec.node_name:  # the scheduler does this, but the pod may have bypassed it
+        # The scheduler normally reserves the claims, but a pod created with a nodeName bypasses it.
+        if pod.spec.node_name:
             await self._reserve_claims(pod, group)
 
     async def _patch_claim_statuses(self, user: Pod | PodGroup, names: dict[str, str]) -> None:

@@ -1,11 +1,13 @@
 """Maintains the usage in the status of ResourceQuotas. Modelled on pkg/controller/resourcequota.
 
-This controller normally just subtracts the usage of deleted objects. Recounting from the cache is risky,
-because the API server charges a new object to the quota before it stores the object. A recount could drop
-that charge.
+This controller normally just subtracts the usage of deleted objects. Recounting from the cache could miss a
+new object, because the API server adds it to the quota's usage before storing it.
 
-A full recount happens only for a new quota, for a quota that has been idle for a while, and when a
-terminating pod outlives its grace period. Such a pod no longer counts, because its node may be lost.
+A full recount happens only:
+
+- for a new quota,
+- for a quota that has been idle for a while,
+- when a terminating pod outlives its grace period. Such a pod stops counting, as its node may be lost.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -170,7 +172,8 @@ class ResourceQuotaController:
     ) -> bool:
         now = self._environment.now()
         extended = self._get_extended_resources(row)
-        # The usage of this ResourceClaim depended on the pod that owns it, so recount the quota.
+        # A ResourceClaim generated for a pod's extended resources is counted together with that pod. Its own
+        # share is unknown here, so recount the quota.
         if extended.resources and get_extended_claim_owner_pod_name(old):
             self._environment.enqueue_after(meta_namespace_key(quota), RECOUNT_DELAY)
             extended = UNKNOWN
@@ -223,8 +226,8 @@ class ResourceQuotaController:
         return Result(None if is_at_rest else RECOUNT_DELAY)
 
     def _recount_usage(self, quota: ResourceQuota) -> tuple[Amounts, Mapping[str, Quantity]]:
-        """Recounts the quota's usage, ignoring unknown resources. Also returns a sample quantity for each
-        resource, which determines how the status formats it.
+        """Recounts the quota's usage, ignoring unknown resources. Also returns an example quantity for each
+        resource, so that the status can use the same notation.
         """
         now = self._environment.now()
         used: Amounts = {}
@@ -251,8 +254,8 @@ class ResourceQuotaController:
     def _add_owner_pod_extended_usage(
         self, claim: Any, claims: Iterable[Any], extended: ExtendedResourceInfo
     ) -> ExtendedResourceInfo:
-        """If the ResourceClaim was generated for a pod, returns ``extended`` with that pod's usage added.
-        Otherwise returns ``extended`` unchanged.
+        """Returns ``extended``, the information needed to count extended resources. If the ResourceClaim was
+        generated for a pod, the result also holds that pod's usage.
         """
         name = get_extended_claim_owner_pod_name(claim)
         pod = self._listers.lister(Pod).get(claim.metadata.namespace, name) if name else None

@@ -18,8 +18,8 @@ does not change the TTL.
 
 
 def select_ttl_boundary_index(step: int, nodes: int) -> int:
-    """Returns the index of the ``_STEPS`` entry for this node count. Where ranges overlap, the entry closest
-    to the current index ``step`` wins.
+    """Returns the index of the node count range that contains ``nodes``. If two ranges contain it, the one
+    closer to the current index ``step`` is chosen.
     """
     while nodes > _STEPS[step][1]:
         step += 1

@@ -36,7 +36,9 @@ class AddressPool:
         return self._size > 0
 
     def mark_allocated(self, addresses: Collection[str]) -> None:
-        """Marks addresses that were allocated before this process started. The most recent address must come last."""
+        """Marks the addresses that were allocated before this process started as used. The most recent one
+        must come last, because allocation continues after it.
+        """
         taken = [int(ipaddress.ip_address(address)) - self._prefix for address in addresses]
         if taken:
             self._next = max(taken) + 1

@@ -90,8 +90,8 @@ class PodSandboxConfig(msgspec.Struct, frozen=True):
     The runtime writes container logs to ``log_directory``, or stores them itself if that is empty. If
     ``dns_config`` is None, containers get the node's ``/etc/resolv.conf``.
 
-    ``container_names`` is not part of CRI. It is used to resolve annotations that name a container, so it is
-    set only if the pod has annotations.
+    ``container_names`` is not part of CRI. It is needed only for annotations that refer to a container, so it
+    is empty for a pod without annotations.
     """
 
     name: str
@@ -190,10 +190,10 @@ class Device(msgspec.Struct, frozen=True):
 
 
 class ContainerConfig(msgspec.Struct, frozen=True):
-    """The configuration of a container. The kubelet sets ``annotations`` (``CONTAINER_TYPE``,
-    ``RESTART_POLICY``). ``image_ref`` is the image ID.
+    """The configuration of a container. ``image_ref`` is the image ID, and ``log_path`` is relative to the
+    sandbox's ``log_directory``.
 
-    ``log_path`` is relative to the sandbox's ``log_directory``.
+    The kubelet puts the container's type and the pod's restart policy into ``annotations``.
     """
 
     name: str

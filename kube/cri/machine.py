@@ -73,9 +73,10 @@ if [ ! -e cgroup.controllers ]; then
 fi
 mount -o remount,bind,ro /sys/fs/cgroup
 """
-"""A script that prepares /sys/fs/cgroup for rootless containers, which get no cgroups. The directory must be
-read-only for runc. On cgroup v1 it must also show no cgroups, for crun. On cgroup v2 it must remain the real
-mount, for runc.
+"""A script that makes /sys/fs/cgroup read-only, as runc requires for rootless containers.
+
+On cgroup v1, the script also hides the host's cgroups, as crun requires. On cgroup v2 it hides nothing,
+because runc needs the real mount.
 """
 _BOILERPLATE_PREFIXES: Final = ("Command failed", "dmesg(1) may")
 """Prefixes of the boilerplate lines that ``ip -batch`` and ``mount`` print after the real error."""
@@ -133,8 +134,8 @@ class NodeLinuxNamespaces:
         return self.folder.absolute() / INIT_SOCKET_NAME
 
     async def start(self) -> bool:
-        """Starts the machine. Returns False if it was already running. Raises MachineError if this host can't
-        create the namespaces.
+        """Creates the node's Linux namespaces. Returns False if they already exist. Raises MachineError if
+        this host can't create them.
         """
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         if await self._try_connect_to_init_process():
@@ -157,7 +158,9 @@ class NodeLinuxNamespaces:
         return True
 
     async def _try_connect_to_init_process(self) -> bool:
-        """Connects to the init process. If that process is shutting down, waits for it to exit and returns False."""
+        """Connects to the node's init process. If that process is shutting down, waits for it to exit and
+        returns False.
+        """
         try:
             connection = connect_unix_socket(self._socket_path)
         except OSError:
@@ -211,9 +214,9 @@ class NodeLinuxNamespaces:
         return Path(f"/proc/{self.pid}/root")
 
     def to_host_path(self, inside: Path | str) -> Path:
-        """Translates an absolute path inside the machine to a path that this process can open. The result
-        contains the PID of the machine's init process, so it is valid only while the machine runs. Raises
-        OSError if the machine has stopped.
+        """Translates an absolute path inside the node to a path that this process can open. The result is
+        valid only while the node's init process runs, because it contains that PID. Raises OSError if the
+        node has stopped.
         """
         if not self.is_running:
             raise OSError(errno.ESRCH, MACHINE_STOPPED_MESSAGE)
@@ -314,8 +317,8 @@ class NodeLinuxNamespaces:
         return given
 
     def disconnect_from_init_process(self) -> None:
-        """Closes the connection to the init process. A ``lasting`` machine keeps running until a later
-        process reconnects and stops it.
+        """Closes the connection to the node's init process. If the node was created with ``lasting=True``, it
+        keeps running until a later process stops it.
         """
         if self._init_connection is not None:
             self._init_connection.close()
@@ -340,7 +343,9 @@ def _close_socket_from_future(opened: "asyncio.Future[socket.socket]") -> None:
 
 
 def remove_machine_cgroups(folder: Path) -> None:
-    """Removes the cgroups left behind by the machine in ``folder`` after its init process was killed."""
+    """Removes the cgroups that a node left behind when its init process was killed. ``folder`` is the node's
+    directory.
+    """
     name = f"kube-*-{_hash_path(folder)}"
     for group in {each.name for place in (name, f"*/{name}") for each in cgroups.ROOT.glob(place)}:
         machine_init.remove_cgroups(f"/{group}")

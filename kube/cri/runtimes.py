@@ -39,8 +39,8 @@ class RuntimeChoice(NamedTuple):
 
 
 class RuntimeCheckResult(NamedTuple):
-    """The result of testing a runtime. If the runtime works, the finding names the programs that it uses, and
-    may suggest an improvement.
+    """The result of testing a container runtime on this host. If the runtime works, ``finding`` names the
+    programs that it uses and may suggest an improvement.
     """
 
     works: bool

@@ -47,7 +47,7 @@ class Cache:
             ttls = [rrset.ttl for rrset in (*answer.answer, *answer.authority)]
             seconds = max(MIN_TTL, min(MAX_TTL, *ttls)) if ttls else MIN_TTL
             if question in self._answers:
-                del self._answers[question]  # the cache measures an entry's size only on insertion
+                del self._answers[question]  # reinsert, so that the cache measures the new size
             self._answers[question] = (
                 answer,
                 now + seconds,

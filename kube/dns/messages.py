@@ -28,7 +28,7 @@ _MIN_RECORD_BYTES: Final = 16
 _HEADER: Final = 12
 _RESPONSE: Final = 0x80
 _ECHOED: Final = 0x79
-"""The bits of header byte 3 that a response copies from the query: opcode and recursion desired."""
+"""The mask for the query header bits that a response must copy: the opcode and the "recursion desired" flag."""
 _data_type: Final[Callable[..., Any]] = dns.rdata.get_rdata_class
 _NAMES: Final[Mapping[str, tuple[int, ...]]] = {
     "CNAME": (0,),

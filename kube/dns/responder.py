@@ -53,7 +53,7 @@ class DnsQueryResponder:
         if problem is None:
             try:
                 await self._fill_response(query, response, size)
-            # An API object has a name that is not valid in DNS.
+            # These errors mean that a Kubernetes object's name is not a valid DNS name.
             except (dns.exception.SyntaxError, dns.name.NameTooLong):
                 problem = dns.rcode.SERVFAIL
         if problem is not None:

@@ -1,4 +1,4 @@
-"""The configuration of a kubelet and its machine."""
+"""The configuration of a kubelet and its node."""
 
 import ipaddress
 from collections.abc import Iterator, Mapping

@@ -9,7 +9,7 @@ from kube.base.logging import Logger
 from kube.base.timers import Timer, TimerScheduler
 
 BackgroundRunner = Callable[[Coroutine[Any, Any, None], str], None]
-"""Runs a coroutine as a named task of the pod's worker, and syncs the pod again when it is done."""
+"""Runs a coroutine in a named background task, and syncs the pod again when the task finishes."""
 
 
 class Host(Protocol):

@@ -1,4 +1,4 @@
-"""Tracks Services and EndpointSlices, and reports which virtual servers have changed."""
+"""Tracks Services and EndpointSlices, and reports the Service ports whose settings or endpoints have changed."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -13,7 +13,7 @@ SERVICE_NAME: Final = "kubernetes.io/service-name"
 """The label with which an EndpointSlice names its Service."""
 
 Changes = Mapping[ServicePortName, VirtualServer | None]
-"""The changed virtual servers. A value of None means that the port was removed."""
+"""Maps each changed Service port to its new settings and endpoints, or to None if the port was removed."""
 
 _Key = tuple[str, str]
 """The namespace and name of a Service."""

@@ -8,8 +8,6 @@ from kube.api.types.discovery_v1 import Endpoint as SliceEndpoint
 from kube.api.types.discovery_v1 import EndpointSlice
 from kube.proxy.service_port import MAX_PORT, filter_ips_by_family
 
-"""The API accepts any number as an EndpointSlice port. Endpoints with a port outside 1 to MAX_PORT are ignored."""
-
 Address = tuple[str, int]
 """An IP address and a port."""
 
@@ -19,7 +17,9 @@ class Endpoint(NamedTuple):
     is_local: bool
     """Whether the endpoint is on this kube-proxy's node."""
     is_ready: bool
-    """A terminating endpoint is not ready, unless the Service sets publishNotReadyAddresses."""
+    """Whether the endpoint is ready. A terminating endpoint is ready only if its Service sets
+    publishNotReadyAddresses.
+    """
     is_serving: bool
     is_terminating: bool
     zones: tuple[str, ...]

@@ -11,7 +11,7 @@ class ProxierError(Exception):
 
 
 class Proxier(Protocol):
-    """Applies the virtual servers of one IP family."""
+    """Forwards the Service traffic of one IP family."""
 
     async def sync(self, changes: Changes, settings: ProxierSettings, now: float) -> None:
         """Applies the changes. ``now`` is a monotonic time in seconds. Raises ProxierError.

@@ -104,7 +104,7 @@ class ProxyMetrics:
 
     def record_all_synced(self) -> None:
         """Records that no changes are pending."""
-        self._triggers.clear()  # any remaining triggers belong to EndpointSlices that are never synced
+        self._triggers.clear()  # drop the trigger times of EndpointSlices that need no sync
         for each in self._pending.values():
             each.set(0)
 

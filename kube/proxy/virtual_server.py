@@ -26,7 +26,7 @@ class VirtualServer(msgspec.Struct, frozen=True):
     own_ips: tuple[str, ...] = ()
     """The IP addresses of the selected endpoints that are on this node."""
     serving: tuple[Address, ...] = ()
-    """For UDP, the endpoints whose existing flows are kept."""
+    """The endpoints that may keep their existing UDP flows. Flows to any other endpoint are dropped."""
     local_ready: tuple[str, ...] = ()
     """The addresses of this node's ready endpoints, for load balancer health checks."""
 

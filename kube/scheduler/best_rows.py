@@ -31,8 +31,9 @@ class BestNodeTracker:
     def on_score_changed(self, row: int, before: int, score: int) -> None:
         """Updates the candidates after the score of the node at index ``row`` changed from ``before`` to ``score``."""
         rows = self._rows
-        # A score that did not rise can normally be ignored. After ``restrict_to_nodes`` it can't, because the
-        # change may have made the node eligible.
+        # Ignore a node that is below the best score, or whose score did not rise. While ``restrict_to_nodes``
+        # is active, the second case is not ignored, because the change may have made an excluded node
+        # eligible.
         if rows is None or score < self._highest or (score <= before and not self._is_narrow):
             return
         if score > self._highest:

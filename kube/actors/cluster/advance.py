@@ -24,8 +24,8 @@ IDLE_ITERATIONS: Final = 12
 cluster is in fact still busy, its work just finishes later in cluster time, as on a slow machine.
 """
 FINAL_IDLE_ITERATIONS: Final = 200
-"""A stricter version of ``IDLE_ITERATIONS``, used before the first clock jump and after the last one. It
-ensures that all work has finished when ``advance`` returns.
+"""The number of idle event loop iterations to wait for before the first clock jump and after the last one. It
+is high, so that all work has finished when ``advance`` returns.
 """
 _POLL_SECONDS: Final = 0.001
 _ROUNDING: Final = 1e-6
@@ -55,7 +55,9 @@ def require_clock_jump_support(
 async def advance_clock(
     clock: Clock, guard: Callable[[], StallTolerantClock], loopback: LoopbackBackend, duration: Span
 ) -> datetime:
-    """Implements ``Cluster.advance``. ``guard`` raises RuntimeError if the cluster is not running."""
+    """Implements ``Cluster.advance``. ``guard`` returns the clock that most timers use, and raises
+    RuntimeError if the cluster is not running.
+    """
     seconds = parse_positive_duration(duration, "the duration", is_jump=True)
     if not isinstance(clock, AdvanceableClock | LoopClock):
         raise RuntimeError("this cluster was given its own clock: advance that one, or leave out clock=")  # noqa: TRY004  # not a type error
@@ -68,8 +70,7 @@ async def advance_clock(
                 # Let the cluster process recent writes first, because they may set timers that the jump must
                 # include.
                 await activity.wait_until_idle(FINAL_IDLE_ITERATIONS)
-                # Measure with the guarded clock, which most timers use. It does not count time in which the
-                # host was stalled.
+                # Measure with the clock that most timers use, which skips time in which the host was stalled.
                 end = guard().monotonic() + seconds
                 while (left := end - guard().monotonic()) > 0:
                     step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING

@@ -85,8 +85,8 @@ class ClusterApiServer:
         documents: Mapping[str, bytes],
         routes: Routes | None,
     ) -> None:
-        """Starts the API server. ``clock`` dates the certificates, so it must be the real clock. See
-        ``ServerOptions`` for ``documents``.
+        """Starts the API server. ``clock`` must be the real clock, because it dates the certificates.
+        ``documents`` maps URL paths to static JSON documents to serve.
         """
         self.features = await self._resolve_feature_gates(store)
         config, options = self._config, self._build_server_options(documents)
@@ -180,11 +180,12 @@ class ClusterApiServer:
         )
 
     def _build_server_options(self, documents: Mapping[str, bytes]) -> ServerOptions:
-        # Typed as Any, because settings that are declared as file paths have been parsed by now.
+        # Typed as Any, because the annotations still allow file paths, although the files have been parsed by
+        # now.
         config: Any = self._config
         host, port = config.listen or ("127.0.0.1", 0)
         return ServerOptions(
-            # Real containers reach the API over HTTPS.
+            # Real containers reach the API over HTTPS, so listen unless all nodes are simulated.
             listen=config.listen is not None or config.runtimes() != {RUNTIMES[0]},
             host=host,
             port=port,

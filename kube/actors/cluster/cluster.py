@@ -363,7 +363,9 @@ class Cluster:
             access.start_load_balancers(self.loopback.admin_transport("service-controller"), candidacy)
 
     def node_parts(self, config: KubeletConfig) -> SimulatedNodes:  # noqa: ARG002  # for subclasses
-        """Return the shared services for this node. By default all nodes of the cluster use the same ones."""
+        """Return the services that a node shares with other nodes, such as the event broadcaster. Subclasses
+        may return different ones for each node.
+        """
         return _require_cluster_running(self._machines).shared
 
     async def _create_node(self, config: KubeletConfig) -> KubeletNode:
@@ -373,8 +375,8 @@ class Cluster:
 
     @property
     def runtime(self) -> tuple[str, str]:
-        """The nodes' container runtime and, for ``auto``, the reason it was chosen. Several runtimes are
-        listed with their node counts: ``2 simulated, 1 oci``.
+        """The name of the nodes' container runtime, and the reason why ``runtime="auto"`` chose it (otherwise
+        ""). If nodes use different runtimes, the name includes node counts: ``2 simulated, 1 oci``.
         """
         if self._machines is None:
             return describe_runtime(self.config, self.config.node_configs(), {})
@@ -525,7 +527,9 @@ class Cluster:
         await _require_cluster_running(self._machines).get_failure_injector().begin_failure(name, kind, delay)
 
     async def mend_node(self, name: str, kind: "FailureKind" = "power") -> None:
-        """Undo ``kill_node`` or ``fail_node``. A machine that was off starts again without containers. Raises KeyError."""
+        """Undo ``kill_node`` or ``fail_node``. A node that was powered off restarts without its containers.
+        Raises KeyError for an unknown node.
+        """
         machines = _require_cluster_running(self._machines)
         if kind == "power" and (config := machines.get_killed_config(name)) is not None:
             await self.add_node(config)

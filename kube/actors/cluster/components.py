@@ -36,9 +36,10 @@ CONTROLLER_MANAGER_NAME: Final = "controller-manager"
 
 
 class ClusterComponents:
-    """Starts and stops the scheduler and the controller manager. ``machines`` simulates the Nodes that users
-    create. ``candidacy``, if given, enables leader election. ``scheduler`` is the scheduler's configuration,
-    or None for the default.
+    """Starts and stops the scheduler and the controller manager.
+
+    ``machines`` simulates the Nodes that users create. ``candidacy`` holds the leader election settings, or
+    None for no election. ``scheduler`` is the scheduler's configuration, or None for the default.
     """
 
     def __init__(

@@ -70,7 +70,9 @@ _FILE_ARGUMENTS: Final = (
 )
 
 _LENIENT_CONVERSIONS: Final[Conversions] = {"max_events": int, "seed": identity_converter}
-"""Converters for arguments that are also accepted with a different type, for backward compatibility."""
+"""Converters for the ``Cluster`` arguments that, for backward compatibility, accept other types than their
+annotation allows.
+"""
 
 
 def _default_image_dir() -> str:
@@ -156,8 +158,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     feature_gates: Mapping[str, bool] = field(default_factory=dict)
     """The API server's feature gates that differ from their defaults: ``{"WatchList": False}``."""
     runtime_config: Mapping[str, bool] = field(default_factory=dict)
-    """The API versions and resources to switch on or off, as kube-apiserver's flag of that name:
-    ``{"scheduling.k8s.io/v1beta1": True}`` for PodGroups, whose pods are scheduled together.
+    """The API versions and resources to enable or disable, like kube-apiserver's ``--runtime-config``. For
+    example, ``{"scheduling.k8s.io/v1beta1": True}`` enables PodGroups.
     """
     enable_admission_plugins: Collection[str] = ()
     """Admission plugins to enable in addition to the defaults. The only one available is
@@ -177,8 +179,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     ``kubeconfig()``.
     """
     watches_first: bool = False
-    """Whether the response to an HTTP write is sent only after its watch events, so that client caches are
-    fresher. This costs one socket write per watch for every event.
+    """Whether to send a write's watch events before its HTTP response, which keeps client caches fresher.
+    Each event then costs one socket write per watch.
     """
     max_events: int = 50_000
     """The maximum number of Events. If there are more, the oldest are deleted before their one-hour TTL
@@ -222,15 +224,15 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     that they can reach the API.
     """
     host_images: Sequence[str] = ()
-    """Images that are replaced by this machine's file system and the current virtual environment, with the
-    runtimes ``process`` and ``oci``: ``["python:*", "shop=python -m shop"]``. A command after ``=`` is the
-    image's entry point.
+    """Images whose containers use this host's file system and virtual environment instead of the image's
+    content: ``["python:*", "shop=python -m shop"]``. A command after ``=`` is the entry point. Applies to the
+    runtimes ``process`` and ``oci``.
     """
     simulation: ClusterScript | Configuration | None = None
     """A script that defines the behavior of simulated nodes and pods."""
     node_groups: Sequence[NodeGroup] = ()
     """Node groups to create in addition to ``nodes``. The autoscaler resizes the groups that set ``max``. If
-    ``nodes`` or the snapshot has a node with the same name as a group's node, that node is used instead.
+    a node name is used twice, the node from ``nodes`` or the snapshot wins over the group's node.
     """
     tracing: TracingOptions | Configuration | None = None
     """Configures OpenTelemetry tracing. A string such as ``http://localhost:4318`` is an OTLP endpoint, which
@@ -243,8 +245,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     detect_mutations: bool = False
     """Whether to check that no component changes a cached object, which all of them share."""
     test_bench: bool | None = None
-    """By default the test bench is only available from Python. True also serves it to administrators over
-    HTTPS, under /testbench/. False disables it, so that requests are not logged.
+    """Controls the test bench, which logs requests and injects faults. By default it is only available from
+    Python. True also serves it to administrators over HTTPS, under /testbench/. False disables it.
     """
 
     def __post_init__(self) -> None:
@@ -414,7 +416,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
         return self.is_store_shared or self.data_dir is not None or self.snapshot is not None
 
     def registry_settings(self) -> "RegistrySettings | None":
-        """Return None if the cluster has neither ``plain_http`` nor ``registry_mirrors``. Raises ValueError."""
+        """Return the image registry settings from ``plain_http`` and ``registry_mirrors``, or None if neither
+        is set. Raises ValueError if they are invalid.
+        """
         if not self.plain_http and not self.registry_mirrors:
             return None
         from kube.cri.registries import RegistrySettings  # noqa: PLC0415  # rarely needed

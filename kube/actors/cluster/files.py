@@ -132,7 +132,7 @@ _AUTHENTICATION_FILES: Final[Mapping[str, Callable[[Any], object]]] = {
     ),
     "webhook": lambda path: ReviewWebhook(target=_read_webhook_kubeconfig(path)),
 }
-"""Maps each AuthenticationOptions field that has its own file flag to the function that reads the file."""
+"""Maps each authentication setting that can name a file to the function that reads the file."""
 
 
 def _load_authentication_options(given: Given) -> AuthenticationOptions:

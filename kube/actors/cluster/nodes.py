@@ -77,7 +77,7 @@ class ClusterNodes:
         self._failures: NodeFailureInjector | None = None
         self._fakes: FakeNodeManager | None = None
         self._killed: dict[str, KubeletNode] = {}
-        """The nodes that were switched off by ``kill``, by name."""
+        """The nodes that were powered off by ``kill_node``, by name."""
         self._kwok_servers: dict[str, KubeletServer] = {}
         """The kubelet servers of the nodes that are simulated by KWOK Stages, by node name."""
         seed = None if self._config.script is None else self._config.script.seed
@@ -94,8 +94,8 @@ class ClusterNodes:
         )
         """The services that all nodes share, such as the event broadcaster."""
         self._labels: Mapping[str, Mapping[str, str]] = {}
-        """The labels of the Nodes restored from a snapshot. They are kept here because kubelet configurations
-        created from a dump have no labels.
+        """The labels of the Nodes restored from a snapshot, by node name. Failure injection selects nodes by
+        label, and a kubelet configuration built from a dump has no labels.
         """
         self.cloud = self._make_cloud(chance) if config.autoscales else None
 

@@ -51,8 +51,8 @@ async def _wait_for_caches(system: ActorSystem) -> None:
 
 
 async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:
-    """Waits until the nodes named in ``late`` are Ready and no longer have the not-ready taint. While
-    waiting, keeps ``late`` updated with the reason why each remaining node is not ready.
+    """Waits until the given nodes are Ready and have no not-ready taint. ``late`` maps each node's name to
+    the reason why it is not ready, and is updated during the wait.
     """
     tainted, ranged = "nodelifecycle" in controllers, "nodeipam" in controllers
 

@@ -26,7 +26,7 @@ async def register_control_plane_instance(
     clock: Clock,
     chance: SeededRandom,
 ) -> tuple[Sequence[KubeletConfig], LeaderElectionSettings | None]:
-    """Return the nodes of this control plane, and its candidacy in elections."""
+    """Return this control plane's node configurations and its leader election settings (None for no election)."""
     identity = new_identity(chance.fork("identity"))
     configs = config.node_configs()
     predecessors: tuple[str, ...] = ()

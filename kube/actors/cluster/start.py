@@ -17,8 +17,8 @@ from kube.base.tasks import TaskOwner, wait_for_task
 START_SECONDS: Final = 60.0
 """The timeout for cluster startup."""
 CHECK_INTERVAL_SECONDS: Final = 1.0
-"""How often a startup step is checked. The step counts as blocked if two checks in a row find the same
-request rejected or waiting for an overdue webhook.
+"""The seconds between checks of a startup step. The step counts as blocked if the same API request is stuck
+in two checks in a row, because it is rejected or its webhook is overdue.
 """
 TIMEOUT_SECONDS: Final = 20.0
 """The total time to wait for slow startup steps. It is long enough for a dead leader's Lease to expire."""
@@ -44,7 +44,9 @@ class StartupTaskRunner:
     def begin_startup_step(
         self, subject: str, concerns: Concerns = _match_any_request, state: Callable[[], str] = str
     ) -> None:
-        """Begins a startup step. ``subject`` starts its "not ready" message, for example "the store was".
+        """Begins a startup step.
+
+        ``subject`` is the start of the warning if the step is delayed: "the store was" (not ready).
         ``concerns`` selects the API requests that the step depends on. ``state`` returns what the step is
         still waiting for.
         """

@@ -47,7 +47,7 @@ class _RetrySync(msgspec.Struct, frozen=True):
 
 class KubeProxy(Actor[Any]):
     """The kube-proxy of one node. ``make_proxier`` creates the proxier for an IP family.
-    ``node_port_addresses`` is passed to ``build_proxier_settings``.
+    ``node_port_addresses`` holds the CIDRs on which node ports are served, or just ``primary``.
 
     ``api`` overrides the API server endpoint of the ``kubernetes`` Service for this node's pods.
     """

@@ -38,7 +38,9 @@ from kube.proxy.service_port import IPV4, service_ports
 NAME: Final = "load-balancers"
 REAL_RANGE: Final = IPv4Network("127.30.0.0/16")
 SIMULATED_RANGE: Final = IPv4Network("198.18.0.0/16")
-"""This range is reserved for benchmarks (RFC 2544), so it can't collide with a server on the internet."""
+"""The load balancer addresses of simulated clusters. The range is reserved for benchmarks (RFC 2544), so no
+server on the internet uses it.
+"""
 ATTEMPTS: Final = 64
 """The maximum number of addresses to try when a port is in use, for example by another cluster on this host."""
 

@@ -79,8 +79,8 @@ def parse_published_node_ports(texts: Iterable[str]) -> dict[NodePort, int]:
 
 
 class RealNodeNetworkAccess:
-    """Opens sockets inside the network of the nodes with real containers. ``running`` returns these nodes,
-    and the first one is used.
+    """Opens sockets inside the network that nodes with real containers share. ``running`` returns the running
+    nodes, and sockets are opened on the first of them.
     """
 
     def __init__(self, running: Callable[[], Sequence["NodeRuntime"]]) -> None:

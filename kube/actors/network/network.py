@@ -28,16 +28,17 @@ API_PORT: Final = 6443
 
 
 class ClusterNetwork:
-    """The network that real nodes share. Start it before the first node. The DNS server and the routes to
-    other hosts need ``transport`` and are disabled without it.
+    """The network that real nodes share. Start it before the first node.
 
-    The other arguments are:
+    The arguments are:
+    - ``transport``: the API transport. Without it, there is no DNS server and no route to other hosts.
     - ``enter``: a callback that makes the API server accept connections on an open socket.
     - ``service_ip``: the cluster IP of the ``kube-dns`` Service. Without it, pods query the DNS server
       directly.
     - ``upstreams``: the DNS servers for external names, by default the host's.
     - ``host``: the address at which other hosts reach this process, or empty for a single host.
-    - ``node_ips`` and ``lasting``: passed to NodeNetwork.
+    - ``node_ips``: overrides the node's addresses if there is a single node.
+    - ``lasting``: whether the network outlives this process.
     - ``number``: distinguishes this process from others on its host, and is random by default.
     - ``cluster_cidr``: the pod CIDR, or comma-separated IPv4 and IPv6 CIDRs.
     """
@@ -80,7 +81,7 @@ class ClusterNetwork:
         return {HOST: str(self._host)} if self._host is not None else EMPTY_MAP
 
     async def start(self, folder: Path) -> NodeNetwork:
-        """Idempotent. Raises MachineError, OSError."""
+        """Starts the network on the first call, and returns it. Raises MachineError or OSError."""
         async with self._lock:
             if self._network is None:
                 network = NodeNetwork(

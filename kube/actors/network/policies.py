@@ -141,8 +141,8 @@ class NetworkPolicyEnforcer(Actor[Any]):
 
     def _schedule_rule_load(self) -> None:
         if not self._unsynced_kinds and not self._rules.has_policies:
-            # Without policies, let the waiting pods start immediately. This also works on kernels that can't
-            # load nftables rules.
+            # If there are no policies, pods need not wait for rules. They can then start even on a kernel
+            # without nftables.
             for _, reply in self._waiting:
                 reply.answer(None)
             self._waiting.clear()

@@ -65,7 +65,9 @@ errors=$(nft -f - 2>&1) || { echo "$errors" | head -n 1 >&2; exit 1; }
 """
 """A shell script that loads nftables rules. On failure it prints only nft's first line, which has the reason."""
 _FIRST_HASHED_NUMBER: Final = 2000
-"""The first number assigned to nodes whose names are not of the form ``node-7``."""
+"""A node's address is derived from a number: N for ``node-N``, and a hash for any other name. Hashed numbers
+start at this value.
+"""
 _HASHED_NUMBER_COUNT: Final = 2000
 _VOLUMES: Final = "persistent_volumes"
 """The name of the directory for PersistentVolume data. The underscore keeps it from colliding with the node
@@ -74,10 +76,12 @@ directories next to it.
 
 
 class ContainerNodeFactory:
-    """Creates a cluster's nodes with real containers. ``folder`` keeps their files across restarts; None
-    means a temporary directory. ``proxy`` is kube-proxy's API transport; None disables kube-proxy and
-    NetworkPolicies. ``make_api`` creates a kubelet's server. If ``lasting`` is true, containers outlive this
-    process.
+    """Creates a cluster's nodes with real containers.
+
+    - ``folder`` keeps the nodes' files across restarts. None means a temporary directory.
+    - ``proxy`` is kube-proxy's API transport. None disables kube-proxy and NetworkPolicies.
+    - ``make_api`` creates a kubelet's HTTPS server.
+    - ``lasting`` makes containers outlive this process.
     """
 
     def __init__(

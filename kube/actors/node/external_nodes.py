@@ -1,5 +1,5 @@
-"""A ``SimulatedMachines`` implementation (``kube.controllers.kwok.controller``) for a standalone controller
-manager. It starts no kubelets, because other programs run them.
+"""Lets the KWOK controller run in a standalone controller manager, where other programs run the kubelets.
+Implements ``SimulatedMachines`` from ``kube.controllers.kwok.controller`` without starting any.
 """
 
 from collections.abc import Callable, Iterable

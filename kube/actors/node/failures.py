@@ -83,8 +83,8 @@ class NodeFailureInjector:
         chance: SeededRandom,
         labels: Mapping[str, str] | None = None,
     ) -> None:
-        """Schedules the node's failures from ``plans``, with times relative to now. ``labels`` override the
-        kubelet's labels for matching.
+        """Schedules the failures in ``plans`` that select this node, with times relative to now. Plans are
+        matched against ``labels``, by default the kubelet's labels.
         """
         name, now = node.config.node_name, self._system.clock.monotonic()
         for number, plan in enumerate(plans):
@@ -118,7 +118,9 @@ class NodeFailureInjector:
 
 
 class _NodeFailureSchedule(NamedTuple):
-    """The schedule of one failure plan for one node. ``start`` is monotonic time."""
+    """The times at which one configured failure begins and ends on one node. They are relative to ``start``,
+    which is monotonic time.
+    """
 
     node: KubeletNode
     plan: NodeFailure

@@ -41,9 +41,11 @@ class FakeNodeManager:
         *,
         killed: Callable[[str], KubeletConfig | None],
     ) -> None:
-        """``nodes`` holds the cluster's nodes by name. ``played`` holds the kubelet API servers of the nodes
-        that KWOK Stages simulate. ``make`` returns the default configuration for a node number. ``killed``
-        returns the configuration of a powered-off node by name.
+        """Takes these views of the cluster:
+        - ``nodes``: the cluster's nodes, by name.
+        - ``played``: the kubelet API servers of the nodes that KWOK Stages simulate.
+        - ``make(n)``: returns the default kubelet configuration of the n-th node.
+        - ``killed(name)``: returns the configuration of a powered-off node.
         """
         self._system = system
         self._nodes = nodes
@@ -142,7 +144,8 @@ def config_from_node(node: Node, usual: KubeletConfig) -> KubeletConfig:
     """
     name, labels, status = node.metadata.name, node.metadata.labels, node.status
     given = {resource: str(amount) for resource, amount in status.capacity.items()}
-    # Omit the allocatable values that equal the capacity, so that they follow later changes to the capacity.
+    # Keep only allocatable values that differ from the capacity. An omitted value follows later changes to
+    # the capacity.
     allocatable = {key: amount for key, amount in status.allocatable.items() if amount != given.get(key)}
     config = replace(
         usual,

@@ -55,9 +55,11 @@ class SimulatedNodes:
         *,
         simulation: "ClusterScript | None" = None,
     ) -> None:
-        """``programs`` are the host programs to run for pods with matching images. ``client_of`` optionally
-        returns a separate client for each node name; ``client`` is then used only to register nodes.
-        ``simulation`` defines how pods and images behave.
+        """``programs`` runs host programs for pods with matching images. ``simulation`` defines how pods and
+        images behave.
+
+        If ``client_of`` is given, each node uses the API client ``client_of(name)``, and ``client`` only
+        registers the nodes.
         """
         self.client = client
         self.client_of = client_of
@@ -105,8 +107,8 @@ class KubeletNode(ABC):
         return self.ref
 
     def spawn(self, parent: ActorSystem | Context[Any], *, first_range: str = "") -> Ref[Any]:
-        """Starts the kubelet without waiting for it. ``first_range`` is passed on to ``NodeState``. Raises
-        NameTakenError.
+        """Starts the kubelet without waiting for it. ``first_range`` is the pod CIDR to register the Node
+        with, if it is already known. Raises NameTakenError.
         """
         self.ref = parent.spawn(
             self._make_kubelet_factory(parent, first_range), name=f"kubelet-{self.config.node_name}"

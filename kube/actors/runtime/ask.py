@@ -39,14 +39,14 @@ class Reply(Generic[R]):
         asker: "Reply[Any] | None" = None,
     ) -> None:
         self.mailbox = mailbox
-        """The mailbox of the answering actor. It serves as the actor's identity, because it survives
-        restarts.
+        """The mailbox of the answering actor. It identifies the actor, because an actor keeps its mailbox
+        across restarts.
         """
         self.future = future
         """The future that the caller of `ask` awaits, or None if the message was sent with `tell`."""
         self.asker = asker
-        """If the caller is an actor, the `Reply` for the message that it was handling when it asked.
-        Otherwise None. Following these links reveals ask cycles.
+        """If the caller of `ask` is an actor, the reply that the caller itself still owes; otherwise None.
+        Following these links detects actors that wait for each other in a cycle.
         """
         self.deferred = False
         self.deadline: asyncio.TimerHandle | None = None

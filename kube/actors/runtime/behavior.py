@@ -57,4 +57,4 @@ class Behavior(Generic[M]):
         return None
 
     def _attach_to_cell(self, cell: Any) -> None:
-        """Called by the cell that runs this object, before `on_start`."""
+        """Called by the runtime before `on_start`, with the `ActorCell` that manages this actor's lifecycle."""

@@ -46,9 +46,7 @@ class Context(Generic[M]):
 
     @property
     def causes(self) -> Sequence[Cause | None]:
-        """The `Cause` of each message in the current `receive_batch` call. Logs and traces use the first of
-        them.
-        """
+        """What triggered each message in the current `receive_batch` call. Logs and traces use the first entry."""
         return self._turns.causes
 
     @cached_property
@@ -62,8 +60,8 @@ class Context(Generic[M]):
         return get_logger(type(self._cell.actor).__module__).bind(actor=self.path)
 
     def new_cause(self, name: str) -> Cause:
-        """Return a new `Cause`, as a child of the current message's cause. Use it in `with
-        because(cause):`.
+        """Return a new `Cause`, which records for logs and traces that the current message triggered some
+        work. Run that work inside `with because(cause):`.
         """
         return self.system.causes.create_cause(name)
 

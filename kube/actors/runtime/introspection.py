@@ -63,8 +63,8 @@ _METRICS: Final = (
     ("kube_actor_dead_letters_total", "dead_letters", "Messages for actors that had stopped"),
     ("kube_actor_slowest_handler_seconds", "slowest", "The longest that one message or batch took"),
 )
-"""The name, `ActorInfo` attribute and help text of each metric. To keep the number of series small, values
-are aggregated by actor class: as a maximum for `_MAX_AGGREGATED`, and as a sum otherwise.
+"""The name, `ActorInfo` attribute and help text of each metric. Values are aggregated by actor class, to keep
+the number of series small.
 """
 
 _MAX_AGGREGATED: Final = ("high_water", "slowest")

@@ -69,8 +69,8 @@ class Mailbox:
     def __init__(self, spec: MailboxSpec, path: str) -> None:
         self.path = path
         self.capacity = self._limit = spec.capacity
-        """`_limit` equals `capacity`, but is 0 while the mailbox is closed or has overflowed. That lets `put`
-        check all cases with one comparison.
+        """The mailbox's capacity. `_limit` has the same value, but drops to 0 while the mailbox is closed or
+        has overflowed, so that `put` needs only one comparison.
         """
         self.overflow = spec.overflow
         self.queue: deque[Entry] = deque()
@@ -110,8 +110,8 @@ class Mailbox:
     def force_put(self, message: Any, reply: Reply[Any] | None = None) -> None:
         """Queue a message even if the mailbox is full.
 
-        Asks use this because their senders already block until the reply. An actor's timers use it because
-        they can't wait.
+        This is safe for `ask`, whose caller already waits for the reply. Timers use it too, because they
+        can't wait for room.
         """
         self._enqueue_and_wake((message, _current_cause(), reply))
 

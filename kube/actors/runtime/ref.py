@@ -27,9 +27,9 @@ class Ref(Generic[M_contra]):
         self._stopped = stopped
         self.path = mailbox.path
         self.tell: Callable[[M_contra], bool] = mailbox.put
-        """`tell(message)` queues a message without waiting. It returns False if the message is dropped
-        because the actor is stopped or its mailbox overflowed (Overflow.CLOSE). Raises MailboxFullError;
-        `tell_wait` waits instead.
+        """`tell(message)` queues a message without waiting, and returns False if the message was dropped.
+        That happens if the actor is stopped, or after an overflow with Overflow.CLOSE. With other overflow
+        policies, a full mailbox raises MailboxFullError.
         """
 
     async def tell_wait(self, message: M_contra) -> bool:

@@ -25,14 +25,14 @@ STOP_TIMEOUT: Final = 2.0
 
 
 class ActorSystem:
-    """Owns a tree of actors with their clock, random source, causes and metrics. Create it inside a running
-    event loop, which several systems may share.
+    """Owns a tree of actors and what they share, such as the clock, random source and metrics. Create it
+    inside a running event loop, which several systems may share.
 
     `spawn` and `start` create top-level actors, and work like the `Context` methods of the same names.
 
-    `stopwatch` measures the duration of message handlers, in seconds. It defaults to the performance counter
-    with a SystemClock, and otherwise to `clock`, which keeps runs on virtual time deterministic. The newest
-    system's stopwatch also times the event loop's time slices.
+    `stopwatch` times message handlers, in seconds. With a SystemClock it defaults to the performance counter.
+    Otherwise it defaults to `clock`, which keeps runs on virtual time deterministic. The event loop's time
+    slices are measured with the stopwatch of the most recently created system.
     """
 
     def __init__(
@@ -57,8 +57,8 @@ class ActorSystem:
         self.objects = itertools.count(1)
         """A counter that gives each actor instance a unique number."""
         self.hooks = TaskOwner("", on_error=lambda *_: None)
-        """The tasks that run async hooks and handlers. Each actor cancels its own tasks and handles their
-        exceptions.
+        """Owns the tasks that run all actors' async hooks and handlers. It ignores their exceptions, because
+        each actor handles and cancels its own tasks.
         """
         self.left_over: list[str] = []
         """The names of tasks that ignored their cancellation. `stop` reports them."""

@@ -72,7 +72,7 @@ class MessageDispatcher:
         self._stopwatch = stopwatch
         self.causes: Sequence[Cause | None] = ()
         self._idle_reply: Reply[Any] | None = variables[HANDLING]
-        """The value of `HANDLING` while no ask is handled."""
+        """The value to which the current-reply context variable is reset when the actor is not handling an `ask`."""
         self._unanswered: dict[Reply[Any], None] = {}
         """The pending replies of async handlers and deferred asks."""
         self.running = False
@@ -92,11 +92,11 @@ class MessageDispatcher:
             self._next_turn()
 
     def process_message_batch(self, begin: float | None = None) -> float:
-        """Runs one turn: handles messages until BATCH messages or TURN seconds are reached, or a handler
-        returns an awaitable.
+        """Handles queued messages until the message limit or time limit for one event loop callback is
+        reached, or a handler returns an awaitable.
 
-        ``begin`` is the stopwatch reading at the start of the turn. Returns the reading at the end, which the
-        caller can pass to the next turn.
+        ``begin`` is the stopwatch reading at the start. Returns the reading at the end, which the caller can
+        pass to the next call.
         """
         info, mailbox, stopwatch = self._info, self._mailbox, self._stopwatch
         queue, pop, receive, batch = mailbox.queue, mailbox.pop, self._receive, self._receive_batch
@@ -192,7 +192,7 @@ class MessageDispatcher:
 
     def _on_handler_task_done(self, task: "asyncio.Task[None]") -> None:
         self.handler = None
-        if self._waiting is not None:  # the task ended at its time limit, and another handler is pending
+        if self._waiting is not None:  # the task ran out of time before the next async handler
             self._start_handler_task()
         elif task.cancelled() and self.running:
             get_logger(__name__).warning("handler was cancelled from outside", actor=self._mailbox.path)

@@ -1,7 +1,7 @@
 """The scheduler actor: watches pods and nodes, chooses nodes with ``kube.scheduler``, and binds the pods.
 
-It schedules pods for one time slice at a time and binds up to BINDINGS pods concurrently. After a restart,
-unbound pods are scheduled again.
+It yields to the event loop after each time slice, and binds many pods concurrently. After a restart, unbound
+pods are scheduled again.
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -51,7 +51,7 @@ if TYPE_CHECKING:
     from kube.scheduler.extenders import Extender, SchedulerExtenderClients
 
 DECISION_COST: Final = 8
-"""The minimum cost, in microseconds, that is charged to the time slice for one scheduling decision."""
+"""Each scheduling decision counts as at least this many microseconds of the scheduler's time on the event loop."""
 ACTIONS: Final = {
     "Scheduled": "Binding",
     "FailedScheduling": "Scheduling",
@@ -198,8 +198,8 @@ class SchedulerActor(Actor[Message]):
         return self.informers.lister(kind)
 
     def _watch_kind(self, kind: type[Any]) -> None:
-        """Starts watching a kind; scheduling waits until its informer has synced. Changes are delivered only
-        for nodes, pods and kinds that plugins registered for.
+        """Starts an informer for a kind, and pauses scheduling until it has synced. The scheduler receives
+        changes only for nodes, pods and the kinds for which a plugin registered events.
         """
         informer = self.informers.informer(kind)
         self._kinds.add(kind)
@@ -226,8 +226,8 @@ class SchedulerActor(Actor[Message]):
         """Answer a request. Other messages arrive in ``receive_batch``."""
         match message:
             case WaitSynced():
-                # Reply asynchronously: the informers may be blocked on this mailbox, so waiting here could
-                # deadlock.
+                # Don't wait for the informers here. They may be waiting for room in this actor's mailbox,
+                # which would deadlock.
                 return self.context.answer_later(self.informers.wait_synced(), name="wait synced")
             case Explain():
                 return self._explain(message.pod)

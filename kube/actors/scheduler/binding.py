@@ -155,8 +155,8 @@ class BindingCycleRunner:
         return SUCCESS if pod.spec.node_name == bind.node_name else Status(Code.ERROR, status.reasons), False
 
     async def _wait_for_permit(self, bind: BindPodInstruction, waits: Mapping[str, float]) -> Status:
-        """Wait until these plugins allow the pod, one rejects it, or the timeout expires. Meanwhile, another pod
-        can be bound.
+        """Waits until the Permit plugins in ``waits`` allow the pod, or until one of them rejects it or times
+        out. A waiting pod does not count against the limit on concurrent bindings.
         """
         answer: asyncio.Future[Status] = self._loop.create_future()
         waiting = bind.framework.add_waiting_pod(bind.pod, bind.node_name, waits, answer.set_result)

@@ -27,8 +27,10 @@ STATUS_WRITES: Final = 64
 
 
 class SchedulerWriter:
-    """Writes pod statuses and carries out preemptions. ``preempted`` receives a preemption's result and
-    duration in seconds; ``wake`` is called when a pod can be retried.
+    """Writes pod statuses and carries out preemptions.
+
+    After a preemption, it calls ``preempted`` with the result and the duration in seconds. It calls ``wake``
+    when a pod can be retried.
     """
 
     def __init__(
@@ -124,8 +126,8 @@ class SchedulerWriter:
     # Preemption
 
     async def preempt(self, failed: SchedulingFailureReport) -> None:
-        """Deletes the preemption victims. All but the last are deleted concurrently, and then the last one is
-        deleted.
+        """Deletes the preemption victims concurrently, except for the last victim, which is deleted after all
+        the others.
         """
         core, now = self._core, self._context.clock.monotonic
         began, outcome = now(), "success"

@@ -40,8 +40,8 @@ _MAX_RATIO: Final = 200
 
 
 class _CountingReader(io.RawIOBase):
-    """A stream that reports how many bytes have been read. Its first bytes are available as ``head``, without
-    seeking.
+    """A stream that passes the number of bytes it reads to a callback. ``head`` holds its first bytes, so
+    that the file type can be detected without seeking.
     """
 
     def __init__(
@@ -82,7 +82,9 @@ class DumpReader:
                     yield from self.read_file(file, str(path))
 
     def read_file(self, file: IO[bytes], name: str, head: bytes = b"") -> Iterator[tuple[str, bytes]]:
-        """``head`` holds the bytes that the caller has already read from ``file``."""
+        """Yields the name and content of a file, or of each file in an archive. ``head`` holds the bytes that
+        the caller has already read from ``file``.
+        """
         try:
             yield from self._iter_archive_files(
                 _CountingReader(file, self._count_compressed_bytes, head), name

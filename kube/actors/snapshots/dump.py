@@ -62,7 +62,7 @@ def convert_dump_files(
     files: Iterable[tuple[str, bytes]], name: str, skipped: Iterable[str] = ()
 ) -> tuple[SnapshotContents, list[str]]:
     """Like ``convert_dump_to_snapshot``, but for several (name, content) pairs. ``skipped`` names the files
-    that were not read. It is iterated after ``files``, so it may still grow while they are read.
+    that were not read; the caller may add to it while ``files`` is being iterated.
     """
     items, inventory, is_cluster_info = list[sources.ManifestItem](), DumpInventory(), False
     for file, data in files:
@@ -139,8 +139,8 @@ def _namespaced_name(tree: Mapping[str, Any]) -> str:
 
 
 def _register_crds(inventory: DumpInventory) -> None:
-    """Registers the resources that the dump's CRDs define. Conversion webhooks are removed, and such a CRD's
-    storage version is set to the version found in the dump.
+    """Registers the resources that the dump's CRDs define. A CRD with a conversion webhook loses the webhook,
+    and its preferred served version becomes its storage version.
     """
     for found in inventory.list_by_kind(CustomResourceDefinition):
         definition, spec = found, found.spec
@@ -228,8 +228,8 @@ def _controllers_without_hpa(inventory: DumpInventory) -> tuple[str, ...] | None
 
 
 def _build_snapshot_contents(inventory: DumpInventory) -> SnapshotContents:
-    """Builds the snapshot contents, with new resourceVersions. Objects that expire share one lease per TTL,
-    and the TTL doubles as the lease ID.
+    """Builds the snapshot contents, with new resourceVersions. Expiring objects with the same TTL share one
+    etcd lease, whose ID is that TTL.
     """
     keys = [
         KeyValue(

@@ -27,7 +27,9 @@ class Snapshot:
     def __init__(
         self, contents: SnapshotContents, *, unsaved: Mapping[str, Any] = EMPTY_MAP, notes: Sequence[str] = ()
     ) -> None:
-        """``unsaved`` holds additional ``Cluster`` arguments that copies inherit but that are not written to a file."""
+        """``unsaved`` holds ``Cluster`` arguments that a cluster started from this snapshot inherits, but
+        that ``save`` does not write.
+        """
         if not isinstance(cast("object", contents), SnapshotContents):
             raise TypeError("a snapshot comes from await cluster.snapshot() or from Snapshot.load(path)")
         self.contents = contents

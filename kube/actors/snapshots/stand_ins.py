@@ -40,8 +40,8 @@ _BUILT_IN_OBJECTS: Final[Mapping[type, tuple[str, ...]]] = {
 
 
 def add_missing_dependency_stubs(inventory: DumpInventory) -> None:
-    """Adds placeholders for missing objects, but only for kinds that the dump lacks entirely. If the dump
-    includes a kind, a missing object is assumed to be missing in the real cluster too.
+    """Adds placeholders for objects that pods need, if the dump has no object of that kind at all. Otherwise,
+    the missing object was presumably missing in the real cluster too.
     """
     present = {type(obj) for obj in inventory.all()}
     wanted: dict[tuple[type, str], Any] = {}

@@ -43,9 +43,9 @@ def annotate_pods_to_preserve_state(inventory: DumpInventory) -> None:
 
 
 def _sync_statefulset_revisions(inventory: DumpInventory) -> None:
-    """Makes each StatefulSet's ControllerRevision match its pod template exactly, creating it if necessary.
-    Otherwise the controller would replace the pods. A dump may lack the revision, or lack defaults that this
-    server applies.
+    """Creates or updates each StatefulSet's ControllerRevision to match its pod template, so that the
+    controller does not replace the pods. This is needed because a dump may lack the revision, or defaults
+    that this server applies.
     """
     known = {
         (each.metadata.namespace, each.metadata.name): each

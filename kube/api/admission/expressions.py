@@ -35,9 +35,12 @@ class CompiledExpression(Struct, frozen=True):
 
 
 class AdmissionCelCompiler:
-    """Compiles admission CEL expressions. `params` declares the CEL variable `params`, and `composed`
-    declares the CEL variable `variables`. `known` gives static types for variables that would otherwise be
-    `dyn`. `without` lists forbidden functions.
+    """Compiles admission CEL expressions.
+
+    - `params`: whether expressions may use the CEL variable `params`.
+    - `composed`: whether expressions may use the CEL variable `variables`.
+    - `known`: static types for variables that would otherwise be `dyn`.
+    - `without`: the functions that expressions may not call.
     """
 
     asks = False

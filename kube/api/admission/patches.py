@@ -59,10 +59,8 @@ def build_patch_cel_environment(variables: Mapping[str, Type], source: str) -> E
 
 
 def find_type_name_mismatch(node: Node, place: str = "") -> str:
-    """Returns an error for the first object literal whose type name doesn't match its field path, or an empty
-    string.
-
-    The outermost object may have any type.
+    """Checks that each nested object literal is named after its field path, as in `Object{spec:
+    Object.spec{}}`. Returns the first error, or "". The outermost literal may have any name.
     """
     if isinstance(node, ObjectLiteral) and node.name == "JSONPatch":
         children = [(entry.value, "") for entry in node.entries]

@@ -18,8 +18,8 @@ from kube.base.cost import charge_loop_work_budget
 _ABSENT: Final = object()
 _CONTAINERS: Final = (dict, list)
 _VALUE_BYTES: Final = 8
-"""The overhead in bytes that each default value adds to the size count. It makes a large number of tiny
-defaults reach the size limit sooner.
+"""The bytes added to each default value's size when checking the object size limit, so that many tiny
+defaults reach the limit sooner.
 """
 
 

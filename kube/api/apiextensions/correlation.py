@@ -33,10 +33,10 @@ def elements_by_key(elements: JsonTree, schema: JSONSchemaProps) -> dict[bytes, 
 
 
 def is_unchanged(new: JsonTree, old: JsonTree, schema: StructuralSchema | None) -> bool:
-    """Returns whether a value is unchanged, in which case ratcheting allows it to remain invalid.
+    """Returns whether a value is unchanged, in which case validation ratcheting allows it to remain invalid.
 
-    The order of items in a list of type map is ignored. A JSON object counts as changed if any of its fields
-    has no schema. This is always true of the root object, whose ``metadata`` has no schema.
+    The order of items in a list of type map is ignored. A JSON object with a field that has no schema always
+    counts as changed. The root object is such a case, because ``metadata`` has no schema.
     """
     if schema is None:
         return False

@@ -19,8 +19,8 @@ from kube.apimachinery.meta.struct import NO_RAW
 _ANY_OBJECT: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
 
 _Steps = tuple[str | None, ...]
-"""The path to a value under an object's kind, apiVersion or metadata, in which None stands for a list item.
-It is empty for all other values.
+"""The path of a value that lies inside kind, apiVersion or metadata, such as ``("metadata", "labels")``. None
+stands for a list item. Values elsewhere in the object have the empty path.
 """
 
 
@@ -78,8 +78,8 @@ def _default_value_errors(schema: StructuralSchema, field: Field) -> Iterable[Fi
 
 
 def _cel_rule_errors_for_default(schema: StructuralSchema, field: Field) -> Iterable[FieldError]:
-    """Returns the CEL rule errors for a default value. The rules are evaluated for an update that keeps the
-    value, and then for a create.
+    """Returns the CEL rule errors for a default value. The rules run first with ``oldSelf`` equal to the
+    value, and then, if they pass, without ``oldSelf``.
     """
     from kube.api.apiextensions.rule_evaluation import RuleValidator  # noqa: PLC0415  # importing CEL takes 100 ms
 

@@ -28,8 +28,8 @@ _COST_PER_FIELD: Final = 30
 def embeds_objects(schema: JSONSchemaProps) -> bool:
     """Returns whether the schema contains an embedded resource.
 
-    This is the first of several traversals of a new schema, so it charges the cost of all of them to the
-    event loop's work budget. That moves the processing of a very large schema to a thread.
+    This function also estimates the cost of all later passes over a new schema. If that would block the event
+    loop for too long, the work moves to a thread.
     """
     charge_loop_work_budget(_COST_PER_FIELD)
     parts = (*schema.properties.values(), schema.items, schema.additional_properties)

@@ -90,7 +90,7 @@ class CustomObjectHandler(ObjectHandler):
     def for_unserved_version(self, api_version: str) -> ObjectHandler:
         if api_version not in self._sources:
             raise RemovedVersionError(f"request to convert CR to an invalid group/version: {api_version}")
-        if self.is_converted_by_webhook:  # webhook conversion supports only served versions
+        if self.is_converted_by_webhook:  # webhooks convert only served versions
             return super().for_unserved_version(api_version)
         return CustomObjectHandler(api_version, self.kind, self._sources[api_version])
 

@@ -30,10 +30,10 @@ _SHOWN: Final = 4
 
 
 def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], faulty: set[int]) -> None:
-    """Check all rules in the schema of a version.
+    """Checks all CEL rules in the schema of a CRD version.
 
-    ``ruled`` and ``faulty`` identify subschemas by ``id()``. Only the subschemas in ``ruled`` contain rules.
-    Those in ``faulty`` are invalid, so their rules are not compiled.
+    ``ruled`` holds the ``id()`` of each subschema that contains rules. ``faulty`` holds the ``id()`` of each
+    invalid subschema, whose rules are not compiled.
     """
     findings = _RuleValidationState(ruled, faulty)
     declared = None if id(schema) in faulty else cel_self_type(schema, is_root=True)
@@ -50,8 +50,8 @@ def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], fault
 
 @dataclass
 class _RuleValidationState:
-    """Collects the total estimated cost of a schema's CEL rules, and their compilation errors. These are
-    reported last.
+    """Collects the compilation errors and total estimated cost of a schema's CEL rules, for reporting after
+    the whole schema is checked.
     """
 
     ruled: set[int]

@@ -40,8 +40,8 @@ def scale_errors(
 
 
 def read_scale_field(tree: Mapping[str, JsonTree], path: str | None, absent: Any) -> Any:
-    """Returns the value at ``path``, or ``absent`` if the field is missing. Raises ApiError (500) if the
-    value's type differs from that of ``absent``.
+    """Returns the value at ``path``. ``absent`` is the default for a missing field, and also sets the
+    expected type. Raises ApiError (500) for a value of another type.
     """
     value, error = _get_nested_field(tree, path, absent) if path else (absent, "")
     if error:

@@ -27,8 +27,8 @@ class StructuralSchema:
     def __init__(
         self, source: JSONSchemaProps, *, is_embedded: bool = False, is_in_metadata: bool = False
     ) -> None:
-        """``is_embedded`` is true if the schema describes a whole Kubernetes object. ``is_in_metadata`` is
-        true if it describes a value in such an object's kind, apiVersion or metadata, which are never pruned.
+        """``is_embedded`` says that the schema describes a whole Kubernetes object. ``is_in_metadata`` says
+        that it describes part of an object's kind, apiVersion or metadata, where nothing is pruned.
         """
         self.source = source
         self.is_embedded = is_embedded or source.x_kubernetes_embedded_resource
@@ -96,7 +96,7 @@ class StructuralSchema:
 
     @cached_property
     def declares_all_nested_fields(self) -> bool:
-        """Whether every nested field that is not pruned has a schema."""
+        """Whether this schema allows only declared fields, at every depth."""
         return not (self.is_embedded or self.is_in_metadata or _allows_undeclared_fields(self.source))
 
     @cached_property

@@ -35,8 +35,8 @@ _NOT_WITHIN: Final = {
         "x_kubernetes_int_or_string",
     ),
 }
-"""The schema attributes that are forbidden inside allOf, anyOf, oneOf and not. They are grouped by the word
-that their error message uses, as in "must be false".
+"""The schema attributes that may not be set inside allOf, anyOf, oneOf and not. Each key completes the error
+message "must be ...".
 """
 
 _COST_PER_SCHEMA: Final = 150

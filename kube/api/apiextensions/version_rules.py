@@ -58,8 +58,8 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
 def validate_shared_attributes(versions: Versions, field: Field, known: Versions) -> None:
     """Check the schema, columns and subresources that all versions share. ``field`` is the path of the spec."""
     shared = _find_shared_attributes(versions)
-    # Prefer a version that has the status subresource, because that places extra restrictions on the shared
-    # schema.
+    # Validate with a version that has the status subresource, if any does, because its schema rules are
+    # stricter.
     first = max(versions, key=_has_status, default=_EMPTY)
     has_schema = "schema" in shared and first.schema is not None
     if first.selectable_fields and "selectable_fields" in shared and not has_schema:

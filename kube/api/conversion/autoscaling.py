@@ -150,8 +150,8 @@ def _decode_annotation(annotations: Mapping[str, str], name: str, cls: Any, abse
 
 
 def _change_first_letter_of_keys(value: Any, first: Callable[[str], str]) -> Any:
-    """Applies the case conversion ``first`` to the first letter of every key. Upstream's behavior annotation
-    uses capitalized Go field names.
+    """Recursively applies the function ``first`` to the first letter of every key. This is needed because
+    upstream's HPA behavior annotation uses capitalized Go field names.
     """
     if isinstance(value, dict):
         return {

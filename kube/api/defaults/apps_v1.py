@@ -25,8 +25,8 @@ _RETAIN: Final = apps_v1.StatefulSetPersistentVolumeClaimRetentionPolicy(
 
 
 def _make_strategy_defaulter(empty: Any, **defaults: Any) -> Default:
-    """Returns a defaulter for an update strategy. The type defaults to RollingUpdate, and ``defaults`` apply
-    to its parameters.
+    """Returns a defaulter for an update strategy. An unset type becomes RollingUpdate, and ``defaults`` fill
+    in the ``rollingUpdate`` parameters.
     """
     complete = make_field_defaulter(**defaults)
 
@@ -47,7 +47,9 @@ _SET_STRATEGY: Final = _make_strategy_defaulter(
 
 
 def _default_stateful_set_strategy(strategy: apps_v1.StatefulSetUpdateStrategy) -> Any:
-    """Defaults a StatefulSet's update strategy. ``rollingUpdate`` is only created if the type was defaulted too."""
+    """Defaults a StatefulSet's update strategy. If the user set ``type`` but not ``rollingUpdate``, the
+    strategy is left unchanged.
+    """
     return strategy if strategy.type and strategy.rolling_update is None else _SET_STRATEGY(strategy)
 
 

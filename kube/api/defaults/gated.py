@@ -1,4 +1,5 @@
-"""Defaults that depend on feature gates. None of them applies with the default gates of the latest version.
+"""Defaults that depend on feature gates. They have no effect on the latest Kubernetes version unless a gate
+is changed.
 
 Source of the semantics: pkg/apis/core/v1/defaults.go, pkg/apis/scheduling/v1beta1/defaults.go.
 """
@@ -12,7 +13,9 @@ from kube.api.releases.features import EnabledFeatureGates
 
 
 def apply_gated_defaults(obj: Any, features: EnabledFeatureGates) -> Any:
-    """Returns a built-in object with these defaults applied. Call it after the kind's other defaults."""
+    """Applies the defaults that depend on feature gates to a built-in object. Call it after the kind's other
+    defaults.
+    """
     kind = obj.__class__.__name__
     if kind == "Pod" and obj.spec.resources is not None:
         if "PodLevelResources" in features and "PodLevelResourcesFixDefaulting" not in features:

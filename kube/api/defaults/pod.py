@@ -161,9 +161,13 @@ def default_pod_level_resources(spec: v1.PodSpec, features: EnabledFeatureGates 
     """Derives missing pod-level requests and limits from each other and from the containers' resources
     (KEP-2837).
 
-    Unlike other defaults, they are set only on create and resize, after admission plugins have added their
-    containers. Without PodLevelResourcesFixDefaulting, they are set before admission as well, requests are
-    derived only if there are limits, and CPU and memory limits are never derived.
+    Unlike other defaults, these are set only on create and resize, after admission plugins have added their
+    containers.
+
+    If the PodLevelResourcesFixDefaulting gate is off:
+    - the defaults are also set before admission;
+    - requests are derived only if there are limits;
+    - CPU and memory limits are never derived.
     """
     stated = spec.resources
     if stated is None or not (stated.limits or stated.requests):

@@ -81,8 +81,8 @@ def is_pod_group_consumer(consumer: ResourceClaimConsumerReference) -> bool:
 
 
 def group_shares_claim(group: PodGroup, claim: PodResourceClaim) -> bool:
-    """Returns whether the PodGroup has an identical claim entry, in which case the pod shares the group's
-    ResourceClaim.
+    """Returns whether the pod shares this claim with its PodGroup, which is the case if the group's
+    ``resourceClaims`` has an identical entry.
     """
     wanted = claim.name, claim.resource_claim_name, claim.resource_claim_template_name
     return any(

@@ -9,9 +9,7 @@ ACCOUNT_NAME: Final = "kubernetes.io/service-account.name"
 """The annotation on a token Secret that names its service account."""
 LAST_USED: Final = "kubernetes.io/legacy-token-last-used"
 INVALID_SINCE: Final = "kubernetes.io/legacy-token-invalid-since"
-"""A label on a token Secret with the date since which the token is invalid. Like ``LAST_USED``, it has the
-form 2026-12-23.
-"""
+"""The label on a token Secret that holds the date when the token became invalid, such as 2026-12-23."""
 
 TRACKING_NAMESPACE: Final = "kube-system"
 TRACKING: Final = "kube-apiserver-legacy-service-account-token-tracking"

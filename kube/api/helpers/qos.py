@@ -28,7 +28,9 @@ def get_pod_qos_class(pod: Pod) -> str:
 
 
 def compute_pod_qos_with_gates(spec: PodSpec, features: EnabledFeatureGates) -> str:
-    """Without PodLevelResourcesFixKubeletQOSClass, even empty pod-level resources override the containers'."""
+    """Computes the pod's QoS class. If the PodLevelResourcesFixKubeletQOSClass gate is off, pod-level
+    resources override the containers' resources even when they are empty.
+    """
     if spec.resources is not None and "PodLevelResourcesFixKubeletQOSClass" not in features:
         return _classify_qos((_qos_requests_and_limits(spec.resources),))
     return compute_pod_qos(spec)

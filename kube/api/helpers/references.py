@@ -97,8 +97,8 @@ def pv_secret_refs(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
 
 
 def find_api_object_reference(pod: Pod) -> str:
-    """Returns the name of a resource that the pod references, such as "secrets", for use in an error message.
-    Returns "" if there is none.
+    """Returns the first kind of API object that the pod refers to, such as "secrets", for use in an error
+    message. Returns "" if the pod refers to none.
     """
     spec = pod.spec
     if spec.service_account_name:

@@ -130,11 +130,11 @@ def _apply_pod_level_resources(total: Amounts, stated: Mapping[str, int]) -> Non
 def pod_requests(
     pod: v1.Pod, *, use_status: bool = False, non_missing: Mapping[str, int] | None = None
 ) -> Amounts:
-    """The amounts that scheduling and admission count for a pod.
+    """Returns the pod's total resource requests, as the scheduler and admission count them.
 
     If ``use_status`` is true, a container that is being resized counts with the largest of its desired,
-    allocated and actual requests. ``non_missing`` holds default values for omitted requests, which scheduler
-    scoring uses.
+    allocated and actual requests. ``non_missing`` holds the defaults that scheduler scoring uses for omitted
+    requests.
     """
     total = _container_requests(pod, use_status, non_missing or {})
     if pod.status.node_allocatable_resource_claim_statuses:

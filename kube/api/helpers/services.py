@@ -23,9 +23,7 @@ RANGE_FINALIZER: Final = "networking.k8s.io/service-cidr-finalizer"
 
 NO_LOAD_BALANCER: Final = "NoLoadBalancer"
 LOAD_BALANCER_FAILED: Final = "SyncLoadBalancerFailed"
-"""The reason of an Event that explains why a load balancer has no address. ``NO_LOAD_BALANCER`` is used in
-the same way.
-"""
+"""The reason of the Event that is recorded when setting up a Service's load balancer fails."""
 
 
 def is_headless(service: Service) -> bool:

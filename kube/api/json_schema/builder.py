@@ -117,8 +117,8 @@ class SchemaBuilder:
         self._custom: dict[str, Schema] = {}
 
     def build_ref_and_register(self, key: TypeKey | str) -> Schema:
-        """Returns a ``$ref`` to a type from ``fields.tsv`` or to a special definition, and adds the type to
-        the document's definitions.
+        """Returns a ``$ref`` to a type, and adds the type to the document's definitions. ``key`` is a Go
+        (package, name) pair, or the definition name of a type with a custom encoding, such as Quantity.
         """
         if key not in self._seen:
             self._seen.add(key)
@@ -297,8 +297,8 @@ def _zero_value_default_keyword(kind: GoType, body: Schema) -> Schema:
 
 
 def _field_default(field: Field, body: Schema) -> Schema:
-    """Returns the schema's ``default`` keyword for a field. If the field declares no default but Go always
-    encodes it, the zero value is used.
+    """Returns the ``default`` keyword for a field's schema. A field without a declared default gets its zero
+    value if Go writes the field even when it is zero.
     """
     if field.default and not field.default.startswith("ref("):
         return {"default": msgspec.json.decode(field.default)}

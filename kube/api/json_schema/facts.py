@@ -1,7 +1,8 @@
-"""Schema information that ``fields.tsv`` lacks: exceptions to the rule for required fields, atomic types, and
-unions.
+"""Hand-maintained additions to the Go field table ``fields.tsv``: which fields are required, and which types
+are atomic or unions.
 
-By default, a field is required if Go encodes it even when it is zero, unless it is a non-pointer struct.
+A field is normally required if Go encodes it even when it is zero, unless it is a non-pointer struct. This
+module lists the exceptions.
 """
 
 from typing import Final

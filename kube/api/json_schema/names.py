@@ -25,8 +25,8 @@ def custom_definition_name(group: str, version: str, kind: str) -> str:
 
 
 def package_of(reference: str) -> str:
-    """Returns the ``fields.tsv`` package name for a ``module:Name`` type reference, or an empty string for
-    custom resources.
+    """Returns the Go API package of a ``module:Name`` type reference, such as ``apps/v1``, or "" for a custom
+    resource.
     """
     module = reference.partition(":")[0]
     if not module.startswith(TYPES_MODULE):

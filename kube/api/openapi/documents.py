@@ -19,8 +19,8 @@ from kube.api.resources import Resource, ResourceTable
 V2_PROTOBUF_ACCEPTED: Final = "application/com.github.proto-openapi.spec.v2@v1.0+protobuf"
 """The media type with which clients request the v2 document as protobuf."""
 V2_PROTOBUF: Final = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf"
-"""The content type of protobuf responses. Clients request a similar type that contains ``@``, but can't parse
-that in a response.
+"""The Content-Type of protobuf responses. It has ``.`` where the Accept header has ``@``, because clients
+can't parse ``@`` in a Content-Type.
 """
 
 _FORMAT: Final = b"4"
@@ -55,9 +55,7 @@ class OpenAPIDocumentBuilder:
         self._v3: dict[str, EncodedOpenAPIDocument] = {}
 
     def _drop_stale_documents(self) -> None:
-        """Drops the cached documents that are outdated after a change of the resource table. This is always
-        the v2 document, and any v3 document whose content changed.
-        """
+        """If the served resources have changed, drops the cached v2 document and the affected v3 documents."""
         if self._revision != self._table.revision:
             self._revision = self._table.revision
             self._v2 = {}

@@ -34,7 +34,7 @@ no patch strategies.
 ANY_TYPES: Final = ("*/*",)
 LOG_TYPES: Final = ("text/plain", *JSON_TYPES)
 TEXT: Final = "string"
-"""A placeholder schema key for plain text responses."""
+"""Marks a response as plain text, where other responses name a schema."""
 
 _STATUS: Final = ("meta/v1", "Status")
 _DELETE_OPTIONS: Final = ("meta/v1", "DeleteOptions")

@@ -30,9 +30,11 @@ def _no_conditions(_: Any) -> tuple[TableRowCondition, ...]:
 class TablePrinter(Struct, frozen=True):
     """The table columns of a kind, and the functions that compute their cells.
 
-    ``cells`` takes an object in its storage version and the current Unix time, and returns one cell per
-    column. ``conditions`` returns the conditions of the table row, such as Completed. ``order`` is an
-    optional sort key. If rows depend on each other, ``of_list`` builds a printer from the whole list.
+    - ``cells`` takes an object in its storage version and the current Unix time, and returns one cell per
+      column.
+    - ``conditions`` returns the conditions of the table row, such as Completed.
+    - ``order`` is an optional sort key.
+    - ``of_list`` builds a printer from the whole list, for kinds whose rows depend on each other.
     """
 
     columns: tuple[TableColumnDefinition, ...]
@@ -133,7 +135,7 @@ def format_truncated_list(texts: Iterable[str]) -> str:
 _NAME: Final = "Name of the object, unique for its kind within its namespace."
 NAME: Final = build_column("Name", _NAME, "metadata.name", format_="name")
 PLAIN_NAME: Final = build_column("Name", _NAME, "metadata.name")
-"""A Name column without the usual ``name`` format."""
+"""A Name column whose column definition omits ``format: name``."""
 
 
 def name_column_with_default_marker(*annotations: str) -> Column:

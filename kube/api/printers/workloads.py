@@ -81,8 +81,8 @@ _JOB_STATES: Final = (
     ("FailureTarget", "FailureTarget"),
     ("SuccessCriteriaMet", "SuccessCriteriaMet"),
 )
-"""The Job condition types in order of precedence, each with its text for the Status column. The entry with an
-empty type is used for a Job that is being deleted.
+"""Pairs of a Job condition type and its text in the Status column, in order of precedence. An empty type
+stands for a Job that is being deleted.
 """
 
 
@@ -115,7 +115,9 @@ _METRIC_SOURCES: Final = {
     "Resource": ("resource", True, False),
     "ContainerResource": ("container_resource", True, False),
 }
-"""Maps each metric type to (attribute name, is a resource metric, allows a target of type Value)."""
+"""Maps each HPA metric type to its attribute name and two flags: whether it is a resource metric, and whether
+its target may have the type Value.
+"""
 
 
 def _format_quantity(value: Quantity | None) -> str:

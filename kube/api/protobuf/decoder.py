@@ -20,8 +20,8 @@ from kube.base.wire.protowire import Value, WireError, decode_varint, iter_field
 
 _MAX_DEPTH: Final = 100
 _MAX_HELD: Final = 32 << 20
-"""The maximum number of bytes that the decoder holds at once. Each level of nesting holds its own copy of its
-message.
+"""The memory limit for decoding one object, in bytes. It is needed because a nested message is copied once
+per nesting level.
 """
 
 
@@ -156,7 +156,7 @@ def _make_field_setter(field: Field) -> _FieldSetter:
 
     if not key:
         return set_inlined_fields
-    if kind.name == "byte":  # []byte is one value
+    if kind.name == "byte":  # Go's []byte is a scalar, not a list
         wrappers = wrappers[:-1]
     if wrappers[:1] == ("map",):
         return set_map_entry

@@ -74,8 +74,8 @@ class _ProtobufEncoderCache(dict[type[Any], Encoder]):
 def _generate_message_code(
     target: str, package: str, name: str, attributes: Mapping[str, str]
 ) -> Iterator[str]:
-    """Yields the source lines that encode the message into the variable ``target``. ``attributes`` maps JSON
-    names to attributes.
+    """Yields the Python source lines that encode a message into the variable named ``target``. ``attributes``
+    maps JSON field names to Python attribute names.
     """
     yield f'{target} = ""'
     for field in sorted(protobuf_fields(package, name), key=lambda field: field.proto):
@@ -95,7 +95,7 @@ def _generate_message_code(
 def _generate_field_code(target: str, field: Field) -> list[str]:
     kind = field.type
     wrappers = [wrapper for wrapper in kind.wrappers if wrapper != "*"]
-    if kind.name == "byte":  # []byte is one value
+    if kind.name == "byte":  # Go's []byte is a scalar, not a list
         wrappers.pop()
     if field.is_message and wrappers == ["[]"]:
         return _generate_wrapped_list_code(target, field.proto, kind)
@@ -122,8 +122,8 @@ def _generate_repeated_code(target: str, number: int, kind: GoType) -> list[str]
 
 
 def _generate_wrapped_list_code(target: str, number: int, kind: GoType) -> list[str]:
-    """Returns the source lines that encode a list inside a wrapper message, as its field number 1. Protobuf
-    needs this wrapper for named list types and for lists that are map values.
+    """Returns the Python source lines that encode a list as field 1 of a wrapper message. Protobuf needs this
+    wrapper for named list types and for lists that are map values.
     """
     return [
         'items = ""',

@@ -33,7 +33,9 @@ class ExtendedResourceInfo(Struct, frozen=True):
     resources: Mapping[str, str] = {}
     """Maps each DeviceClass name to its extended resource name, or to an empty string."""
     charged: Amounts = {}
-    """The usage already charged to the pod that the ResourceClaim was created for."""
+    """If the ResourceClaim was created for a pod's extended resources, the quota usage that is already
+    counted for that pod.
+    """
 
     def quota_names(self) -> set[str]:
         """Returns the quota resource names (``requests.*``) under which devices count as extended resources."""
@@ -83,8 +85,8 @@ def get_extended_claim_owner_pod_name(claim: "ResourceClaim") -> str:
 
 
 def is_extended_claim_for_pod(claim: "ResourceClaim", pod: "Pod", others: Iterable["ResourceClaim"]) -> bool:
-    """Returns whether this is the pod's ResourceClaim for extended resources. If the pod's status does not
-    name that ResourceClaim yet, the oldest one that the pod owns is assumed.
+    """Returns whether the ResourceClaim was created for the pod's extended resources. Until the pod's status
+    names that claim, the pod's oldest such claim is assumed to be the right one.
     """
     if not is_controlled_by(claim, pod):
         return False

@@ -96,8 +96,8 @@ def quota_release_time(pod: v1.Pod) -> float | None:
 
 
 def declared_quantities(obj: Any) -> Mapping[str, Quantity]:
-    """Returns the quantities in an object's spec, keyed by quota resource name. Quota usage is printed with
-    the same suffix style as these quantities.
+    """Returns the quantities in an object's spec, by quota resource name. They determine whether quota usage
+    is printed with binary or decimal suffixes.
     """
     if isinstance(obj, v1.Pod):
         containers = (*obj.spec.containers, *obj.spec.init_containers)

@@ -19,14 +19,18 @@ _RESTART_POLICY: Final = "core/v1.Container.restartPolicy"
 _GROUP_CLAIMS: Final = "scheduling/v1beta1.PodGroupSpec.resourceClaims"
 _RECURSIVE: Final = "JSONSchemaProps"
 _MAX_NESTING: Final = 2
-"""Validation rejects CompositePodGroup templates that are nested more deeply."""
+"""The depth to which types that contain themselves are searched. Validation rejects CompositePodGroup
+templates that are nested more deeply.
+"""
 _UNGATED_VALUES: Final = {"core/v1.SecurityContext.procMount": "Default"}
-"""The values that need no feature gate. Upstream resets these fields to them instead of clearing them."""
+"""Maps a gated field to a value that is allowed even if its gate is off. Upstream resets the field to this
+value instead of clearing it.
+"""
 
 
 class _FieldNode(Struct, frozen=True):
-    """A node in a tree of field paths. Leaves are the fields to search for, and ``inner`` holds a node's
-    children.
+    """A node in the tree of paths that lead to feature-gated fields. The leaves are the gated fields, and
+    ``inner`` holds a node's children.
     """
 
     name: str
@@ -44,7 +48,9 @@ def _build_field_tree(
     known: dict[tuple[str, int], tuple[_FieldNode, ...]],
     depth: int = 0,
 ) -> tuple[_FieldNode, ...]:
-    """``depth`` counts how often a type that contains itself has been nested."""
+    """Returns the tree of paths from a Go type to the fields in ``wanted``. ``depth`` counts how often the
+    type is already nested inside itself.
+    """
     key = f"{package}.{name}", depth
     if key not in known:
         known[key] = ()
@@ -88,7 +94,9 @@ def _iter_leaf_field_nodes(steps: tuple[_FieldNode, ...]) -> Iterator[_FieldNode
 
 
 def _find_set_fields(obj: Any, steps: tuple[_FieldNode, ...], path: str) -> Iterator[tuple[str, str]]:
-    """Yields the qualified name and path of each searched-for field that is set in ``obj``."""
+    """Yields the qualified name and path of each gated field that is set in ``obj``. ``steps`` is the tree of
+    paths to check.
+    """
     for step in steps:
         value, at = getattr(obj, step.attribute), f"{path}.{step.name.rpartition('.')[2]}"
         if value in (step.default, _UNGATED_VALUES.get(step.name)):
@@ -175,7 +183,7 @@ class FieldMatcher:
     def drop_from(self, obj: Any, old: Any = None) -> Any:
         """Returns ``obj`` without these fields, except for any that ``old`` already uses."""
         kept = set() if old is None else {name for name, _ in _find_set_fields(old, self._steps, "")}
-        if _GROUP_CLAIMS in kept:  # otherwise the controller could not record the claims that it generates
+        if _GROUP_CLAIMS in kept:  # keep the status field too, or the controller could not record its claims
             kept.add("scheduling/v1beta1.PodGroupStatus.resourceClaimStatuses")
         return _drop_gated_fields(
             obj, self._steps, {name for name, _ in _find_set_fields(obj, self._steps, "")}.difference(kept)
@@ -185,7 +193,8 @@ class FieldMatcher:
 @memoize(512)
 def disabled_field_matcher(kind: type, features: EnabledFeatureGates) -> FieldMatcher:
     names = {name for change in features.disabled_features() for name in change.fields}
-    # Drop the container's restartPolicy only from 1.34 on. Kubernetes 1.33 rejects it in validation instead.
+    # With the gate off, Kubernetes 1.34 and later drop a container's restartPolicy, whereas 1.33 rejects it
+    # in validation.
     if "1.34" in features and "ContainerRestartRules" not in features:
         names.add(_RESTART_POLICY)
     return FieldMatcher(kind, names)

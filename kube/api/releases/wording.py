@@ -77,7 +77,7 @@ def adapt_warnings_to_version(warnings: list[str], features: EnabledFeatureGates
     kept = [text for text in warnings if not any(part in text for part in later)]
     if "1.36" in features:
         return kept
-    if "GitRepoVolumeDriver" in features:  # it is locked off from 1.36 on
+    if "GitRepoVolumeDriver" in features:  # this gate can only be on before 1.36
         kept = [text.removesuffix(", and disabled by default in v1.33+") for text in kept]
     return [
         _ODD_ADDRESS.sub(r"\1 will be considered invalid in a future Kubernetes release", text)

@@ -27,8 +27,8 @@ RESOURCE_LIST: Final = _DiscoveryListPseudoResource(
     storage_prefix="",
     type_reference="kube.apimachinery.meta.v1:APIResourceList",
 )
-"""A pseudo-resource for fetching a group version's discovery document. Pass the API group as the namespace,
-and the version as the object name.
+"""A pseudo-resource that lets a client fetch ``/apis/GROUP/VERSION`` with an ordinary get. Pass the API group
+as the namespace, and the version as the object name.
 """
 
 POD_METRICS: Final = Resource(
@@ -72,8 +72,8 @@ RESOURCE_METRICS: Final = (
 
 
 class MetricValues(Resource, frozen=True, kw_only=True):
-    """A pseudo-resource for the values of one metric. ``place`` is the URL suffix that selects it:
-    ``pods/*/requests``, or ``queue_length`` for an external metric.
+    """A pseudo-resource for fetching the values of one metric. ``place`` is the end of the metric's URL, such
+    as ``pods/*/requests``, or ``queue_length`` for an external metric.
     """
 
     place: str = ""

@@ -98,7 +98,8 @@ class ObjectHandler:
         """Decodes an object from JSON, and reports unknown and duplicate fields unless ``mode`` is Ignore.
         Raises DecodeError.
 
-        ``encoded`` and ``converts`` are passed to `serializer.decode_strict`.
+        ``encoded`` skips the check for duplicates, for data that this process encoded. ``converts`` accepts
+        floats such as 1.0 in integer fields.
         """
         try:
             decoded = decode_strict(self.type, data, mode, encoded=encoded, converts=converts)

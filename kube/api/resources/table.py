@@ -57,9 +57,10 @@ class ResourceTable:
         return made
 
     def hide(self, is_served: Callable[[str], bool]) -> None:
-        """Removes built-in resources and subresources from routing and discovery unless ``is_served`` returns
-        True for their path, such as ``apps/v1/deployments/scale``. Their kinds stay registered, because
-        in-process components still watch them.
+        """Stops serving each built-in resource or subresource for which ``is_served(path)`` is false. A path
+        looks like ``apps/v1/deployments/scale``.
+
+        Lookups by kind still work, because in-process components keep watching these kinds.
         """
         for row in self:
             path = f"{row.group or 'api'}/{row.version}/{row.plural}"

@@ -94,7 +94,9 @@ def _validate_range(
 
 
 def _compared_value(amount: Quantity, field: Field) -> int:
-    """Returns the amount in nano units. Without fractional ranges, it is rounded away from zero to an integer."""
+    """Returns the amount to use in comparisons, in nano-units. If the DRAFractionalCapacityRange gate is off,
+    the amount is first rounded away from zero to whole units.
+    """
     nano = parse_quantity(amount)
     if "DRAFractionalCapacityRange" in field.features:
         return nano

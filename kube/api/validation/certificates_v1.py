@@ -88,7 +88,9 @@ def _validate_csr(
 
 
 def _validate_usages(usages: tuple[str, ...], stored: tuple[str, ...], field: Field) -> None:
-    """An update may keep unknown and repeated usages that are already stored."""
+    """Validates a CSR's key usages. Unknown or duplicate usages are allowed on update if the ``stored``
+    usages already have that problem.
+    """
     if not usages:
         field.required()
     if all(usage in USAGES for usage in stored):

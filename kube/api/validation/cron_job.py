@@ -58,8 +58,8 @@ def _validate_spec(spec: CronJobSpec, old: CronJobSpec | None, field: Field) -> 
 
 
 def _validate_schedule(spec: CronJobSpec, zone_allowed: bool, field: Field) -> None:
-    """Validates the schedule. A ``TZ`` or ``CRON_TZ`` prefix is rejected unless ``zone_allowed`` is true,
-    which is the case for old CronJobs that already have one.
+    """Validates the cron schedule. A ``TZ`` or ``CRON_TZ`` prefix is only allowed if ``zone_allowed`` is
+    true, which means that the stored CronJob already has such a prefix.
     """
     try:
         cron.parse_cron_schedule(spec.schedule)

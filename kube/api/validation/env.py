@@ -60,7 +60,7 @@ def _select_name_check(field: Field) -> Callable[[str], Sequence[str]]:
 
 
 def validate_env(variables: Sequence[v1.EnvVar], volumes: Mapping[str, v1.Volume], field: Field) -> None:
-    """``volumes`` maps the pod's volume names to its volumes."""
+    """Validates a container's environment variables. ``volumes`` holds the pod's volumes, by name."""
     check_name = _select_name_check(field)
     for variable_field, variable in field.iter_items(variables):
         if not variable.name:

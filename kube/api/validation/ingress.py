@@ -42,8 +42,8 @@ def validate_ingress_update(new: networking_v1.Ingress, old: networking_v1.Ingre
 def _validate_spec(
     spec: networking_v1.IngressSpec, old: networking_v1.IngressSpec | None, field: Field
 ) -> None:
-    """Validates an Ingress spec. On an update, invalid TLS secret names are allowed if the old Ingress
-    already had one. The same goes for invalid paths in rules with a wildcard host.
+    """Validates an Ingress spec. An update tolerates two kinds of errors if the old Ingress already had them:
+    invalid TLS secret names, and invalid paths under a wildcard host.
     """
     if not spec.rules and spec.default_backend is None:
         field.report_invalid(spec.rules, "either `defaultBackend` or `rules` must be specified")

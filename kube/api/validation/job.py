@@ -25,8 +25,8 @@ from kube.apimachinery import names
 MAX_PARALLELISM: Final = 100_000
 MAX_FAILED_INDEXES: Final = 100_000
 COMPLETIONS_SOFT_LIMIT: Final = 100_000
-"""A Job with backoffLimitPerIndex and more completions than this must meet stricter limits on its other
-fields.
+"""Above this number of completions, a Job with backoffLimitPerIndex must set maxFailedIndexes, and has lower
+limits on maxFailedIndexes and parallelism.
 """
 _MANY_COMPLETIONS_LIMIT: Final = 10_000
 _MANAGED_BY_MAX: Final = 63
@@ -38,7 +38,7 @@ _NOT_INDEXED: Final = "requires indexed completion mode"
 
 
 def validate_job(job: Job, field: Field, old: Job | None = None) -> None:
-    """On an update, ``old`` is the stored Job."""
+    """Validates a Job. On an update, ``old`` is the stored Job."""
     validate_object_meta(job.metadata, True, names.name_is_dns_subdomain, field)
     prefixed = old is None or all(label in old.spec.template.metadata.labels for label in _GENERATED_LABELS)
     _validate_generated_selector(job, prefixed, field)

@@ -132,9 +132,9 @@ def _hide_allowed_storage_class_change(
     changed: v1.PersistentVolumeClaimSpec,
     field: Field,
 ) -> v1.PersistentVolumeClaimSpec:
-    """Returns the spec with any allowed storage class change undone, so that the immutability check passes.
-    Allowed changes are setting the class for the first time, and moving it from the beta annotation to the
-    field.
+    """Returns the PVC spec with a permitted storage class change undone, so that it passes the immutability
+    check. Two changes are permitted: setting the class for the first time, and moving it from the beta
+    annotation to the field.
     """
     given, was = (
         new.metadata.annotations.get(STORAGE_CLASS),

@@ -107,7 +107,9 @@ def _validate_container_order(
 
 
 def _validate_containers(new: v1.PodSpec, old: v1.PodSpec, masked: v1.PodSpec, field: Field) -> None:
-    """``masked`` is the new pod spec, with its CPU and memory values replaced by those of the old spec."""
+    """Checks that a resize changes only the CPU and memory of containers. ``masked`` is the new spec with CPU
+    and memory reset to the old values.
+    """
     for name, afters, befores in (
         ("initContainers", new.init_containers, old.init_containers),
         ("containers", new.containers, old.containers),
@@ -167,8 +169,8 @@ def _forbid_resource_removal(
 def _mask_pod_level_resources(
     new: v1.ResourceRequirements | None, old: v1.ResourceRequirements | None, field: Field
 ) -> v1.ResourceRequirements | None:
-    """Returns the new pod-level resources, with CPU and memory replaced by their old values. Returns None if
-    the pod had no pod-level resources before, and now has only CPU and memory.
+    """Validates a resize of pod-level resources, and returns them with CPU and memory reset to the old
+    values. Returns None if that leaves nothing and the old pod had no pod-level resources.
     """
     at = field.child("resources")
     if new is None:

@@ -62,7 +62,9 @@ def validate_pod_template_spec(template: v1.PodTemplateSpec, field: Field) -> No
 
 
 def validate_pod_spec(spec: v1.PodSpec, meta: ObjectMeta | None, field: Field) -> None:
-    """``meta`` is the pod's metadata, or None for a template, which skips the pod-only checks."""
+    """Validates a pod spec. ``meta`` is the pod's metadata. For a pod template it is None, and the checks
+    that only apply to pods are skipped.
+    """
     if spec.termination_grace_period_seconds is None:
         field.child("terminationGracePeriodSeconds").required()
     pod = PodValidationContext.from_spec(spec, validate_volumes(spec.volumes, meta, field.child("volumes")))

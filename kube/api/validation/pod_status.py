@@ -108,8 +108,8 @@ def _is_transition_allowed(
     containers: Sequence[v1.Container],
     spec: v1.PodSpec,
 ) -> bool:
-    """Returns whether a terminated container's new state is allowed. ``containers`` is empty for ephemeral
-    containers.
+    """Returns whether a terminated container may change to the state that it has in the new statuses ``now``.
+    For an ephemeral container, which never restarts, ``containers`` is empty.
     """
     found = next((each for each in now if each.name == status.name), None)
     if found is None or found.state.terminated is not None:
@@ -133,7 +133,9 @@ def _validate_host_ips(new: v1.PodStatus, old: v1.PodStatus, field: Field) -> No
 
 
 def _validate_ips(addresses: Sequence[str], before: Collection[str], field: Field) -> None:
-    """Addresses that are already stored are accepted even if they are not in canonical form."""
+    """Validates the IP addresses in a pod's status. The format is not checked for addresses that are already
+    in ``before``.
+    """
     for at, address in field.iter_items(addresses):
         if address not in before:
             at.check(address, checks.make_legacy_ip_validator(field))

@@ -41,7 +41,9 @@ def _validate_probe(probe: v1.Probe, grace_period: int | None, field: Field) -> 
 
 
 def validate_lifecycle(lifecycle: v1.Lifecycle, grace_period: int | None, os_name: str, field: Field) -> None:
-    """``os_name`` is the pod's ``os.name``, or "" if it is not set."""
+    """Validates a container's lifecycle hooks and stop signal. ``os_name`` is the pod's ``os.name``, or "" if
+    it is not set.
+    """
     if lifecycle.post_start is not None:
         _validate_handler(lifecycle.post_start, grace_period, field.child("postStart"))
     if lifecycle.pre_stop is not None:

@@ -99,7 +99,9 @@ def _validate_sources(source: v1.ProjectedVolumeSource, field: Field) -> None:
 
 
 def _validate_projection(source: object, field: Field, volume: Field, taken: set[str]) -> None:
-    """``taken`` collects the paths of all files in the volume."""
+    """Validates one source of a projected volume. ``taken`` collects the file paths of all sources, to detect
+    duplicates.
+    """
     match source:
         case v1.SecretProjection() | v1.ConfigMapProjection():
             field.require_attributes(source, "name")

@@ -139,7 +139,9 @@ def _validate_derived_attributes(
     claim: v1.DeviceClaim,
     field: Field,
 ) -> int:
-    """Returns the estimated cost of the expressions. Constraints refer to the request by a name in ``known_as``."""
+    """Validates a device request's derived attributes, and returns their estimated CEL cost. ``known_as``
+    holds the names by which constraints can refer to the request.
+    """
     costs: list[int] = []
     used = {
         each.match_attribute or each.distinct_attribute

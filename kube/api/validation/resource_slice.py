@@ -215,8 +215,8 @@ def _validate_consumption(consumption: v1.DeviceCounterConsumption, field: Field
 
 
 def _validate_counters(set_name: str, counters: Mapping[str, v1.Counter], field: Field, name: str) -> None:
-    """Validates a named set of counters that a ResourceSlice defines or a device consumes. ``name`` is the
-    JSON field that contains ``set_name``.
+    """Validates a counter set that a ResourceSlice defines or a device consumes. Errors in ``set_name`` are
+    reported under the JSON field ``name``.
     """
     field.child(name).check_required(set_name, names.check_dns1123_label)
     at = field.child("counters")

@@ -73,8 +73,8 @@ def _validate_label_keys(
 ) -> None:
     """Validates ``matchLabelKeys`` and ``mismatchLabelKeys`` against the label selector.
 
-    A key in ``matchLabelKeys`` may appear once in the selector, because these keys are merged into a new
-    pod's selector before validation.
+    Before a new pod is validated, each of its ``matchLabelKeys`` is added to the selector. A key therefore
+    only conflicts with the selector if it appears there twice.
     """
     if not match and not mismatch:
         return

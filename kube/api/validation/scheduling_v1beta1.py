@@ -26,7 +26,9 @@ _IMMUTABLE_FIELDS: Final = (
     *("parent_composite_pod_group_name", "scheduling_constraints", "resource_claims", "disruption_mode"),
     *("priority_class_name", "priority", "preemption_policy"),
 )
-"""The immutable fields of a PodGroup, a template and a Job's configuration. Each has only some of them."""
+"""The fields that are immutable in PodGroups, PodGroup templates and a Job's ``spec.scheduling``. Not every
+type has all of these fields.
+"""
 _SET: Final = "field cannot be set once created"
 _UNSET: Final = "field cannot be cleared once set"
 
@@ -44,7 +46,9 @@ def _require_exactly_one_union_member(field: Field, **members: object) -> None:
 
 
 def _validate_policy(policy: Any, field: Field) -> None:
-    """Validates the policy of a PodGroup, a composite template or a Job. Only a Job may omit the count."""
+    """Validates a scheduling policy, which must be either basic or gang. Only a Job may omit the gang's
+    minimum count.
+    """
     _require_exactly_one_union_member(field, basic=policy.basic is not None, gang=policy.gang is not None)
     if policy.gang is not None:
         for at, count in field.child("gang").iter_members(policy.gang, *policy.gang.__struct_fields__):
@@ -191,12 +195,14 @@ def _iter_descendants(parent: _Parent) -> Iterator[_Template]:
 
 
 def _count_levels(composite: v1beta1.CompositePodGroupTemplate) -> int:
-    """The PodGroup templates at the bottom count as one level."""
+    """Returns the depth of a tree of templates, including one level for the PodGroup templates at its leaves."""
     return 1 + max(map(_count_levels, composite.composite_pod_group_templates), default=1)
 
 
 def _validate_templates(parent: _Parent, taken: set[str], field: Field) -> None:
-    """``taken`` collects the names of all templates of the Workload, which must be unique."""
+    """Validates a Workload's templates recursively. ``taken`` collects their names, which must be unique in
+    the Workload.
+    """
     for at, templates in field.iter_members(parent, *_TEMPLATE_LISTS):
         at.check_max_items(templates, _MAX_TEMPLATES)
         known = set[str]()
@@ -244,7 +250,7 @@ def _validate_templates_update(new: _Parent, old: _Parent, field: Field) -> None
 
 
 def validate_job_scheduling(spec: JobSpec, field: Field) -> None:
-    """``field`` is the path of ``spec.scheduling``."""
+    """Validates a Job's ``spec.scheduling``, whose path is ``field``."""
     if spec.scheduling is None:
         return
     _validate_scheduling(spec.scheduling, field)
@@ -262,7 +268,9 @@ def validate_job_scheduling(spec: JobSpec, field: Field) -> None:
 def validate_job_scheduling_update(
     new: JobSpec, old: JobSpec, field: Field, *, is_template: bool = False
 ) -> None:
-    """``field`` is the path of ``spec.scheduling``. A CronJob's template may switch between the policies."""
+    """Validates a change of a Job's ``spec.scheduling``, whose path is ``field``. A CronJob's job template
+    may switch between basic and gang scheduling.
+    """
     after, before = new.scheduling, old.scheduling
     if after is None or before is None:
         if after is not before:

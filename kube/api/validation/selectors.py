@@ -61,7 +61,9 @@ def validate_node_selector(selector: v1.NodeSelector, field: Field) -> None:
 
 
 def validate_node_selector_term(term: v1.NodeSelectorTerm, field: Field, any_value: bool = False) -> None:
-    """``any_value`` allows invalid label values, which preferred scheduling terms accept."""
+    """Validates a node selector term. Pass ``any_value`` for a preferred term, where invalid label values are
+    allowed.
+    """
     for at, requirement in field.child("matchExpressions").iter_items(term.match_expressions):
         _validate_expression(requirement, at, any_value)
     field.child("matchFields").validate_each(term.match_fields, _validate_field)

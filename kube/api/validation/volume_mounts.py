@@ -19,7 +19,7 @@ _RECURSIVE: Final = ("Disabled", "Enabled", "IfPossible")
 def validate_volume_mounts(
     container: v1.Container | v1.EphemeralContainer, volumes: Mapping[str, v1.Volume], field: Field
 ) -> None:
-    """``volumes`` holds the pod's valid volumes, by name."""
+    """Validates a container's volume mounts. ``volumes`` holds the pod's valid volumes, by name."""
     seen: set[str] = set()
     devices = container.volume_devices
     device_names = {device.name for device in devices} if devices else ()

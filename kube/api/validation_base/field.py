@@ -43,8 +43,8 @@ class Field(Path, frozen=True, gc=False):
     errors: list[FieldError] = msgspec.field(default_factory=list)
     warnings: list[str] = msgspec.field(default_factory=list)
     features: EnabledFeatureGates = LATEST
-    """The server's feature gates. Pass them as an argument to any cached validator that needs them, so that
-    they become part of its cache key.
+    """The server's feature gates. A cached validator must take them as an argument instead of reading them
+    here, so that they are part of its cache key.
     """
 
     def child(self, name: str, *more: str) -> Field:
@@ -84,8 +84,8 @@ class Field(Path, frozen=True, gc=False):
         self.warnings.append(f"{self}: {text}" if with_path else text)
 
     def report_invalid(self, value: object, *details: str, named: bool = False) -> None:
-        """Records one error per detail. Set ``named`` if the value has a named string type in Go (see
-        ``GoNamedString``).
+        """Records one "Invalid value" error for each message in ``details``. Set ``named`` if the value's Go
+        type is a named string type such as ``v1.Protocol``, which is printed differently.
         """
         shown_value = GoNamedString(value) if named else value
         for detail in details:
@@ -98,7 +98,9 @@ class Field(Path, frozen=True, gc=False):
         self._abort_on_first_error(field.forbidden, detail)
 
     def add_not_supported_error(self, value: object, supported: Iterable[str], *, named: bool = True) -> None:
-        """``named`` means that the value has a named string type in Go, as most enums do (see ``GoNamedString``)."""
+        """Records an "Unsupported value" error. ``named`` says that the value's Go type is a named string
+        type, as for most enums, which affects how it is printed.
+        """
         shown_value = GoNamedString(value) if named and isinstance(value, str) else value
         self._abort_on_first_error(field.not_supported, shown_value, supported)
 
@@ -157,7 +159,7 @@ class Field(Path, frozen=True, gc=False):
                 self.required()
 
     def check_enum(self, value: str | None, supported: Sequence[str], *, named: bool = True) -> None:
-        """The value must be None, or one of ``supported``."""
+        """Reports an error unless the value is None or one of ``supported``."""
         if value is not None and value not in supported:
             self.add_not_supported_error(value, supported, named=named)
 

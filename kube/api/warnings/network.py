@@ -68,7 +68,9 @@ def _warn_about_load_balancer_status(new: Any, _: Any, field: Field) -> None:
 
 
 def _warn_about_endpoints(obj: Endpoints, field: Field) -> None:
-    """Skips Endpoints managed by the controller, which always writes canonical addresses."""
+    """Warns about non-canonical IPs in Endpoints. Objects written by the endpoints controller are skipped,
+    because their IPs are always canonical.
+    """
     if obj.metadata.labels.get(_ENDPOINTS_MANAGED_BY) == "endpoint-controller":
         return
     for subset_field, subset in field.child("subsets").iter_items(obj.subsets):

@@ -57,4 +57,6 @@ def _warn_about_pod_status(new: Pod, _: Pod, field: Field) -> None:
 WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
     Pod: build_warning_checks(_warn_about_new_pod, status=_warn_about_pod_status)
 }
-"""As upstream, pod updates get no warnings, because they are frequent and mostly come from controllers."""
+"""The warning checks for Pods. As upstream, spec updates are not checked, because they are frequent and
+mostly come from controllers.
+"""

@@ -82,8 +82,8 @@ def enforce_body_limits(data: bytes, max_objects: int = MAX_OBJECTS, stored: byt
         data
     ) > _count_too_deep_brackets(stored):
         raise bad_request(MAX_DEPTH_EXCEEDED)
-    # The decoder does not reject integers that overflow float64, so check for them here. Such an integer has
-    # over 300 digits, so sampling every hundredth byte finds three digits in a row.
+    # The decoder accepts integers that overflow float64, so check for them here. Such an integer has over 300
+    # digits, so a sample of every hundredth byte is enough to rule it out.
     if _THREE_DIGITS.search(data[::100]):
         _reject_overflowing_integers(data, stored)
 
@@ -153,8 +153,8 @@ def _enforce_count_limits(data: bytes, stored: bytes, max_objects: int) -> None:
         and _estimate_value_count(data) <= MAX_VALUES
     ):
         return
-    # The third pair of limits is for managed fields. It is higher, because they have a JSON object for every
-    # field and list item.
+    # The (objects, field names) limits for the object's content, its metadata and its managed fields. Managed
+    # fields get higher limits, because they have a JSON object for every field and list item.
     limits = ((max_objects, MAX_NAMES), (max_objects, MAX_NAMES), (MAX_VALUES, MAX_VALUES))
     for new, old, (objects, names) in zip(
         _count_content_per_section(data), _count_content_per_section(stored), limits, strict=True

@@ -1,4 +1,6 @@
-"""``GoDecodeShape`` subclasses for scalars (strings, numbers and times) and for free-form values. See `shapes`."""
+"""Describes how Go's JSON decoder treats scalars (strings, numbers and times) and free-form values. The
+module `shapes` covers the composite types.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,7 @@ KEPT_ZERO: Final = ""
 
 
 class AnyShape(GoDecodeShape):
-    """The shape of free-form types such as RawExtension and JSON, which accept any value."""
+    """Go's decoding rules for free-form types such as RawExtension and JSON, which accept any value."""
 
     def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if not walk.cuts_numbers:
@@ -73,8 +75,8 @@ class IntShape(GoDecodeShape):
         raise walk.type_mismatch_error(value, self.go, literal=True)
 
     def _wrap_overflow(self, whole: int) -> int:
-        """Converts an integer to this field's width as Go does on amd64. Values outside int64 become the
-        minimum int64, and then only the low bits are kept.
+        """Wraps an integer around to this field's bit width, as Go does on amd64. A value outside int64 is
+        first replaced by the minimum int64.
         """
         bits = whole if is_int64(whole) else 1 << 63
         return (bits + self._limit) % (2 * self._limit) - self._limit
@@ -140,7 +142,7 @@ class QuantityShape(GoDecodeShape):
 
 
 class TimeShape(GoDecodeShape):
-    """The shape of Time, MicroTime and Duration values."""
+    """Go's decoding rules for Time, MicroTime and Duration values."""
 
     def __init__(self, kind: type[str], *, keeps_zero: bool = False) -> None:
         self._kind = kind

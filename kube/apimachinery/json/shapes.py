@@ -25,7 +25,7 @@ from kube.apimachinery.time import Duration, MicroTime, Time
 
 
 class UnionShape(GoDecodeShape):
-    """The shape of a union. The value's JSON type selects the member.
+    """Go's decoding rules for a union type. The value's JSON type selects the member.
 
     Unknown and duplicate fields inside a union are not reported, because Go decodes unions with custom code
     that ignores them.
@@ -89,7 +89,7 @@ class MapShape(GoDecodeShape):
 
 
 class StructShape(GoDecodeShape):
-    """The shape of a Struct. Its fields are resolved on first use, because types can refer to each other."""
+    """Go's decoding rules for a Struct. Its fields are resolved on first use, because types can refer to each other."""
 
     def __init__(self, kind: type[msgspec.Struct]) -> None:
         self._struct = kind

@@ -68,9 +68,10 @@ MAX_DEPTH_EXCEEDED: Final = "exceeded max depth"
 def parse_json(data: bytes, *, verbatim: bool = False, in_range: bool = False) -> JsonTree:
     """Parses JSON into a tree. If a key is duplicated, the last value wins. Raises JsonSyntaxError.
 
-    If ``verbatim`` is true, non-integers become ``Number`` and keep their spelling. Numbers that overflow
-    float64 are rejected if ``in_range`` is true. Otherwise they become ``Number``, because objects stored by
-    earlier releases may contain them.
+    With ``verbatim``, non-integers are kept as their original text (``Number``).
+
+    With ``in_range``, a number that overflows float64 is an error. By default it is kept as text, because
+    objects stored by earlier releases may contain such numbers.
     """
     try:
         return (_VERBATIM if verbatim else _TREE).decode(data)

@@ -66,9 +66,7 @@ class GoDecodeShape(ABC):
         """Returns the value in a form that msgspec accepts. Raises BadValueError."""
 
     def accepts_json_type(self, kind: str) -> bool:
-        """Returns whether this shape accepts values of the JSON type ``kind``. Used to choose a member of a
-        union.
-        """
+        """Returns whether the Go type accepts values of the JSON type ``kind``. Used to choose a member of a union."""
         return kind == self.go
 
 

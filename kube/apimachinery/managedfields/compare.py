@@ -64,8 +64,8 @@ class _CompareWalker:
     def _compare_unequal_values(
         self, node: SchemaNode, form: str, old: JsonTree, new: JsonTree, path: Path
     ) -> None:
-        """Compares two unequal values. ``form`` says whether to treat them as maps, lists or scalars. A value
-        that does not have this form counts as empty.
+        """Compares two unequal values as the type ``form``, which is "map", "list" or "scalar". A value of
+        another type counts as empty.
         """
         if form == "map":
             kind = node.map
@@ -184,8 +184,8 @@ def _collect_applied_field_paths(node: SchemaNode, value: JsonTree, path: Path, 
 def _collect_applied_map_paths(
     kind: MapSchema, value: dict[str, JsonTree], path: Path, found: list[Path]
 ) -> None:
-    """Collects the paths that an applied map owns. A declared field with a nested value is not owned itself;
-    only its contents are.
+    """Collects the paths that a field manager owns by applying this map. If a field in the schema holds a
+    list or a non-empty map, the manager owns the contents, but not the field itself.
     """
     charge_loop_work_budget(COST_PER_ITEM * len(value))
     fields, other = kind.fields, kind.element or DEDUCED

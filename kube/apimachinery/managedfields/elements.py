@@ -11,7 +11,7 @@ from kube.apimachinery.patch.json_patch import json_values_equal
 from kube.apimachinery.serializer import encode
 
 COST_PER_ITEM: Final = 10
-"""The cost of visiting one map entry or list item, as passed to ``spend``."""
+"""The cost of visiting one map entry or list item, in `kube.base.cost` units."""
 
 
 class AbsentSentinel:
@@ -69,8 +69,8 @@ def values_equal(left: JsonTree, right: JsonTree) -> bool:
 
 
 def classify_as_map_list_or_scalar(node: SchemaNode, value: JsonTree) -> str:
-    """Returns "map", "list" or "scalar". For null or a value of the wrong type, returns the first form that
-    the schema allows.
+    """Returns the value's type: "map", "list" or "scalar". If the value is null or the schema forbids its
+    type, returns a type that the schema allows.
     """
     if isinstance(value, dict):
         if node.map is not None:

@@ -43,9 +43,8 @@ _END: Final = b'\\"}"'
 Entries = tuple[ManagedFieldsEntry, ...]
 
 RESET: Final[Entries] = (ManagedFieldsEntry(),)
-"""The managedFields value that clears an object's managed fields in an update. Clients may also send an empty
-list. Request decoding replaces an empty list with this value, because it would otherwise look like an absent
-list.
+"""The managedFields value with which an update clears an object's managed fields. An empty list in a request
+is decoded to this value too, so that it is not mistaken for an absent list.
 """
 
 _UNOWNED: Final[FieldSet] = frozenset(
@@ -261,8 +260,8 @@ class FieldManager:
 def _decode_fields_without_owner_uid(text: bytes) -> FieldSet | None:
     """Decodes a ``fieldsV1``, ignoring the UID in its owner reference. Returns None if it is malformed.
 
-    Ignoring the UID lets similar objects, such as the Leases of thousands of nodes, share one cached field
-    set. Updates that change an owner reference don't match the cached set, and take the slow path.
+    Without the UID, similar objects such as the Leases of thousands of nodes share one cached field set. An
+    update that changes an owner reference does not match that set, so it is processed in full.
     """
     try:
         return decode_fields_v1(_strip_owner_uid(text))

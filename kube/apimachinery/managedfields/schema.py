@@ -29,8 +29,8 @@ class SchemaNode:
 
     @property
     def is_atomic(self) -> bool:
-        """Whether the value is owned as a whole. If the schema allows both a map and a list, the map
-        decides.
+        """Whether a field manager can only own the value as a whole. If the schema allows both a map and a
+        list, the map's setting applies.
         """
         if self.map is not None:
             return self.map.atomic
@@ -69,13 +69,15 @@ class MapSchema:
         return self.fields
 
     def child(self, key: str) -> SchemaNode:
-        """Returns the schema of a key's value, or ``DEDUCED`` for a key that the schema does not allow."""
+        """Returns the schema of a key's value. An undeclared key gets ``element``, or else a schema that
+        accepts any value.
+        """
         return self.fields.get(key) or self.element or DEDUCED
 
 
 class ListSchema:
-    """The schema of an array. The items of a ``set`` are scalars, and those of a ``map`` are identified by
-    key fields.
+    """The merge schema of a list. A list of type ``set`` holds scalars, and a list of type ``map`` holds
+    objects that are identified by key fields.
 
     ``keys`` has a (name, default) pair for each key field, sorted by name. The default may be None.
     """

@@ -32,7 +32,9 @@ also accept numbers.
 def build_merge_schema(
     schema: JsonTree, metadata: SchemaNode, *, preserve_unknown_fields: bool = False
 ) -> SchemaNode:
-    """``schema`` is a structural ``openAPIV3Schema``, and ``metadata`` the schema of ObjectMeta."""
+    """Builds a custom resource's server-side apply schema from its ``openAPIV3Schema``. ``metadata`` is the
+    merge schema of ObjectMeta.
+    """
     root = _build_merge_schema_node({**schema, _EMBEDDED: True}, preserve_unknown_fields, metadata)
     return DEDUCED if root.map is None else SchemaNode(root.scalar, root.map)
 

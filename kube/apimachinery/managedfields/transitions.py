@@ -55,8 +55,8 @@ class _EntryTemplate(NamedTuple):
     """The index of the old entry to take the timestamp from, or -1 to use the time of the update."""
     entry: ManagedFieldsEntry
     fields: tuple[bytes | int, ...]
-    """The encoded ``fieldsV1``, split around values that differ between objects, such as IP addresses. Each
-    int is the index of the value to insert there. Empty if there are no such values.
+    """A template for the entry's ``fieldsV1``: literal bytes, alternating with the indexes of per-object
+    values such as IP addresses. Empty if the entry has no such values.
     """
 
 

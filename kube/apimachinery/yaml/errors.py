@@ -8,8 +8,8 @@ EXCESSIVE_ALIASING: Final = "yaml: document contains excessive aliasing"
 class YamlError(ValueError):
     """Raised for YAML that is invalid or has no JSON equivalent. The message is worded like go-yaml's.
 
-    ``answer`` is the message to use in API responses. It has the line number that go-yaml would report, which
-    is often one too low.
+    ``answer`` is the variant of the message for API responses. It uses go-yaml's line number, which is often
+    one less than the real one.
     """
 
     def __init__(self, message: str, answer: str = "") -> None:

@@ -16,8 +16,8 @@ from kube.apiserver.storage.interface import ResourceEmptinessTracker
 from kube.base.metrics import Metrics
 
 _MAX_PLANS: Final = 1024
-"""The size at which the cache of plugin call plans is cleared. Without a limit, entries for deleted CRDs
-would accumulate.
+"""The size at which the cache of which plugins to call for each resource is cleared. Without a limit, entries
+for deleted CRDs would accumulate.
 """
 
 _Key = tuple[str, str, str, str]
@@ -72,8 +72,8 @@ class AdmissionChain:
         return self._run_admission_step("validate", ctx, None)
 
     async def _run_admission_step(self, step: Step, ctx: AdmissionContext, result: Any) -> Any:
-        """Runs the mutating or the validating plugins. ``result`` starts as the request's object for
-        mutation, and is None for validation.
+        """Runs either the mutating or the validating plugins. ``result`` is the object to mutate, or None
+        when validating.
         """
         resource = ctx.resource
         key = ctx.operation, resource.group, resource.plural, ctx.subresource

@@ -28,7 +28,7 @@ class AdmissionContext(Context, frozen=True):
     object: Any = None
     """The new object, None for a DELETE. It has the request's type, for example Binding or Scale."""
     old_object: Any = None
-    """The stored object in the same type; None for a CREATE."""
+    """The stored object, in the same type as ``object``, or None for a CREATE."""
     undo: Undo = field(default_factory=list)
     reinvocation: ReinvocationState = field(default_factory=ReinvocationState)
 

@@ -37,8 +37,10 @@ class AdmissionDependencies(Struct, frozen=True, kw_only=True):
 
 
 class _DynamicPlugin:
-    """A plugin that imports its implementation, the Dispatcher class in `module`, on first use. `plural`
-    names the resource that configures the plugin.
+    """An admission plugin whose implementation is imported on first use.
+
+    The implementation is the Dispatcher class in `module`. `plural` is the resource that configures the
+    plugin, such as `validatingwebhookconfigurations`.
     """
 
     operations = EVERY_OPERATION

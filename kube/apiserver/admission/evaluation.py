@@ -112,11 +112,10 @@ class _LazyPolicyVariables(Mapping[str, Any]):
 def meets_conditions(
     conditions: "Sequence[CompiledExpression]", activation: Activation, *, ignore: bool
 ) -> bool:
-    """Returns whether a request meets all match conditions. If any condition is false, errors in the others
-    are ignored.
+    """Returns whether a request meets all match conditions.
 
-    If no condition is false, an evaluation error raises ExpressionError. With `ignore` (failurePolicy
-    Ignore), the function returns False instead.
+    One false condition gives False, even if other conditions fail to evaluate. Otherwise an evaluation error
+    raises ExpressionError, or gives False if `ignore` is set (failurePolicy Ignore).
     """
     faults = []
     for condition in conditions:

@@ -7,13 +7,14 @@ from kube.apiserver.admission.context import AdmissionContext, Operation
 
 
 class Plugin(Protocol):
-    """An admission plugin, called for ``operations`` on ``resources`` (group and plural pairs, or None for
-    all).
+    """An admission plugin. It is called for the listed ``operations`` on the listed ``resources``, which are
+    (group, plural) pairs. None means all resources. Its methods return a coroutine only if they have to wait.
 
-    A plugin can set two optional attributes. ``subresources`` lists the subresources that it handles, with ""
-    for the main resource. ``configured_by`` is a ``ResourceEmptinessTracker`` for its configuration objects;
-    the plugin is skipped while there are none. A plugin's methods return a coroutine only if they have to
-    wait.
+    Two attributes are optional:
+
+    - ``subresources``: the subresources that the plugin handles, with "" for the main resource.
+    - ``configured_by``: a ``ResourceEmptinessTracker``. The plugin is skipped while no configuration objects
+      exist.
     """
 
     name: str

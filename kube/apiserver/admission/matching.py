@@ -29,7 +29,7 @@ EXEMPT: Final = frozenset(
         *("MutatingAdmissionPolicy", "MutatingAdmissionPolicyBinding"),
     )
 )
-"""Kinds that bypass webhooks and policies, so that a broken configuration can always be removed."""
+"""These kinds bypass admission webhooks and policies, so that a broken webhook or policy can always be deleted."""
 
 
 class MatchCriteria(Struct, frozen=True):
@@ -43,8 +43,8 @@ class MatchCriteria(Struct, frozen=True):
     excluded: Sequence[Rule] = ()
     """Requests that match any of these rules are excluded."""
     error: str = ""
-    """The error message if a selector is malformed. It is raised only for requests that match the other
-    criteria.
+    """The error message for a malformed selector, or "". Only requests that meet all other criteria fail with
+    this error.
     """
 
 
@@ -95,7 +95,7 @@ def find_matching_resource(
 
 
 def rule_matches_request(rule: Rule, attributes: AdmissionAttributes, resource: Resource) -> bool:
-    """Returns whether the rule matches the request, with ``resource`` in place of the requested resource."""
+    """Returns whether the rule matches the request, assuming that the request was made for ``resource``."""
     return (
         _contains_or_wildcard(rule.operations, attributes.operation)
         and _contains_or_wildcard(rule.api_groups, resource.group)

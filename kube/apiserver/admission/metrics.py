@@ -12,11 +12,11 @@ _SECONDS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 
 
 class AdmissionLatencyRecorder:
-    """Records the latency of an admission step and of its plugins. ``called`` names the plugins that run.
-    ``idle`` names the skipped plugins, which are recorded with zero latency.
+    """Records the latency of the mutating or the validating admission phase, and of each plugin in it.
 
-    For each request, the caller passes a list of stopwatch readings: one before the first plugin, and one
-    after each plugin.
+    ``called`` names the plugins that run. ``idle`` names the skipped plugins, whose latency is recorded as
+    zero. For each request, the caller passes a list of timestamps: one before the first plugin, and one after
+    each plugin.
     """
 
     def __init__(
@@ -47,7 +47,8 @@ class AdmissionLatencyRecorder:
 
     def record_admitted_request(self, readings: list[float]) -> None:
         """Records the latencies of a request that no plugin rejected."""
-        # Extra readings mean that the plugins ran twice, which the buffer can't hold.
+        # The buffer needs the same number of readings for every request. If the plugins were reinvoked, there
+        # are more, so record them directly.
         if len(readings) != self._width:
             self._observe_plugin_latencies(readings, "false")
             return

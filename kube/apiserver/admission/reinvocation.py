@@ -13,7 +13,7 @@ from kube.apiserver.admission.context import AdmissionContext, ReinvocationState
 
 
 class PluginReinvocationState(Struct):
-    """The webhook or policy calls that one admission plugin has made for a request, tracked by unique name."""
+    """Tracks which of an admission plugin's webhooks or policies must be called again for one request."""
 
     reinvocation: ReinvocationState
     last: Any = None
@@ -26,15 +26,15 @@ class PluginReinvocationState(Struct):
     """The webhooks or policies that must be reinvoked."""
 
     def begin_admission_pass(self, obj: Any) -> None:
-        """Starts an admission pass. If a built-in plugin has changed the object since the first pass, marks
-        the webhooks or policies for reinvocation.
+        """Starts a round of mutating admission. In the second round, if the object has changed since this
+        plugin last ran, the plugin's webhooks or policies are marked for reinvocation.
         """
         if self.reinvocation.is_second and not semantic_equal(self.last, obj):
             self.require_reinvocation()
 
     def should_call_plugin(self, name: str) -> bool:
-        """Returns whether to call this webhook or policy. It is reinvoked only if it was called in the first
-        admission pass.
+        """Returns whether to call the named webhook or policy. The first round of admission calls all of
+        them. The second calls only those marked for reinvocation.
         """
         return not self.reinvocation.is_second or name in self.due
 

@@ -43,7 +43,7 @@ async def check_availability(
 
 
 def _decode_resource_list(body: bytes) -> APIResourceList:
-    """Raises ApiError (413), DecodeError."""
+    """Decodes a discovery document. Raises ApiError (413) or DecodeError."""
     charge_loop_work_budget(2 * len(body))
     enforce_body_limits(body)
     return decode(APIResourceList, body)

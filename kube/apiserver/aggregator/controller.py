@@ -64,9 +64,11 @@ class Aggregator:
         features: EnabledFeatureGates = LATEST,
         substitutes: Iterable[ResourceHandlers] = (),
     ) -> None:
-        """`add` stores a valid APIService, and `lookups` finds Services and EndpointSlices. `outgoing`
-        returns the HTTP client, and `identity` returns its certificate. `substitutes` are built-in APIs that
-        are served until an extension server provides their group.
+        """`add` stores a valid APIService. `lookups` finds Services and EndpointSlices. `outgoing` returns
+        the HTTP client for extension servers, and `identity` returns the client certificate.
+
+        `substitutes` are built-in implementations of extension APIs. Each is served until an extension server
+        is registered for its group.
         """
         self._services = services
         self._unwatched = [services, definitions]
@@ -110,7 +112,7 @@ class Aggregator:
         return self._servers.get((group, version))
 
     async def _watch_api_services(self, storage: Storage) -> None:
-        """Raises ApiError."""
+        """Starts a watch that triggers an APIService sync whenever an object in `storage` changes. Raises ApiError."""
         again = partial(
             restart_watch, "apiservices", partial(self._watch_api_services, storage), self._tasks, self._clock
         )
@@ -209,9 +211,9 @@ class Aggregator:
                     self._table.add(each.resource, group_priority=SUBSTITUTE_PRIORITY)
 
     def _stop_builtin_substitute_apis(self, remote_groups: Collection[str]) -> None:
-        """Stops serving the built-in substitute for an API group once a real extension server is registered
-        for it. All of the substitute's versions are removed, so that clients don't prefer one of them to the
-        real server.
+        """Stops serving the built-in implementation of an API group once an extension server is registered
+        for that group. All built-in versions are removed, so that clients cannot prefer one to the extension
+        server's.
         """
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] in remote_groups and group_version in self._substituted:

@@ -92,7 +92,7 @@ class _ExtensionOpenAPIDocuments:
 
 
 class ExtensionDocuments:
-    """Implements ``endpoints.openapi.ExtensionOpenAPISource``."""
+    """Provides the OpenAPI documents of all extension servers. Implements ``ExtensionOpenAPISource``."""
 
     def __init__(self, servers: "Mapping[GroupVersion, ExtensionServer]") -> None:
         self._servers = servers

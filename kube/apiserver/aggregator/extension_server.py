@@ -65,7 +65,7 @@ class ExtensionServer:
         body: bytes = b"",
         limit: int = MAX_RESPONSE_BYTES,
     ) -> WholeAnswer:
-        """Raises OutgoingRequestError."""
+        """Sends a request on behalf of the user and returns the whole response. Raises OutgoingRequestError."""
         sent = [("Accept", _JSON), *self._identify(user), *headers]
         if body:
             sent.append(("Content-Type", _JSON))
@@ -74,7 +74,7 @@ class ExtensionServer:
         )
 
     async def forward(self, request: HttpRequest, user: UserInfo) -> Answer:
-        """Raises ApiError if the body is too long."""
+        """Proxies a client's request to the extension server. Raises ApiError if the request body is too large."""
         if not is_api_service_available(self.service):
             return text_response(503, "service unavailable\n")
         try:

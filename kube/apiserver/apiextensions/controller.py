@@ -38,8 +38,10 @@ _CLEANUP_SECONDS: Final = 60.0
 
 
 class CrdController:
-    """Serves CRDs and updates their status. ``storage`` holds the CRDs, and ``client`` is the loopback
-    client. ``serving`` returns the CrdInstaller, and is called only once a CRD exists.
+    """Serves the resources that CRDs define, and updates the CRDs' status.
+
+    ``storage`` holds the CRDs, and ``client`` calls this API server. ``serving`` returns the CrdInstaller,
+    and is not called until a CRD exists.
     """
 
     def __init__(
@@ -181,7 +183,7 @@ class CrdController:
         self._cleaning.discard(name)
 
     async def _try_finalize_crd(self, definition: CustomResourceDefinition, deadline: float) -> None:
-        """Raises ApiError."""
+        """Makes one attempt to delete a CRD's objects, and records the outcome in its status. Raises ApiError."""
         condition = find_condition(definition.status.conditions, conditions.TERMINATING)
         if condition is None or condition.reason == conditions.DELETION_PENDING.reason:
             status = conditions.with_condition(

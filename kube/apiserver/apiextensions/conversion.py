@@ -55,10 +55,11 @@ async def convert_without_webhook(
 
 
 class VersionStorage:
-    """Implements ``storage.interface.Storage`` for one CRD version. ``stored`` describes the storage version.
+    """The storage of one CRD version. It converts objects between that version (``own``) and the storage
+    version (``stored``). Implements ``storage.interface.Storage``.
 
-    Without a conversion webhook, all versions have the same field paths, so selectors are applied before
-    conversion. With a webhook, they are applied afterwards.
+    A conversion webhook may move fields, so with a webhook, selectors are applied after conversion. Without
+    one, they are applied before.
     """
 
     def __init__(
@@ -124,11 +125,11 @@ class VersionStorage:
         return (await self._convert_entries((entry,)))[0]
 
     async def _to_storage_version(self, obj: Any) -> Any:
-        """Converts the object to the storage version. The watch cache keeps the result, so it must equal what
-        a read from the store would return.
+        """Converts the object to the storage version and applies that version's defaults.
 
-        Defaults are therefore applied again, because fields such as a new object's status may have been
-        cleared since the request was defaulted.
+        The watch cache keeps the result, so the result must have the defaults that a read from the store
+        would add. Defaulting the request is not enough, because fields such as a new object's status may have
+        been cleared since.
         """
         if obj.api_version != self._stored.api_version:
             obj = (await self._convert((obj,), self._stored))[0]
@@ -212,7 +213,7 @@ class VersionStorage:
 
 
 class _VersionConvertingUpdate(Struct, frozen=True):
-    """Implements ``OptimisticKeyUpdate`` for a version other than the storage version."""
+    """Wraps an ``OptimisticKeyUpdate``, converting objects between the requested version and the storage version."""
 
     _inner: OptimisticKeyUpdate
     _to_own: Callable[[StoredObjectVersion], Awaitable[StoredObjectVersion]]
@@ -234,7 +235,7 @@ class _VersionConvertingUpdate(Struct, frozen=True):
 
 
 def _key_only_selection(selection: Selection) -> Selection:
-    """Returns only the namespace and name of a selection, which conversion cannot change."""
+    """Returns a selection by namespace and name only. Version conversion cannot change these two fields."""
     return Selection(namespace=selection.namespace, name=selection.name)
 
 
@@ -279,7 +280,7 @@ class _ConvertingSink:
         waiting = len(self._waiting)
         self._waiting += events
         self._ensure_worker()
-        if self.watch is None:  # the watch is still sending its initial events, which have no queue limit
+        if self.watch is None:  # The queue limit does not apply to a watch's initial events.
             return True
         return len(self._waiting) <= MAX_WAITING and not self._limit.add_and_check_exceeded(waiting, events)
 

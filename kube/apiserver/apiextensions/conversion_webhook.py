@@ -31,7 +31,7 @@ from kube.base.offload import offload
 SECONDS: Final = 30.0
 _QUERY: Final = "?timeout=30s"
 _ENCODE_COST: Final = 200
-"""The cost of encoding one object, in `kube.base.cost` units."""
+"""The estimated CPU cost of encoding one object, charged to the event loop's work budget."""
 _BATCH_BYTES: Final = 256 * 1024
 """The maximum batch size, unless a single object is larger. This keeps responses within the body size limit."""
 _GROUP: Final = "apiextensions.k8s.io"
@@ -39,7 +39,7 @@ _HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application
 
 
 class WebhookConverter:
-    """Implements ``conversion.CustomObjectConverter``."""
+    """Converts custom objects between versions by calling the CRD's webhook. Implements ``CustomObjectConverter``."""
 
     def __init__(
         self, definition: CustomResourceDefinition, client: WebhookClient, chance: SeededRandom
@@ -145,7 +145,7 @@ class _ConversionReview(msgspec.Struct, rename="camel"):
 
 
 def _parse_conversion_response(body: bytes, uid: str, version: str) -> list[msgspec.Raw]:
-    """Raises _InvalidResponseError."""
+    """Returns the converted objects from a webhook's response, still encoded. Raises _InvalidResponseError."""
     charge_loop_work_budget(len(body))
     try:
         review = msgspec.json.decode(body, type=ensure_decoder(_ConversionReview))

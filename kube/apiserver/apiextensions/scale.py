@@ -18,8 +18,8 @@ from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.subresources import ScaleRest, build_scale_metadata
 
 _UNSET: Final = -(2**31)
-"""The replica count that patches and admission see if the object has no replicas field. Upstream uses the
-same value.
+"""A placeholder for the Scale's replica count if the custom object has no replicas field. Patches and
+admission see this value, as they do upstream.
 """
 
 

@@ -47,7 +47,9 @@ class _ServedCrd(Struct, frozen=True):
     definition: CustomResourceDefinition
     rows: tuple[CustomResource, ...]
     strategies: tuple[CustomResourceStrategy, ...]
-    """One strategy per served version. Empty if objects cannot be written."""
+    """One strategy per served version. Empty if all requests fail because the conversion webhook's CA bundle
+    is invalid.
+    """
     store: Store
     """The store of all objects, in the storage version."""
 

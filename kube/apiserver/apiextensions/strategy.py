@@ -69,7 +69,9 @@ def _with_status_from(obj: CustomObject, other: CustomObject | None) -> CustomOb
 
 
 def _newly_duplicated_item_errors(new: JsonTree, old: JsonTree, schema: StructuralSchema) -> list[FieldError]:
-    """Returns errors for duplicate list elements, unless the old object already had duplicates."""
+    """Returns errors for duplicates in lists that must be unique. If the old object had any duplicates,
+    returns no errors.
+    """
     found = list(validate_list_uniqueness(new, schema))
     return [] if found and any(validate_list_uniqueness(old, schema)) else found
 
@@ -168,7 +170,7 @@ class CustomResourceStrategy(Strategy):
             return [_UNCHECKED]
         field = Field(features=ctx.features)
         self.rule_validator.validate(new, old, field)
-        ctx.warn(*field.warnings)  # violations in unchanged fields are only warnings
+        ctx.warn(*field.warnings)  # a CEL rule violated by an unchanged field gives only a warning
         return field.errors
 
     def warnings_on_create(self, ctx: Context, obj: Any) -> Sequence[str]:

@@ -31,7 +31,7 @@ def strip_managed_fields(document: bytes) -> bytes:
     holding the GIL for long.
     """
     charge_loop_work_budget(len(document))
-    # This is a single object, not a list, even if it has an `items` field.
+    # A document with metadata.name is a single object, even if it has an `items` field like a list.
     if "name" in decode_metadata(document):
         return strip_object_managed_fields(document)
     members = _MEMBERS.decode(document)

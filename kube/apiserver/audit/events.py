@@ -52,8 +52,8 @@ _CONNECTIONS: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"
 
 
 class AuditRecord(Struct):
-    """The audit state of one request. ``annotations`` maps each admission annotation to its value and minimum
-    audit level.
+    """The audit state of one request. ``annotations`` maps the key of each audit annotation from admission to
+    (value, lowest audit level at which it is logged).
     """
 
     rule: PolicyRule
@@ -72,7 +72,9 @@ class AuditRecord(Struct):
         return self.rule.level == RESPONSE
 
     def set_request_object(self, objects: ObjectHandler, obj: Any) -> None:
-        """Records the object of a create or update request. It is logged with its kind and defaults."""
+        """Records the body of a create or update request. The log shows the object with its kind set and
+        defaults applied.
+        """
         self.sent = lambda: encode(objects.to_json_tree(objects.default(obj)))
 
     def set_request_patch(self, patch: Patch) -> None:
@@ -80,7 +82,7 @@ class AuditRecord(Struct):
         self.is_patch = True
 
     def set_delete_options(self, options: DeleteOptions) -> None:
-        # Upstream's audit log shows DeleteOptions in the internal version.
+        # Upstream's audit log shows DeleteOptions with this internal apiVersion.
         type_meta = {"kind": "DeleteOptions", "apiVersion": "meta.k8s.io/__internal"}
         self.sent = lambda: encode({**parse_json(encode(options)), **type_meta})
 
@@ -233,7 +235,7 @@ class Auditor:
             return found
         try:
             verdict = self._authorizer.authorize(record.attributes)
-        except AuthorizationPendingError:  # the authorization webhook's decision is no longer cached
+        except AuthorizationPendingError:  # the webhook's decision has left the cache, so omit it
             return found
         decision = "allow" if verdict.decision is Decision.ALLOW else "forbid"
         return {
@@ -257,8 +259,8 @@ class Auditor:
 
 
 def _is_long_running(attributes: Attributes) -> bool:
-    """Returns whether this is a watch or streaming request. Such a request logs a ResponseStarted event even
-    if it is rejected.
+    """Returns whether this is a watch or streaming request. For such a request, a ResponseStarted audit event
+    is logged even if the request is rejected.
     """
     return attributes.resource_request and (
         attributes.verb == "watch" or attributes.subresource in _CONNECTIONS

@@ -21,8 +21,8 @@ MAX_WAITING_BYTES: Final = 64 << 20
 """The maximum total size of queued events, which can contain whole objects."""
 MAX_BATCH: Final = 400
 _FLUSH_BYTES: Final = 4 << 20
-"""A batch is sent early once it has this many bytes, because a full batch of large events could exceed the
-queue's size limit.
+"""A batch is sent as soon as it reaches this many bytes. Waiting for a full batch of large events could
+overflow the queue.
 """
 _SECONDS: Final = 30.0
 _ATTEMPTS: Final = 5

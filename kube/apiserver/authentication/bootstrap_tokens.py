@@ -22,7 +22,9 @@ _GROUP: Final = re.compile(r"system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]")
 
 
 class BootstrapTokenAuthenticator:
-    """Authenticates bootstrap tokens. ``find`` reads from a cache, so guessed tokens put no load on the store."""
+    """Authenticates bootstrap tokens. ``find`` looks up their Secrets in a cache, so that token guessing puts
+    no load on the store.
+    """
 
     def __init__(self, find: Find, clock: Clock) -> None:
         self._find = find

@@ -80,10 +80,10 @@ class Authenticator(Protocol):
 
 
 class TokenAuthenticationResult(Struct, frozen=True):
-    """The user that a token identifies.
+    """The result of authenticating a token.
 
-    ``audiences`` lists which of the requested audiences the token is valid for. None means that the token has
-    no audience, and so is valid for the API server.
+    ``audiences`` holds the requested audiences that the token is valid for. It is None for a token without an
+    audience, which is valid for the API server.
     """
 
     user: UserInfo

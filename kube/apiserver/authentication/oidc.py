@@ -28,8 +28,8 @@ _SECONDS: Final = 30.0
 """The timeout for requests to a provider."""
 _REFETCH_INTERVAL: Final = 10.0
 _MAX_KEY_FETCHES: Final = 5
-"""The maximum number of times that a provider's keys are fetched per ``_REFETCH_INTERVAL``. Each unknown key
-ID triggers at most one fetch. This stops forged tokens from flooding the provider with requests.
+"""The maximum number of times per ``_REFETCH_INTERVAL`` that a provider's keys are fetched. A token with an
+unknown key ID triggers at most one fetch, but without this limit, forged tokens could flood the provider.
 """
 _GOOGLE: Final = "accounts.google.com"
 """The only issuer whose `iss` claim may omit the URL scheme."""

@@ -38,10 +38,10 @@ class RequestHeader(Struct, frozen=True, kw_only=True):
 
 
 class ProxyAuthenticator:
-    """Wraps the client certificate authenticator on a server that also trusts authenticating proxies.
+    """Authenticates client certificates on a server that also trusts authenticating proxies.
 
-    The TLS handshake accepts certificates from both the client CAs and the proxy CAs, and does not report
-    which CA signed. This class therefore checks the issuer itself. A user's certificate must be signed
+    The TLS handshake accepts certificates from both the client CAs and the proxy CAs, without reporting which
+    CA signed the certificate. So this class checks the issuer itself. A user's certificate must be signed
     directly by a client CA, and a proxy's certificate directly by a proxy CA.
     """
 

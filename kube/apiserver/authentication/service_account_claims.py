@@ -14,8 +14,8 @@ from kube.apiserver.authentication.jwt import SigningKey, VerifyingKey
 DEFAULT_ISSUER: Final = "https://kubernetes.default.svc.cluster.local"
 """The default issuer that kubeadm configures."""
 POD_TOKEN_SECONDS: Final = 3607
-"""The token lifetime that admission sets in a pod's projected service account volume. The unusual value
-identifies requests for these tokens.
+"""The token lifetime that admission sets in a pod's service account volume. The TokenRequest handler
+recognizes these tokens by the unusual value, and extends their validity.
 """
 ATTESTED_GROUPS: Final = "admissionReviewAPIGroups"
 """The attestation that names the API group for which a token may be shown to an admission webhook."""
@@ -38,7 +38,9 @@ class TokenBinding(Struct, frozen=True, omit_defaults=True, kw_only=True):
     pod: Reference | None = None
     secret: Reference | None = None
     node: Reference | None = None
-    """The bound node. In a pod-bound token this is the pod's node and is only informational."""
+    """The node that the token is bound to. If the token is bound to a pod, this names the pod's node and is
+    not checked.
+    """
     validatingwebhookconfiguration: Reference | None = None
     mutatingwebhookconfiguration: Reference | None = None
     attestations: dict[str, tuple[str, ...]] | None = None

@@ -99,7 +99,7 @@ class ServiceAccountAuthenticator:
         *,
         features: EnabledFeatureGates = LATEST,
     ) -> None:
-        """``name`` overrides the expected `iss` claim, for tokens signed under another issuer name."""
+        """``name`` is the `iss` claim to accept. It defaults to the name of ``issuer``."""
         self._claims = ClaimsVerifier(name or issuer.issuer, issuer.keys, Claims)
         self._find = find
         self._accepts_webhook_tokens = "APIServerWebhookAuthenticationToken" in features

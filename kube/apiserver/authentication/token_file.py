@@ -57,8 +57,8 @@ def _token_file_line_warnings(row: list[str], *, is_repeated: bool) -> list[tupl
 
 
 def _read_csv_rows(text: str, source: str) -> list[tuple[int, list[str]]]:
-    """Returns the CSV rows, skipping blank lines and comments. A semicolon or tab is used as the separator
-    only if it works for every row.
+    """Returns the CSV rows with their line numbers, skipping blank lines and comments. The separator is a
+    comma, unless a semicolon or a tab splits every row into enough columns.
     """
     for separator in ";\t,":
         reader = csv.reader(io.StringIO(text), delimiter=separator, skipinitialspace=True)

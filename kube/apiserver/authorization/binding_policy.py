@@ -1,6 +1,6 @@
-"""The default role bindings and the default namespaced roles.
+"""The default role bindings and the default namespaced roles, as in upstream's bootstrap policy.
 
-The tables in this module have the same format and upstream source as those in the `policy` module.
+Rules are written in the format that the `policy` module describes.
 """
 
 from collections.abc import Mapping

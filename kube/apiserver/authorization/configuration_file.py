@@ -111,7 +111,9 @@ def _validate_configuration(configuration: AuthorizationConfiguration, field: Fi
 
 
 def _validate_webhook(webhook: Webhook, field: Field) -> None:
-    """``field`` is the path of the authorizer rather than of its webhook, to match upstream's messages."""
+    """Validates an authorizer's webhook settings. To match upstream's messages, ``field`` is the path of the
+    authorizer, not of its webhook.
+    """
     timeout = duration_seconds(webhook.timeout)
     if not timeout:
         field.child("timeout").required()

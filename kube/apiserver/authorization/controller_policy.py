@@ -297,4 +297,4 @@ CONTROLLERS: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
         EVENTS,
     ),
 })  # fmt: skip
-"""Maps each controller's name, which is also its service account in kube-system, to its rules."""
+"""Maps each controller's name to its RBAC rules. The controller's service account in kube-system has the same name."""

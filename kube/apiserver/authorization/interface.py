@@ -57,7 +57,7 @@ class AuthorizationVerdict(Struct, frozen=True):
 
 
 _ALLOW: Final = Decision.ALLOW
-"""A module-level alias, because every request needs this value and enum member lookup is slow in Python 3.11."""
+"""An alias for speed: every request needs this value, and looking up an enum member is slow in Python 3.11."""
 NO_OPINION: Final = AuthorizationVerdict(Decision.NO_OPINION)
 ALLOWED: Final = AuthorizationVerdict(Decision.ALLOW)
 

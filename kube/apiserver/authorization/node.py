@@ -212,7 +212,7 @@ class NodeAuthorizer:
         if resource == "persistentvolumes":
             volume = self._get_cached_object(group, resource, name)
             return volume is not None and self._node_uses_volume(node, volume)
-        # Not referenced by pods, so check the object's own spec.nodeName.
+        # Pods do not refer to objects of this resource. Instead, the object names its node in spec.nodeName.
         if resource not in _POD_REFERENCE_GETTERS:
             found = self._get_cached_object(group, resource, f"{namespace}/{name}" if namespace else name)
             return found is not None and found.spec.node_name == node
@@ -266,7 +266,7 @@ def _authorize_by_static_rules(
     return ALLOWED if any(rule_allows(rule, wanted) for rule in NODE_RULES) else NO_OPINION
 
 
-# -- objects named after the node. The NodeRestriction admission plugin checks their content.
+# -- objects that have the node's name (the NodeRestriction admission plugin checks their content)
 
 
 def _authorize_lease(node: str, attributes: Attributes) -> AuthorizationVerdict:

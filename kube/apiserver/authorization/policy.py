@@ -1,9 +1,11 @@
-"""The rules of the default ClusterRoles, as tables from which `default_roles` builds the objects.
+"""The rules of the default ClusterRoles. The `default_roles` module builds the API objects from them.
 
-The rules match upstream's bootstrap policy in 1.37 with default feature gates; the page "Using RBAC
-Authorization" lists the user-facing roles. Controller roles are in `controller_policy`; bindings and
-namespaced roles are in `binding_policy`. A rule gives verbs, API groups and resources as space-separated
-strings, with `core` for the core group.
+The rules match upstream's bootstrap policy in 1.37 with default feature gates. The page "Using RBAC
+Authorization" lists the user-facing roles. Controller roles are in `controller_policy`. Bindings and
+namespaced roles are in `binding_policy`.
+
+In a rule, the verbs, API groups and resources are each a space-separated string. The core group is written
+`core`.
 """
 
 from collections.abc import Mapping

@@ -37,10 +37,10 @@ _FORCE_GIVEN: Final = field.forbidden(Path("force"), "may not be specified for n
 
 
 def convert_apply_body_to_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
-    """Converts an apply body to JSON and returns it with any duplicate key errors. Raises YamlError or
-    ApiError (413).
+    """Converts the body of a server-side apply to JSON. Returns the JSON and an error message for each
+    duplicate key. Raises YamlError or ApiError (413).
 
-    JSON with possible duplicate keys goes through the YAML parser, because only that parser reports their
+    A JSON body that may have duplicate keys is parsed as YAML, because only the YAML parser reports their
     line numbers.
     """
     if data.lstrip()[:1] == b"{":

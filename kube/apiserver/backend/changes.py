@@ -1,6 +1,4 @@
-"""Computes the new object from the stored object for an update, patch or apply. All other steps of these
-writes are shared.
-"""
+"""Computes the new object for an update, patch or apply request. This is the only step in which the three differ."""
 
 from abc import abstractmethod
 from collections.abc import Awaitable
@@ -31,7 +29,7 @@ class ObjectUpdatePlan(Struct, frozen=True, kw_only=True):
     has_managers: bool = True
     """Whether the object is stored with its managed fields."""
     may_create: ClassVar[bool] = False
-    """Whether a missing object is created even if its strategy does not allow create-on-update."""
+    """Whether this write creates a missing object, even for a resource that does not allow create-on-update."""
 
     @abstractmethod
     def compute_new_object(self, stored: StoredObjectVersion | None, ctx: Context) -> Awaitable[Any]:
@@ -75,14 +73,14 @@ class _ServerSideApplyChange(ObjectUpdatePlan, frozen=True):
 
 
 def build_change_for_put(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
-    """Builds the Change for a PUT request. Raises ApiError (400)."""
+    """Builds the ObjectUpdatePlan for a PUT request. Raises ApiError (400)."""
     check_name_matches_url(body, ctx.name)
     uid = body.metadata.uid
     return _PutObjectChange(body, target=target, preconditions=Preconditions(uid=uid) if uid else None)
 
 
 async def build_patch_change(target: ServedResourceContext, ctx: Context, body: Any) -> ObjectUpdatePlan:
-    """Builds the Change for a PATCH request. Raises ApiError (400, 415, 422)."""
+    """Builds the ObjectUpdatePlan for a PATCH request. Raises ApiError (400, 415, 422)."""
     if not isinstance(body, Patch):
         raise bad_request("a patch is expected")
     validate_patch_options(body, ctx.options)

@@ -1,7 +1,8 @@
-"""Webhook conversions for managedFields, where each manager's fields are recorded in the API version it used.
+"""Calls conversion webhooks while managedFields are computed. Conversion is needed because each managedFields
+entry refers to the API version that its writer used.
 
-The field manager is synchronous, so it cannot await a conversion webhook. When it needs a conversion, it is
-aborted with an exception. The webhook is then called, and the field manager is run again.
+The computation is synchronous, so it cannot await a webhook. When it needs a conversion, it is aborted with
+an exception. The webhook is then called, and the computation is run again.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,8 @@
-"""Extracts only the top-level and metadata fields that a merge patch touches.
+"""Speeds up merge patches by decoding and patching only the top-level and metadata fields that the patch
+names.
 
-Patching only this excerpt avoids decoding the whole object. The other fields remain the same
-Python objects, so later steps can detect with ``is`` that they are unchanged.
+All other fields are taken over from the old object without copying, so later steps can detect with ``is``
+that they are unchanged.
 """
 
 from typing import Any, Final

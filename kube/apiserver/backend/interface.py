@@ -38,7 +38,9 @@ class Backend(Protocol):
 
 
 class DirectBackend(Backend, Protocol):
-    """A Backend that also records audit annotations and timings in the caller's ``observation``."""
+    """A Backend that also reports each request's audit annotations and timings, through the ``observation``
+    argument.
+    """
 
     async def call(
         self,
@@ -50,7 +52,9 @@ class DirectBackend(Backend, Protocol):
         is_permitted: bool = False,
         observation: RequestTelemetry | None = None,
     ) -> Result:
-        """``is_permitted`` means that the HTTP filter chain has already authorized the request."""
+        """Like ``Backend.call``. Set ``is_permitted`` to skip authorization, if the HTTP filters have already
+        done it.
+        """
         ...
 
     async def watch(

@@ -45,10 +45,10 @@ from kube.base.on_demand import cached_property
 
 
 class _KindVersionConverter:
-    """Implements ``updater.VersionConverter`` for the API versions of one kind.
+    """Converts objects between the API versions of one kind. Implements ``updater.VersionConverter``.
 
-    As upstream, fields are not compared across API groups. So writing an Event through core ``v1`` drops the
-    managedFields entries from ``events.k8s.io/v1``, and vice versa.
+    As in upstream, it does not convert between API groups. Writing an Event through core ``v1`` therefore
+    drops the managedFields entries written through ``events.k8s.io/v1``, and vice versa.
     """
 
     def __init__(
@@ -99,7 +99,7 @@ class ManagedFieldsTracker:
         *,
         features: EnabledFeatureGates = LATEST,
     ) -> None:
-        """``body`` describes the kind being written: the resource itself, or its Scale subresource."""
+        """``body`` describes the kind in the request body, which is either the resource's own kind or Scale."""
         self._kind = body.kind
         self._version = body.api_version
         self._objects = body.objects
@@ -128,8 +128,9 @@ class ManagedFieldsTracker:
             if given:
                 return self.record_update(old, new, manager, now, given)
         elif new.__class__ is Pod and new.status.resource_claim_statuses is EXPLICIT_EMPTY:
-            # An explicitly empty resourceClaimStatuses list must not get a field manager, so compute managed
-            # fields without it. Then put it back, because the pod strategy needs it to clear the field.
+            # The client sent an empty resourceClaimStatuses list, which no field manager may own. Compute
+            # managedFields without the list. Then restore it, because it tells the pod strategy to clear the
+            # field.
             cleared = replace(new, status=replace(new.status, resource_claim_statuses=()))
             return replace(self.record_write(old, cleared, manager, now), status=new.status)
         return (
@@ -150,7 +151,7 @@ class ManagedFieldsTracker:
         return with_metadata(new, "managed_fields", (entry,))
 
     def _entries_for_new_object(self, new: Any) -> Entries:
-        """Returns the managedFields entry for a new object, without manager name and time."""
+        """Returns the managedFields entry for a new object. The caller fills in the manager name and the time."""
         if self._resets_status:  # this write cannot own status fields, so don't process them
             new = replace(new, status=self._objects.zero.status)
         # Blank out label and annotation values, which don't affect ownership. More objects then share a cache
@@ -198,8 +199,9 @@ class ManagedFieldsTracker:
     def _update_managed_fields_cached(
         self, held: Entries, left: Any, right: Any, manager: str, time: Time
     ) -> Entries:
-        """Returns the managedFields entries after an update from ``left`` to ``right``, using a cache. Only
-        valid for requests that don't set managedFields themselves.
+        """Returns the managedFields entries after an update from the old object ``left`` to the new object
+        ``right``. The result may come from a cache, so don't use this for a request that sets managedFields
+        itself.
         """
         changed = self._objects.replaced_fields_finder(left, right)
         entries = None if changed is None else self._manager.try_fast_update(held, changed, manager, time)
@@ -351,8 +353,8 @@ def _without_system_fields(obj: Any) -> Any:
 
 
 def _set_empty_list_to_null(tree: JsonTree, path: ListPath) -> None:
-    """Replaces the list at ``path`` with null if it is empty. Upstream holds an unset list as null, which
-    differs from a list that a client explicitly sends as empty.
+    """Replaces the list at ``path`` with null if it is empty. Upstream distinguishes an unset list (null)
+    from a list that a client explicitly sent as empty.
     """
     *parents, name = path
     for parent in parents:

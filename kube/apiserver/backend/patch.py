@@ -61,8 +61,8 @@ class Patcher:
     ) -> None:
         """``objects`` describes the kind being patched. Raises ApiError (400, 415).
 
-        If ``is_custom`` is true, strategic merge patches are rejected. This also applies to the scale
-        subresource of a custom resource.
+        Set ``is_custom`` for a custom resource or its scale subresource, which do not accept strategic merge
+        patches.
         """
         accepted = (
             _UNTYPED if is_custom or objects.patch_schema is None else (*_UNTYPED, STRATEGIC_MERGE_PATCH)
@@ -88,14 +88,15 @@ class Patcher:
         return strategic.apply_strategic_merge_patch(document, self._patch, schema)
 
     def apply(self, current: StoredObjectVersion, ctx: Context) -> Any:
-        """Returns the patched object. Removed fields are not defaulted here. Raises ApiError (400, 413, 422)."""
+        """Returns the patched object, without applying defaults. Raises ApiError (400, 413, 422)."""
         document, patch = current.encoded, self._patch
         if (
             self._type != JSON_PATCH
             and len(document) + self._size <= COUNT_THRESHOLD_BYTES
             and changes_only_named_fields(patch)
         ):
-            # On an error, patch the whole object below to get the full error message.
+            # Fast path: patch only the fields that the patch names. If that fails, fall through and patch the
+            # whole object, which gives the full error message.
             with suppress(errors.ApiError):
                 part = self._apply_and_decode(extract_fields_named_in_patch(document, patch), ctx)
                 return merge_patched_excerpt(part, current.object, patch, self._objects)
@@ -129,8 +130,8 @@ class Patcher:
     def _restore_type_meta(self, obj: Any, data: bytes) -> Any:
         """Returns the patched object with its original kind and apiVersion.
 
-        If the patch changed kind or apiVersion, a strategic merge patch ignores the change, and other patch
-        types raise an error.
+        A strategic merge patch's changes to these two fields are ignored. For other patch types, such a
+        change raises ApiError.
         """
         own = self._objects.zero
         if obj.kind == own.kind and obj.api_version == own.api_version:
@@ -207,8 +208,8 @@ def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
     try:
         decoded = serializer.decode_json_tree(patch.data, mode, verbatim=patch.type in _UNTYPED)
     except serializer.DecodeError as error:
-        # Huge numbers and excessive nesting are valid JSON, so report their errors instead of "invalid JSON
-        # patch".
+        # A patch with a huge number or too much nesting is still valid JSON, so report the specific error for
+        # it.
         is_json = str(error).startswith("json: cannot unmarshal") or "exceeded max depth" in str(error)
         raise errors.bad_request(f"{prefix}{error}" if is_json else "invalid JSON patch") from None
     tree = decoded.object

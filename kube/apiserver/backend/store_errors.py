@@ -10,11 +10,11 @@ STORE_FAILURES = (StoreError, CorruptObjectError, CorruptListError)
 
 
 def store_error_to_api_error(error: Exception, request: Request) -> ApiError:
-    """Converts a store failure to an ApiError. It includes a retry delay if the request certainly had no
-    effect.
+    """Converts one of ``STORE_FAILURES`` to an ApiError. If the request certainly had no effect, the ApiError
+    tells the client when to retry.
 
-    ``error`` is one of ``STORE_FAILURES``. A corrupt object error here concerns an object that the request
-    read indirectly, such as a PodDisruptionBudget during an eviction.
+    Corrupt object errors get here only for objects that the request read indirectly, such as a
+    PodDisruptionBudget during an eviction.
     """
     if isinstance(error, CorruptObjectError | CorruptListError):
         return internal_error(error)

@@ -37,9 +37,11 @@ _TOO_LARGE: Final = (
 
 
 class ServedResourceContext:
-    """The REST handler, field manager and version conversion for one served resource or subresource.
+    """Everything needed to serve one resource or subresource: its REST handler, field manager and version
+    conversion.
 
-    ``body`` describes the kind used in request and response bodies, and ``objects`` is that kind's codec.
+    The attribute ``body`` describes the kind in request and response bodies. ``objects`` encodes and decodes
+    that kind.
     """
 
     def __init__(
@@ -71,7 +73,7 @@ class ServedResourceContext:
         self.objects = self.body.objects
         self._served = {verb for verb in self.verbs if hasattr(self.rest, METHODS.get(verb, verb))}
 
-    # These helpers are created lazily, because most resources are only ever watched.
+    # The following properties are created on first use, because most resources are only ever watched.
 
     @cached_property
     def _selectors(self) -> SelectorCompiler:
@@ -167,8 +169,8 @@ class ServedResourceContext:
                     ctx, partial(fields.record_write, old, new, ctx.field_manager, ctx.now)
                 )
             except ApiError:
-                # The conversion webhook was needed only to compute managedFields. Since it failed, store the
-                # object without them, as upstream does.
+                # The conversion webhook failed, but it was needed only to compute managedFields. As upstream
+                # does, store the object without managedFields.
                 return with_managed_fields(new, ())
         convert = self.objects.convert_to_own_version
         before, after = None if old is None else convert(old), convert(new)
@@ -192,7 +194,9 @@ class ServedResourceContext:
             if self.objects.is_converted_by_webhook
             else offload(apply)
         )
-        if not has_managers:  # the first attempt was too large to store, so keep only the Apply entries
+        # The object was too large to store. On this retry, keep only the managedFields entries of Apply
+        # operations.
+        if not has_managers:
             ctx.warn(_TOO_LARGE)
             new = with_managed_fields(
                 new, tuple(each for each in new.metadata.managed_fields if each.operation == "Apply")

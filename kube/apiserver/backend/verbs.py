@@ -132,10 +132,10 @@ class VerbDispatcher:
                 warnings[:] = wording.adapt_warnings_to_version(warnings, self._features)
 
     async def add_default_object(self, obj: Any, user: UserInfo, field_manager: str) -> None:
-        """Stores one of the server's built-in default objects, skipping admission and validation. Tests
-        validate these objects instead.
+        """Stores one of the default objects that the server creates at startup. Raises ApiError (409).
 
-        About 200 such objects are written at startup. Raises ApiError (409).
+        Admission and validation are skipped, because there are about 200 of these objects and tests validate
+        them.
         """
         resource = self._registry.table.by_api_version(obj.api_version, obj.kind)
         assert resource is not None

@@ -8,7 +8,9 @@ from kube.client.interface import WatchHandle
 
 
 class ConvertingWatch:
-    """Acts as both the event sink for storage and the watch handle for the caller."""
+    """Passes watch events from storage to the caller's sink, converting their API version. The caller also
+    uses it as the handle to cancel the watch.
+    """
 
     __slots__ = ("_convert", "_ended", "_handle", "_sink", "deliver", "is_over")
 
@@ -39,7 +41,7 @@ class ConvertingWatch:
         self._sink.closed(error)
 
     def cancel(self) -> None:
-        """Cancels the watch without calling ``closed``. Idempotent."""
+        """Cancels the watch without notifying the sink. It is safe to call this more than once."""
         self._mark_closed()
         if self._handle is not None:
             self._handle.cancel()

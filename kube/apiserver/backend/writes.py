@@ -65,7 +65,8 @@ class WriteHandler:
                     raise
                 new = with_managed_fields(new, ())  # as upstream, retry without managed fields
             finally:
-                while undo:  # Roll back a failed write. After a successful write, ``undo`` is empty.
+                # Roll back the side effects of a failed write. A successful write leaves ``undo`` empty.
+                while undo:
                     await undo.pop()()
 
     async def update(
@@ -104,7 +105,7 @@ class WriteHandler:
         new = await change.compute_new_object(stored, ctx)
         new = await self._run_mutating_admission(ctx, new, old)
         await store.strategy.check_permissions(ctx, new, old)
-        if old is None:  # create-on-update, which also requires the create permission
+        if old is None:  # This update creates the object, so it also needs the create permission.
             new = await _prepare_for_create(store, ctx, new, undo)
             await authorize(self._authorizer, ctx, "create")
         else:
@@ -171,8 +172,8 @@ class WriteHandler:
     async def _delete_object(
         self, store: Store, ctx: Context, options: DeleteOptions, *, admitted_as: Context
     ) -> Deleted:
-        """Deletes one object by marking it for deletion, removing it, or both. Admission can reject each of
-        these writes.
+        """Deletes one object, or only marks it for deletion. This can take several writes, and admission runs
+        before each.
         """
         deleter = await store.create_deleter(ctx, options)
         while await deleter.plan_next_deletion_action():

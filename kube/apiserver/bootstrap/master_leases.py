@@ -19,8 +19,9 @@ PREFIX: Final = b"/registry/masterleases/"
 
 
 class MasterLeases:
-    """Manages the lease keys of the API servers. ``own`` is this server's address, or None if it is not
-    listening. All methods may raise StoreError.
+    """Keeps this API server's lease key in the store, and lists those of all API servers.
+
+    ``own`` is this server's address, or None if it is not listening. All methods may raise StoreError.
     """
 
     def __init__(self, store: Store, session: KeepAliveLeaseSession, own: ApiServerAddress | None) -> None:

@@ -57,7 +57,7 @@ _RESTORED: Final = (
     *((kind, kubernetes.NAMESPACE, kubernetes.NAME) for kind in (Service, Endpoints)),
     (EndpointSlice, kubernetes.NAMESPACE, ""),
 )
-"""The kind, namespace and name of each object that is restored while the server runs. "" matches any value."""
+"""The objects that the running server restores if they change, as (kind, namespace, name). "" is a wildcard."""
 
 _FLOW_CONTROL: Final = "api-priority-and-fairness-config-producer-v1"
 _ATTEMPTS: Final = 5
@@ -73,7 +73,7 @@ Add = Callable[..., Awaitable[object]]
 
 
 class WakeOnChangeSink(asyncio.Event):
-    """A watch sink that sets itself whenever an event arrives or a watch closes."""
+    """An asyncio.Event that can be used as a watch sink. It is set when the watch delivers an event or closes."""
 
     has_ended = False
 
@@ -119,7 +119,7 @@ class DefaultObjectBootstrapper:
             yield alarm
 
     async def ensure_roles(self, *, aggregated: bool = True) -> None:
-        """Write the default roles and bindings. The namespaces must exist. Raises ApiError."""
+        """Writes the default roles and bindings. Their namespaces must already exist. Raises ApiError."""
         wanted = default_rbac_objects(
             POD_GROUPS in self._client.resources, aggregated=aggregated, features=self._features
         )
@@ -163,7 +163,8 @@ class DefaultObjectBootstrapper:
     ) -> None:
         """Sets the endpoints of the `kubernetes` Service to these API server addresses.
 
-        If `tidy` is true, EndpointSlices of other API servers are deleted. Raises ApiError.
+        If `tidy` is true, the Service's EndpointSlices that are no longer needed are deleted. Raises
+        ApiError.
         """
         slices = kubernetes.build_endpoint_slices(addresses)
         await self._ensure_objects(
@@ -206,8 +207,8 @@ class DefaultObjectBootstrapper:
         )
 
     async def _ensure_objects(self, wanted: Sequence[Any], merge: Merge) -> None:
-        """Creates or updates the wanted objects. This runs on every namespace change, so it starts tasks only
-        for the objects that need a write.
+        """Creates or updates the wanted objects. To stay cheap enough to run on every namespace change, it
+        starts a task only for an object that needs a write.
         """
         found = [(obj, await self._get_existing_object(obj)) for obj in wanted]
         due = [(obj, old) for obj, old in found if old is None or merge(old, obj) is not None]
@@ -241,8 +242,8 @@ class DefaultObjectBootstrapper:
             except ApiError as error:
                 refused, before = error, existing
                 existing = await self._get_existing_object(wanted)
-                # Also retry if the object was created concurrently. For a Service, that race gives "IP
-                # already allocated" instead of a conflict.
+                # Also retry if another writer has just created the object. For a Service, the error in that
+                # case is "IP already allocated", not a conflict.
                 is_new = before is None and existing is not None
                 if not (is_new or is_conflict(error) or is_already_exists(error) or is_not_found(error)):
                     raise

@@ -1,8 +1,8 @@
-"""Ensures that every cluster IP has an IPAddress object, and repairs inconsistencies left by interrupted
-requests, users or earlier releases.
+"""Ensures that every cluster IP has an IPAddress object. An interrupted request, a user or an earlier release
+may have left the two inconsistent.
 
-Unlike upstream's repair loop, this controller scans everything only at startup, and afterwards checks only
-what a change may have broken.
+Unlike upstream's repair loop, this controller does a full scan only at startup. After that, it checks only
+the objects affected by each change.
 """
 
 import asyncio
@@ -52,7 +52,7 @@ reached the store's latest revision.
 _BATCH: Final = 500
 """The number of Services repaired concurrently."""
 GRACE_SECONDS: Final = 60.0
-"""How long a request may take to store the Service after creating its IPAddress."""
+"""An IPAddress without a Service is kept this long, because the request that created it may still store the Service."""
 _RETRY_SECONDS: Final = 1.0
 
 
@@ -141,8 +141,8 @@ class IPAddressRepairController:
             self._enqueue_if_inconsistent(entry.object)
             if not all(map(self._ips.is_in_any_range, cluster_ips(entry.object))):
                 self._due[entry.object.metadata.namespace, entry.object.metadata.name] = None
-        # Record no Warning events during the first pass. Services written by an earlier release are expected
-        # to lack IPAddresses.
+        # Record no Warning events during the first scan, because Services written by an earlier release are
+        # expected to lack IPAddresses.
         await self._repair_queued_service_ips(warns=self._was_complete)
         for entry in self._addresses.storage.peek_all():
             meta = entry.object.metadata
@@ -217,8 +217,8 @@ class IPAddressRepairController:
     def _ensure_repair_worker(self) -> None:
         is_busy = self._worker is not None and not self._worker.done()
         if not is_busy and not self._tasks.closed:
-            # Start the worker with empty context variables. Otherwise its writes would count as writes of the
-            # triggering request, and would fail if that request's sender stopped being the leader.
+            # Don't let the worker inherit the current request's context variables. If the request came from a
+            # leader, the worker's writes would fail once that leader lost its Lease.
             self._worker = contextvars.Context().run(self._start_worker)
 
     def _start_worker(self) -> asyncio.Task[None]:
@@ -328,7 +328,7 @@ class IPAddressRepairController:
 
     async def _delete_address(self, address: IPAddress) -> None:
         meta = address.metadata
-        with suppress(KeyNotFoundError, PreconditionError):  # a concurrent request has changed it
+        with suppress(KeyNotFoundError, PreconditionError):  # already deleted or recreated by another request
             key = self._addresses.storage_key_without_validation("", meta.name)
             await self._addresses.storage.delete(key, preconditions=Preconditions(uid=meta.uid))
 

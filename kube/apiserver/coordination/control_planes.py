@@ -1,9 +1,8 @@
-"""A registry of the control planes that share a store, with their leader election identities and simulated
-node numbers.
+"""A registry of the control planes that share a store.
 
-Each control plane owns a set of simulated node numbers. A new control plane gets the next free numbers. A
-restarted one, recognized by its host and listen address, gets its old numbers back. They stay reserved while
-their Nodes exist.
+It records each control plane's leader election identity and the numbers of the simulated nodes that it runs.
+A new control plane gets the next free node numbers. A restarted one is recognized by its host and listen
+address, and gets its old numbers back. A number stays reserved for as long as its Node exists.
 """
 
 import math
@@ -27,7 +26,9 @@ ALIVE: Final = b"/kube-actors/alive/"
 its identity.
 """
 AT_THE_STORE: Final = "store"
-"""Used instead of a host and address to identify the one control plane that runs in the store's process."""
+"""Identifies the control plane that runs in the same process as the store. Others are identified by host and
+address.
+"""
 _MAX_PREDECESSORS: Final = 4
 
 
@@ -73,10 +74,11 @@ def add_control_plane(
     alive: Collection[str],
     existing: Collection[int],
 ) -> tuple[ControlPlaneRegistration, ...]:
-    """Returns the list of control planes with ``new`` added and its predecessor ``before`` removed.
+    """Returns the list of control planes with ``new`` added in place of its predecessor ``before``. Stopped
+    control planes that have no Nodes left are removed.
 
     ``alive`` holds the identities of the running control planes. ``existing`` holds the numbers of the
-    existing Nodes. A stopped control plane without Nodes is dropped from the list.
+    simulated nodes whose Node object exists.
     """
     others = []
     for each in table:
@@ -92,7 +94,7 @@ def add_control_plane(
 
 
 class ControlPlaneRegistry:
-    """The stored list of control planes. ``session`` is None if no other process can reach the store."""
+    """Maintains the list of control planes in the store. ``session`` is None if no other process can use the store."""
 
     def __init__(self, store: Store, session: KeepAliveLeaseSession | None, clock: Clock) -> None:
         self._store = store
@@ -111,9 +113,9 @@ class ControlPlaneRegistry:
             found = await self._store.range(TABLE)
             table = _decode_control_planes(found.kvs[0]) if found.kvs else ()
             before = await self._find_predecessor(new, table)
-            # A store without a list of control planes comes from an earlier release, which ran only one.
-            # Ignore its existing Nodes here, so that the new control plane reuses their numbers and takes
-            # them over.
+            # If the list is missing, any existing Nodes belong to an earlier release, which ran a single
+            # control plane. Treat their numbers as free, so that the new control plane takes over these
+            # Nodes.
             nodes = await existing() if found.kvs else ()
             entered = add_control_plane(
                 table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes
@@ -138,8 +140,8 @@ class ControlPlaneRegistry:
         return None
 
     async def _has_exited(self, other: ControlPlaneRegistration, own_process: str) -> bool:
-        """Returns whether another control plane has exited. If it ran on this host, its process is checked.
-        Otherwise this waits until its liveness key either expires or is renewed.
+        """Returns whether another control plane has exited. On the same host, this checks its OS process. For
+        another host, it waits to see whether the control plane renews its liveness key or lets it expire.
         """
         ended, is_here = has_process_exited(other.process), other.process == own_process != ""
         if ended is not None and not is_here:

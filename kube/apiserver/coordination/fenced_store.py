@@ -56,7 +56,7 @@ class FencedStore:
     async def _write_fenced(
         self, leader: LeaderElector, op: Put | DeleteRange, mod_revision: int
     ) -> OptimisticResult:
-        """Raises ApiError if another process holds the Lease."""
+        """Performs the write only if the leader still holds its Lease. Otherwise raises ApiError."""
         fence, revision = f"/registry/leases/{leader.key}".encode(), leader.revision
         while True:
             compares = (_compare_mod_revision(op.key, mod_revision), _compare_mod_revision(fence, revision))

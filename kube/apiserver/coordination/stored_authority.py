@@ -41,7 +41,8 @@ class _StoredCA(Struct, frozen=True):
 async def load_or_create_stored_ca(
     store: KV, now: float, chance: SeededRandom, common_name: str = CLUSTER
 ) -> CertificateAuthority:
-    """Returns the stored CA, creating it if it is missing. Ten-year CAs from earlier releases are renewed.
+    """Returns the stored CA, creating it if it is missing. A CA that is close to expiry or not currently
+    valid is renewed.
 
     Raises StoreError, or CorruptError if the stored CA cannot be parsed.
     """
@@ -55,7 +56,8 @@ async def load_or_create_stored_ca(
     else:
         made, revision = CertificateAuthority.create(now, chance, common_name), 0
     result = await store.optimistic_put(key, encode_ca(made), revision)
-    return made if result.kv is None else _decode_ca(result.kv, chance)  # another process stored its CA first
+    # If another process stored a CA first, use that one.
+    return made if result.kv is None else _decode_ca(result.kv, chance)
 
 
 def encode_ca(authority: CertificateAuthority) -> bytes:
@@ -73,7 +75,7 @@ async def load_or_create_token_key(store: KV, chance: SeededRandom) -> bytes:
     result = await store.optimistic_put(TOKEN_KEY, made, 0)
     return (
         made if result.kv is None else _validate_private_key(result.kv)
-    )  # another process stored its key first
+    )  # if another process stored a key first, use that one
 
 
 def _validate_private_key(kv: KeyValue) -> bytes:

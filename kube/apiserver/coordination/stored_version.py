@@ -20,7 +20,7 @@ async def read_stored_kubernetes_version(store: KV, wanted: str | None) -> str:
         stored = found[0].value.decode(errors="replace")
     elif (await store.range(stored_authority.KEY)).kvs:
         stored = _UNRECORDED
-    else:  # a new store, or data from a real cluster
+    else:  # the store is new, or was written by upstream Kubernetes
         return wanted or KUBERNETES_VERSIONS[-1]
     if stored not in KUBERNETES_VERSIONS:
         raise ConfigurationError(f"the stored data is from Kubernetes {stored}: upgrade kube-actors")

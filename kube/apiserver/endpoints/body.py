@@ -62,7 +62,8 @@ class BodyReader:
     ) -> Any:
         """Decodes the object of a create or update request. Raises ApiError 400, 413 or 415.
 
-        ``stored`` is the JSON of the object being replaced; see `enforce_body_limits`.
+        ``stored`` is the JSON of the object being replaced. If it already exceeds a limit, the new object may
+        do so too.
         """
         mode = field_validation or serializer.WARN
         body = data

@@ -40,17 +40,17 @@ PIECE: Final = 256 * 1024
 _YAML_COST_PER_BYTE: Final = 5
 """The cost of converting one byte of JSON to YAML, in `kube.base.cost` units."""
 _YAML_SPLIT_THRESHOLD: Final = 128 * 1024
-"""Objects whose JSON is larger than this are split up before being converted to YAML."""
+"""An object with more bytes of JSON than this is converted to YAML in parts."""
 _YAML_BATCH_MEMBERS: Final = 1000
 """The number of list items or map entries converted to YAML per batch."""
 _SHORT_KEY: Final = 100
-"""The longest key whose value may be converted to YAML in pieces. YAML uses a different syntax for long
-keys.
+"""A field with a longer name than this is converted to YAML in one piece, because YAML writes long keys in a
+different syntax.
 """
 _YAML_PIECE: Final = 12 * 1024
 """The number of JSON bytes converted to YAML per event loop iteration."""
 _PROTOBUF_BYTES: Final = 2
-"""The number of JSON bytes whose conversion to protobuf costs one `kube.base.cost` unit."""
+"""Converting to protobuf charges one unit of the event loop's work budget for this many bytes of JSON."""
 _PROTOBUF_PIECE: Final = 64 * 1024
 """The number of JSON bytes converted to protobuf per event loop iteration."""
 _DEFAULT_ITEM_SIZE: Final = 4 * 1024
@@ -69,8 +69,9 @@ class _ListEnvelope(msgspec.Struct, frozen=True, rename={"api_version": "apiVers
 def encode_result(
     result: Result, resource: Resource, form: ResponseRepresentation, include: str, now: float
 ) -> Body:
-    """Encodes a result. `include` is the Table's includeObject policy, and `now` is a Unix timestamp. Raises
-    ApiError 406.
+    """Encodes a request's result as a response body. Raises ApiError 406.
+
+    For a Table, `include` is the includeObject parameter, and `now` is the Unix time used to compute ages.
     """
     match result:
         case ObjectResult():
@@ -233,7 +234,7 @@ def _prepare_list_encoding(
     *,
     entries: Sequence[StoredObjectVersion],
 ) -> tuple[bytes, Callable[[StoredObjectVersion], bytes]]:
-    """Returns the JSON of the empty list, which ends in `[]}`, and a function that encodes one item."""
+    """Returns the list's JSON without any items (ending in `[]}`), and a function that encodes one item."""
     match form.transform:
         case "Table":
             maker = TableBuilder(printer_for_list(resource.printer, entries), include, form.version)
@@ -245,7 +246,8 @@ def _prepare_list_encoding(
             head = _ListEnvelope("PartialObjectMetadataList", version, metadata)
             return encode(head), lambda entry: encode(partial_metadata(entry.object, version))
         case "":
-            # Custom resource lists always have `continue`, and their items keep kind and apiVersion.
+            # A list of custom resources always has metadata.continue, and its items include kind and
+            # apiVersion.
             if resource.is_custom:
                 always = {"continue": "", **msgspec.to_builtins(metadata)}
                 head = _ListEnvelope(resource.list_kind, resource.api_version, always)
@@ -366,7 +368,7 @@ def _encode_pretty_list(
     """Yields an indented JSON list. Each batch of items is formatted inside a dummy list to get the right
     indentation.
     """
-    array = head[head.rindex(b',"') + 1 : -2]  # `"items":[` or `"rows":[`
+    array = head[head.rindex(b',"') + 1 : -2]  # the key and opening bracket: `"items":[` or `"rows":[`
     around = msgspec.json.format(b"{%b0]}" % array, indent=2)
     opening, closing = around.split(b"0")
     separator = opening.removeprefix(b"{")

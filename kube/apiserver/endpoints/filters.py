@@ -83,8 +83,8 @@ _NO_CREDENTIAL: Final = StatusCause(
     message="Run `kube env --help`, which shows how to get a token and watch with curl. "
     "The manual's page 'The watch API' has the rest.",
 )
-"""A hint for requests without credentials. It goes in the error's details, because clients expect the error's
-message to be exactly upstream's.
+"""Tells a user who sent no credentials how to get them. The hint goes in the error's details, because clients
+expect the message itself to match upstream's exactly.
 """
 
 
@@ -111,7 +111,7 @@ class RequestState(Struct, frozen=True):
     headers: list[tuple[str, str]]
     """Headers to add to the response, even if it is an error."""
     deadline: RequestDeadline
-    """The timeout for write requests. A handler that is meant to take longer can suspend the timeout."""
+    """The timeout for write requests. A handler that is expected to run longer can suspend it."""
     user: UserInfo = UserInfo()
     """The authenticated user. It is empty until the authentication filter has run."""
 
@@ -197,7 +197,8 @@ class FilterChain:
 
     async def handle(self, request: HttpRequest) -> Answer:
         """Handles one request. All errors except CancelledError become responses."""
-        IS_LENGTHY.set(False)  # clear the previous request's value: requests on one connection share a task
+        # Requests on one connection share a task, so reset this context variable for each request.
+        IS_LENGTHY.set(False)
         audit_id = request.header(_AUDIT_ID)[:_MAX_AUDIT_ID] or self._rng.uid()
         info = request_info(request.method, request.path, request.query)
         request.observation = RequestTelemetry(decisions=AuthorizationTimer(self._access.stopwatch))

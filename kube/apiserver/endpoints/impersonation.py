@@ -1,9 +1,9 @@
 """Impersonation: a user makes a request as another user.
 
-The caller must be authorized for each impersonated value: the user, each group, the UID and each extra value.
-The legacy `impersonate` verb then allows any request. Constrained modes check the values with a verb such as
-`impersonate:user-info`, and the request with a verb such as `impersonate-on:user-info:list`. The behavior
-follows the "User Impersonation" documentation and KEP-5284.
+The caller needs permission to impersonate the username, each group, the UID and each extra value. With the
+legacy verb `impersonate`, nothing more is needed. Constrained impersonation uses a verb such as
+`impersonate:user-info` instead, and also needs permission for the request itself, such as
+`impersonate-on:user-info:list`. The behavior follows the "User Impersonation" documentation and KEP-5284.
 """
 
 from collections.abc import Callable, Iterator
@@ -48,8 +48,8 @@ class ImpersonationResult(Struct, frozen=True):
 
 
 class _ImpersonationMode(Struct, frozen=True):
-    """An impersonation mode. Its `verb` is authorized for each impersonated value. The legacy mode has an
-    empty name.
+    """A mode of constrained impersonation (KEP-5284), or legacy impersonation if the name is empty. The
+    caller needs the mode's `verb` for everything that it impersonates.
     """
 
     name: str
@@ -101,10 +101,10 @@ _CACHE_SIZE: Final = 10_000
 
 
 class Impersonator:
-    """Tries each impersonation mode in order, starting with the mode that last succeeded for the same caller.
+    """Authorizes impersonation by trying each mode in turn. The mode that last succeeded for a caller is
+    tried first.
 
-    As a result, a repeat caller that uses the legacy ``impersonate`` verb is checked against the legacy mode
-    first, and gets that mode's error messages.
+    If that was the legacy ``impersonate`` verb, a denied caller gets the error message for that verb.
     """
 
     def __init__(self, authorizer: Authorizer, features: EnabledFeatureGates = LATEST) -> None:
@@ -155,7 +155,8 @@ async def _authorize_impersonation(
 ) -> UserInfo:
     """Authorizes the impersonation in one mode, and returns the user with its implied groups. Raises ApiError."""
     caller = request.user
-    # Keep only the keys of the caller's extras, so that all pods of a service account get the same decision.
+    # Drop the values of the caller's `extra` attributes. They differ per pod, and all pods of a service
+    # account must get the same decision.
     if mode.name == "associated-node":
         caller = replace(caller, extra={_ASSOCIATED: tuple(sorted(caller.extra))})
     if mode.name:

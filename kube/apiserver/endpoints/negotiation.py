@@ -86,8 +86,8 @@ def negotiate(
 ) -> ResponseRepresentation:
     """Returns the response format that best matches the Accept header. Raises ApiError 406.
 
-    If `streaming` is true, the response is a watch, which cannot use YAML. `transforms` is False for
-    responses that cannot be Tables, such as a Status. `protobuf` is False for custom resources.
+    Set `streaming` for a watch, which cannot use YAML. Pass `transforms=False` if the response cannot be a
+    Table, as with a Status. Pass `protobuf=False` for custom resources.
     """
     if not accept:
         return PLAIN
@@ -100,8 +100,8 @@ def negotiate(
 
 
 def _not_acceptable_error(offered: Sequence[str]) -> ApiError:
-    """Returns the 406 error for media types that the server never serves. Upstream's router rejects these
-    before any handler runs.
+    """Returns the 406 error for an Accept header with no media type that the server knows. The message is
+    that of upstream's HTTP router.
     """
     why = f"406: Not Acceptable\n\nAvailable representations: {', '.join(offered)}"
     return ApiError(406, "NotAcceptable", why, StatusDetails())

@@ -55,7 +55,7 @@ class StaticDocumentHandler:
 
 
 class NonResourcePathHandler:
-    """Serves non-resource requests. An unknown path gets a plain-text 404, as from upstream's mux."""
+    """Serves non-resource requests. An unknown path gets a plain-text 404, as in upstream."""
 
     def __init__(
         self,
@@ -73,7 +73,7 @@ class NonResourcePathHandler:
         self._version = version_document(features)
 
     async def serve(self, request: HttpRequest) -> HttpResponse:
-        """Raises ApiError 405, 406."""
+        """Returns the response for a non-resource path. Raises ApiError 405 or 406."""
         if (health := await self._health.serve(request.path, request.query)) is not None:
             return health  # health checks accept any HTTP method
         if self._zpages is not None and request.path in self._zpages.paths:

@@ -77,7 +77,7 @@ def request_info(method: str, path: str, query: Query = NO_QUERY) -> RequestInfo
 
 @memoize(1024)
 def _cached_request_info(method: str, path: str) -> RequestInfo:
-    """Cached, because the same collection paths are requested repeatedly."""
+    """Parses a request that has no query. Results are cached, because the same paths are requested repeatedly."""
     return _parse_request_info(method, path, NO_QUERY)
 
 

@@ -36,8 +36,8 @@ from kube.client.interface import NO_OPTIONS, Request, RequestOptions
 
 _BODIES: Final = frozenset({"create", "update"})
 _SENT_AS_EVENT: Final = frozenset({410, 500, 504})
-"""The errors that a watch reports as an ERROR event instead of an HTTP status: expired or future resource
-versions, and store errors.
+"""A watch reports errors with these codes as an ERROR event, not as an HTTP status. They mean an expired
+resourceVersion (410), a store error (500) or a future resourceVersion (504).
 """
 
 
@@ -155,10 +155,10 @@ class ResourceRequestHandler:
         return patch
 
     async def _get_stored_json(self, info: RequestInfo, route: ResourceRoute, user: UserInfo) -> bytes:
-        """Returns the stored JSON of the object being updated, or b"" if it does not exist. It is used to
-        relax the body limits for objects that are already too large.
+        """Returns the stored JSON of the object being updated, or b"" if it does not exist.
 
-        The read skips authorization, because only the object's size is used.
+        The caller needs only its size, so that an object that already exceeds the body limits can still be
+        updated. The read therefore skips authorization.
         """
         call = replace(_build_backend_request(info, route, NO_OPTIONS, None), verb="get")
         try:
@@ -256,7 +256,7 @@ def _build_backend_request(
 
 
 def _supports_protobuf(resource: Resource) -> bool:
-    """Custom resources have no protobuf messages."""
+    """Returns whether the resource can be encoded as protobuf. Custom resources cannot."""
     return not resource.is_custom and protobuf.supports_protobuf(resource.api_version, resource.kind)
 
 

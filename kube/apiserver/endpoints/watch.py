@@ -40,9 +40,11 @@ _MAX_WRITE_BYTES: Final = 256 * 1024
 """The maximum bytes per write. Remaining events are written in a later event loop iteration."""
 _TIME_SLICE_SECONDS: Final = 0.001
 _TIME_SLICE_PER_EVENT: Final = 0.00002
-"""Extra time budget per queued event, so that streams with a large backlog can catch up."""
+"""Each queued event extends the time slice for flushing by this many seconds, so that a stream with a backlog
+can catch up.
+"""
 _CHEAP_SECONDS: Final = 0.001
-"""If a flush of all streams takes less than this many seconds, no pause follows it."""
+"""The flusher pauses between rounds only if flushing all streams took at least this many seconds."""
 _MAX_PAUSE_SECONDS: Final = 0.02
 
 
@@ -88,10 +90,10 @@ def _protobuf_event_frame(type_: str, body: bytes) -> bytes:
 
 
 class WatchFrameEncoder:
-    """Encodes the frames of one watch for its representation and transport.
+    """Encodes the events of one watch in the format that its client requested.
 
-    Streams that use the same format share their encoded frames. Only a stream's first Table is encoded
-    separately, because it includes the column definitions.
+    Watches with the same format share the encoded bytes. The exception is the first event of a Table watch,
+    which alone includes the column definitions.
     """
 
     def __init__(
@@ -138,8 +140,8 @@ class WatchFrameEncoder:
             kind, self._make = "plain", _encode_json_event_chunk if wrapped else _encode_json_event
         self._key = intern(f"{kind} {wrapped} {transcode is None}")
         self.shared = self._key if chunked and not self._first else None
-        """A cache key under which streams with the same format share their encoded batches, or None if this
-        stream cannot share them.
+        """The key under which watches with the same format share encoded event batches, or None if this watch
+        shares none.
         """
 
     def encode_batch(self, events: list[StoredEvent]) -> _EncodedEventBatch:
@@ -181,10 +183,9 @@ class WatchFrameEncoder:
 class WatchFlusher:
     """Schedules the writes of all watch streams so that they do not starve other tasks.
 
-    The flusher works in rounds. Each round flushes every stream that has pending events, spread over several
-    event loop iterations if necessary. If more events arrive meanwhile, the flusher pauses for as long as the
-    round took. Events accumulate during the pause and are then sent in one write per stream, which is
-    cheaper.
+    Each round flushes every stream that has pending events, over several event loop iterations if necessary.
+    Before the next round, the flusher pauses for as long as the last one took, up to a limit. The events that
+    accumulate meanwhile need only one write per stream.
     """
 
     def __init__(self, *, watches_first: bool = False) -> None:
@@ -196,8 +197,8 @@ class WatchFlusher:
         self._scheduled = False
         self._spent = 0.0
         self._last: dict[str, _EncodedEventBatch] = {}
-        """Caches the latest write of this round for each `WatchFrameEncoder.shared` key, so that identical
-        streams can reuse it.
+        """The most recently encoded event batch for each format. Other streams that have the same events in
+        this round reuse it.
         """
 
     def schedule(self, stream: "WatchStream") -> None:
@@ -208,10 +209,10 @@ class WatchFlusher:
             asyncio.get_running_loop().call_soon(self._start_flush_round)
 
     def must_flush_before_response(self, call: Request) -> bool:
-        """Returns whether pending watch events must be flushed before responding to this request.
+        """Returns whether pending watch events must be sent before the response to this request.
 
-        For a new Namespace, the watch event is sent before the response. Otherwise the client could create
-        objects in it before operators have seen it, and some operators, such as Kueue, ignore such objects.
+        This matters when a Namespace is created. Otherwise the client could create objects in it before
+        operators have seen the Namespace, and some operators, such as Kueue, ignore such objects.
         """
         return self._watches_first or (call.verb == "create" and call.resource.kind == "Namespace")
 
@@ -266,10 +267,10 @@ class WatchFlusher:
 
 
 class WatchStream:
-    """Connects one watch to its client. It is both the watch's event sink and the HTTP stream's source.
+    """Receives the events of one watch and writes them to its HTTP client.
 
-    Events that arrive before the stream opens are queued. The watch is cancelled if the client disconnects or
-    the server stops. When the watch closes, the stream sends its error, if any, and closes too.
+    Events that arrive before the HTTP stream opens are queued. If the client disconnects or the server stops,
+    the watch is cancelled. If the watch closes, its error, if any, is sent and the HTTP stream ends.
     """
 
     def __init__(self, frames: WatchFrameEncoder, flusher: WatchFlusher, sent: Counter) -> None:

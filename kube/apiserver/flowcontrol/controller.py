@@ -1,9 +1,10 @@
-"""Admits, queues or rejects each HTTP request according to the free seats of its priority level.
+"""Admits, queues or rejects each HTTP request, depending on whether its priority level has a free seat
+(concurrency slot).
 
 The configuration is read from the server's watch caches and reloaded when they change.
 
-Seats alone cannot detect CPU overload, because a GET runs without yielding and releases its seat before the
-next request starts. Each priority level therefore also has a work limit per event loop iteration. Requests
+Seats alone cannot limit CPU load: a GET runs to completion without yielding, so GETs never hold seats at the
+same time. Each priority level therefore also has a limit on the work done per event loop iteration. Requests
 over that limit are queued as if no seat were free.
 """
 
@@ -42,8 +43,8 @@ WAIT_SECONDS: Final = 15.0
 OVERLOAD_WAIT_SECONDS: Final = 0.5
 """The maximum queue wait during overload. It is short so that little backlog remains when the overload ends."""
 BURST_SECONDS: Final = 2.0
-"""A priority level counts as overloaded if it has kept queuing requests for this many seconds of CPU time.
-CPU time is used so that waiting for a slow webhook does not count as overload.
+"""A priority level counts as overloaded once requests have kept queuing for this many seconds. The seconds
+are CPU time, so that waiting for a slow webhook does not count.
 """
 _CALM_SECONDS: Final = 1.0
 """A burst or overload ends when no request has been queued for this long."""
@@ -115,7 +116,9 @@ class FlowController:
         return flow
 
     def _classify(self, request: RequestDigest) -> Flow:
-        last = self._order[-1]  # catch-all, unless an administrator has added schemas that sort after it
+        # Fall back to the last FlowSchema. That is `catch-all`, unless an administrator has added one that
+        # sorts after it.
+        last = self._order[-1]
         schema = next((schema for schema in self._order if flow_schema_matches(schema, request)), last)
         method = schema.spec.distinguisher_method
         by = "" if method is None else request.user if method.type == "ByUser" else request.namespace
@@ -134,7 +137,9 @@ class FlowController:
             self._tasks.start(self._write_conditions(changed), name="flow schema conditions")
 
     async def _write_conditions(self, schemas: Sequence[FlowSchema]) -> None:
-        """Writes the updated FlowSchema conditions. After a conflict, the changed schema triggers another reload."""
+        """Writes the status of these FlowSchemas. A conflict needs no retry, because the conflicting change
+        triggers a reload.
+        """
         for schema in schemas:
             try:
                 await self._client.update_status(schema, field_manager=_MANAGER)
@@ -199,7 +204,8 @@ class FlowController:
             async with asyncio.timeout(_queue_timeout(level, began)):
                 await waiter.future
         except TimeoutError:
-            if waiter.future.cancelled():  # a seat may have been granted just as the timeout fired
+            # Reject the request, unless it was granted a seat just as the timeout fired.
+            if waiter.future.cancelled():
                 level.queue.remove(waiter)
                 raise self._record_rejection(flow, "time-out") from None
         except BaseException:

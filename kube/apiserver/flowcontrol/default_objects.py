@@ -89,8 +89,8 @@ def add_mandatory_objects(objects: Sequence[Any], kind: type) -> list[Any]:
 
 
 def merge_default_spec(existing: Any, wanted: Any) -> Any:
-    """Returns the existing object with its spec reset to the default, or None if no update is needed. Only
-    mandatory and auto-updated objects are reset.
+    """Returns the existing object with its spec reset to the default, or None if no update is needed. An
+    object is reset only if it is mandatory or has the auto-update annotation.
     """
     is_ours = (
         existing.metadata.name in _MANDATORY or existing.metadata.annotations.get(_AUTO_UPDATE) == "true"

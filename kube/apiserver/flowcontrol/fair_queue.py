@@ -20,8 +20,8 @@ class _RequestQueue:
     def __init__(self, service: float) -> None:
         self.requests: deque[QueuedRequest] = deque()
         self.service = service
-        """The total execution time of this queue's requests, in seconds. For fairness, a new queue starts at
-        the total of the most recently served queue.
+        """The total time in seconds that this queue's requests have run. A new queue starts with the value of
+        the most recently served queue, so that it gets no unfair advantage.
         """
 
 

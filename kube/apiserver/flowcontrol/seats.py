@@ -59,15 +59,13 @@ class PriorityLevel:
         self.steps = 0
         """The work counted in this event loop iteration: requests started, plus chunks of long responses."""
         self.pieces = 0
-        """The response chunks sent in this event loop iteration. They are charged to the next iteration's
-        work limit.
+        """The number of response chunks sent in this event loop iteration. They count against the level's
+        work limit in the next iteration.
         """
         self.last_wait = -math.inf
         """The monotonic time at which a request last had to wait."""
         self.crowded_since = 0.0
-        """The process's CPU time at the start of the current burst, that is, when a request had to wait after
-        a calm period.
-        """
+        """The process's CPU time when requests last began to queue at this level, after a period without queuing."""
 
 
 class SeatAllocator:
@@ -82,7 +80,9 @@ class SeatAllocator:
         self._levels: dict[str, PriorityLevel] = {}
         self._size = 0
         self._committed = 0
-        """The sum of max(lower limit, seats in use) over all levels."""
+        """The number of seats that cannot be lent out. Each level contributes its seats in use, or its
+        guaranteed seats if those are more.
+        """
         self._is_crowded = False
         """Whether any priority level may have queued requests."""
 
@@ -130,8 +130,8 @@ class SeatAllocator:
             self._grant_seats_to_waiters()
 
     def start_event_loop_iteration(self) -> bool:
-        """Resets the work counters for a new event loop iteration, and admits waiting requests. Returns
-        whether any work is already counted against the new iteration.
+        """Resets each level's work count for a new event loop iteration, and admits waiting requests. Returns
+        whether any level has already used part of its new work limit.
         """
         for level in self._levels.values():
             level.steps, level.pieces = level.pieces, 0

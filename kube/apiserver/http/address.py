@@ -16,7 +16,8 @@ loopback addresses.
 def advertised_address(host: str) -> str:
     """Returns `host` if it is a routable IP address, otherwise the address of the default route's interface.
 
-    This is upstream's ResolveBindAddress. The probe sends no packet.
+    This is upstream's ResolveBindAddress. The interface is found by connecting a UDP socket, which sends no
+    packet.
     """
     try:
         given = ip_address(host)
@@ -34,7 +35,7 @@ def advertised_address(host: str) -> str:
 
 
 class NetworkListener(Struct, frozen=True):
-    """Listening sockets in another network, and the IP address at which that network's clients reach the server."""
+    """The server's listening sockets in a separate network, such as that of the nodes, and its IP address there."""
 
     sockets: tuple[socket.socket, ...]
     ip: str

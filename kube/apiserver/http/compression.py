@@ -34,15 +34,15 @@ def split_into_chunks(body: bytes) -> Iterator[bytes]:
 
 
 def compress_as_gzip_member(data: bytes) -> bytes:
-    """Compresses one write to a stream as a complete gzip member, so that an idle stream does not have to
-    keep a compressor in memory.
+    """Compresses the data as a self-contained gzip member, so that an idle stream needs no compressor in
+    memory.
 
-    Small writes are stored uncompressed. So are very large writes, because compressing them would block the
+    Small data is wrapped without compression. So is very large data, because compressing it would block the
     event loop.
     """
     packer = zlib.compressobj(_LEVEL if THRESHOLD < len(data) <= 2 * _PIECE else 0, zlib.DEFLATED, _GZIP)
-    # Flush the data before ending the gzip member. Go's gzip reader does not release a member's final block
-    # until the next member arrives, so that block must be empty.
+    # Go's gzip reader holds back a member's final block until the next member arrives. Flush first, so that
+    # the final block contains no data.
     return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH) + packer.flush()
 
 

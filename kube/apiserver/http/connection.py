@@ -79,7 +79,7 @@ class Connection(asyncio.Protocol):
         self._certificate: bytes | None = None
         self._remote = ""
         self._parser: HttpRequestParser | None = HttpRequestParser(self)
-        """None once no more requests will be read from the connection."""
+        """The request parser. It is set to None when the connection stops reading requests."""
         self._head_size = 0
         """The number of header bytes received so far, if the request's headers span several reads."""
         self._head_timer: asyncio.TimerHandle | None = None
@@ -102,11 +102,11 @@ class Connection(asyncio.Protocol):
         self._handled: HttpRequest | None = None
         """The request most recently passed to the handler."""
         self._waiter: asyncio.Future[None] | None = None
-        """Set while the worker is idle, waiting for the next request."""
+        """The future on which the connection's task waits for the next request. None while that task is busy."""
         self._paused = False
         """Whether reading is paused because the client pipelines requests faster than they are handled."""
         self._is_sending = False
-        """Whether the client may still be sending a request while the last response is written."""
+        """Whether the connection's last response was written before the request had been fully received."""
         self._last_activity = 0.0
         self._idle: asyncio.TimerHandle | None = None
         self.worker: asyncio.Task[None]
@@ -162,8 +162,8 @@ class Connection(asyncio.Protocol):
             self._head_timer = self._loop.call_later(HEAD_SECONDS, self.close)
 
     def eof_received(self) -> bool | None:
-        """Keeps a half-closed connection open so that a request with a truncated body still gets a response.
-        TLS does not support this.
+        """If the client half-closes in the middle of a request body, keeps the connection open to send a
+        response. A TLS connection cannot stay half-open, and is closed.
         """
         if self._upgraded_protocol is not None:
             return self._upgraded_protocol.eof_received()
@@ -529,11 +529,10 @@ class Connection(asyncio.Protocol):
         self._stop_reading()
 
     async def switch_protocol(self, successor: asyncio.Protocol, data: bytes = b"") -> None:
-        """Hands the connection to another protocol. `data` is the first input for that protocol. Returns when
-        the connection is closed.
+        """Hands the connection over to another protocol, and returns when the connection is closed. `data` is
+        passed to that protocol as its first input.
 
-        All upgrades use this method. Protocols other than WebSocket must first write the 101 response
-        themselves.
+        All upgrades use this method. Except for WebSockets, the caller must first write the 101 response.
         """
         if self._transport is not None:
             self._parser, self._upgraded_protocol = None, successor
@@ -545,7 +544,7 @@ class Connection(asyncio.Protocol):
 
 
 class _CancelOnDisconnectStream:
-    """A Stream that cancels a task when the client disconnects or the server stops."""
+    """A ResponseStreamSource that writes nothing. It cancels a task when the client disconnects or the server stops."""
 
     def __init__(self, task: "asyncio.Task[Any]") -> None:
         self._task = task

@@ -121,7 +121,7 @@ class _ResponseParser:
         self._size = 0
 
     async def read(self, reader: asyncio.StreamReader) -> None:
-        """Raises ConnectionError."""
+        """Reads and parses the next part of the response. Raises ConnectionError."""
         data = await reader.read(_READ)
         self._size += len(data)
         if not data:
@@ -165,7 +165,9 @@ class _ResponseParser:
 async def _stream_body(
     reader: asyncio.StreamReader, writer: asyncio.StreamWriter, received: _ResponseParser
 ) -> AsyncGenerator[bytes, None]:
-    """Yields an empty chunk, then the body as it arrives. Raises ConnectionError if the body is truncated."""
+    """Yields the response body as it arrives, after one empty chunk that lets the caller start the generator.
+    Raises ConnectionError if the body is truncated.
+    """
     try:
         yield b""
         while True:

@@ -19,8 +19,8 @@ from kube.base.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
 
 MAX_TARGET: Final = 256 * 1024
-"""The maximum size of a path plus query, in bytes. It is twice the size limit of one command-line argument,
-such as a kubectl selector.
+"""The maximum size of a URL's path and query, in bytes. It is twice the limit of a command-line argument,
+which leaves room for long kubectl selectors.
 """
 
 _SHORT_TARGET: Final = 8 * 1024
@@ -35,8 +35,8 @@ Query = Mapping[str, Sequence[str]]
 NO_QUERY: Final[Query] = {}
 
 Piece = bytes | Callable[[], bytes]
-"""A chunk of a long body, or a function that produces it. The function may be called twice (see
-`offload`).
+"""A chunk of a long body, or a function that produces the chunk. If the function is too slow for the event
+loop, it is aborted and called again in a thread.
 """
 
 JSON: Final = "application/json"
@@ -214,14 +214,14 @@ class HttpResponse:
 
 
 Later = Callable[[], Awaitable[HttpResponse]]
-"""Produces a response that is slow to build."""
+"""A function that builds a response asynchronously. Handlers return one if the response is slow to build."""
 
 
 class StreamWriter(Protocol):
     """The sending side of a stream. All methods are called on the event loop and do not block."""
 
     def write(self, frame: bytes) -> None:
-        """Send one frame, or several pieces of a chunked body at once. Ignored after the client has disconnected."""
+        """Sends one WebSocket message, or one or more HTTP chunks. Does nothing after the client has disconnected."""
         ...
 
     @property

@@ -12,7 +12,9 @@ if TYPE_CHECKING:
     from kube.apiserver.pki import KeyPair
 
 CHECK_SECONDS: Final = 10.0
-"""How often the server checks its certificate. A single long sleep would miss clock changes and host suspends."""
+"""How often the server checks whether its certificate needs renewal. It polls, because one long sleep would
+miss a clock change or a host suspend.
+"""
 _NO_CHECK_TIME: Final = 0x200000
 """OpenSSL's X509_V_FLAG_NO_CHECK_TIME, which Python's ssl module does not expose."""
 
@@ -38,9 +40,10 @@ def create_server_context(pair: "KeyPair | None", client_authority: bytes) -> ss
 
 
 def skip_client_cert_date_check(context: ssl.SSLContext) -> None:
-    """Disables the handshake's date check for client certificates, and leaves it to the authenticator. A
-    client with an expired certificate then gets a 401 or can use its token. Do not use this with intermediate
-    CAs, whose dates would go unchecked.
+    """Makes the TLS handshake accept expired client certificates, so that the authenticator checks their
+    dates instead. Such a client then gets a 401, or can authenticate with a token.
+
+    Do not use this with intermediate CAs, because nothing would check their dates.
     """
     context.verify_flags |= _NO_CHECK_TIME
 

@@ -69,8 +69,10 @@ def _build_handshake_request(request: HttpRequest, protocol: str) -> bytes:
 async def stream_over_websocket(
     connection: UpgradableConnection, request: HttpRequest, answer: HttpStream
 ) -> None:
-    """Sends each frame of the stream as a WebSocket text message, and ignores client messages, as upstream
-    does. If the client offers exactly one subprotocol, the server echoes it, because browsers fail otherwise.
+    """Sends each frame of the stream as a WebSocket text message. Like upstream, it ignores messages from the
+    client.
+
+    If the client offers exactly one subprotocol, the server accepts it, because browsers fail otherwise.
     """
     offered = request.header("Sec-WebSocket-Protocol").strip()
     messages = _WebSocketWriter(connection)

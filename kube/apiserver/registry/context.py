@@ -38,10 +38,10 @@ def add_warnings(warnings: list[str], texts: Iterable[str]) -> None:
 
 
 class Context(Struct, frozen=True):
-    """Describes who made a request, for which object, and when. It does not hold the objects being written,
-    which are passed as separate arguments.
+    """Describes who made a request, for which object, and when. The objects being written are passed
+    separately.
 
-    ``warnings`` and ``observation`` are owned by the caller, and the steps only append to them.
+    ``warnings`` and ``observation`` belong to the caller. Code that handles the request only adds to them.
     """
 
     user: UserInfo

@@ -1,7 +1,7 @@
-"""The deletion of unreadable objects (KEP-3926; pkg/registry/generic/registry, ``corrupt_obj_deleter.go``).
+"""Deletes objects that cannot be decoded (KEP-3926; upstream's ``corrupt_obj_deleter.go``).
 
-This requires the ``ignoreStoreReadErrorWithClusterBreakingPotential`` option, because it skips finalizers,
-grace periods and hooks.
+Such a deletion skips finalizers, grace periods and hooks, so the client must opt in with
+``ignoreStoreReadErrorWithClusterBreakingPotential``.
 """
 
 from typing import Final
@@ -20,12 +20,14 @@ UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
 
 
 class CorruptObjectDeleter(ObjectDeleter):
-    """Deletes an undecodable stored value, unless it has changed in the meantime. ``object`` is always None."""
+    """Deletes an undecodable stored value, unless it changes in the meantime. The ``object`` attribute stays None."""
 
     _revision = 0
 
     async def plan_next_deletion_action(self) -> bool:
-        """Raises ApiError 409 if the object is readable, 422 for conflicting options, or 404 if it does not exist."""
+        """Confirms that the object is undecodable. Raises ApiError 409 if it is not, 404 if it does not
+        exist, or 422 for conflicting options.
+        """
         if self.outcome is not None:
             return False
         check_delete_options(self._options)

@@ -64,7 +64,7 @@ class CrdStrategy(Strategy):
         )
 
     def has_non_finalizer_removal_block(self, obj: CustomResourceDefinition) -> bool:
-        """The first DELETE only marks a CRD for deletion."""
+        """Returns True until the CRD is marked for deletion, so that the first DELETE never removes it."""
         return obj.metadata.deletion_timestamp is None
 
     def mark_as_deleting(self, obj: CustomResourceDefinition, now: float) -> CustomResourceDefinition:

@@ -47,7 +47,8 @@ class ObjectDeleter:
         except StorageError as error:
             if self._marked is None or not isinstance(error, KeyNotFoundError):
                 raise storage_error_to_api_error(error, self._ctx.resource, self._ctx.name) from None
-            self.outcome = self._build_delete_response(self._marked)  # another request has removed it
+            # This request marked the object for deletion, and another request has since removed it.
+            self.outcome = self._build_delete_response(self._marked)
             return False
         self._step = plan_deletion_step(self._strategy, self._ctx, self.object, self._options)
         if self._step.step == "wait":

@@ -28,10 +28,12 @@ FINALIZER_FOREGROUND: Final = "foregroundDeletion"
 
 
 class NextDeletionAction(msgspec.Struct, frozen=True):
-    """The next step of a deletion, and the delete options with the effective grace period. The steps are:
+    """The next step of a deletion. ``options`` are the delete options, with the effective grace period.
+    ``step`` is one of:
 
     - ``remove``: remove the object from storage.
-    - ``mark``: write ``object`` to mark it for deletion. Unless ``keeps`` is set, it can then be removed.
+    - ``mark``: store ``object``, which is marked for deletion. If ``keeps`` is set, it must then wait for
+      finalizers or its grace period.
     - ``wait``: the object is already marked, and this request does not shorten its grace period.
     """
 

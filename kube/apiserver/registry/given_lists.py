@@ -1,9 +1,9 @@
-"""Preserves the difference between explicitly empty and absent lists in a request body, which decoding would
+"""Preserves the difference between an empty list and an absent list in a request body, which decoding would
 otherwise lose.
 
 The difference matters in three cases:
 - An empty managedFields list clears the managed fields.
-- A client that sends an empty list without `omitempty` becomes its owner in managedFields.
+- If a list field lacks `omitempty` upstream, a client that sends it empty becomes its field manager.
 - A pod's ``resourceClaimStatuses`` is kept if absent and cleared if empty.
 """
 
@@ -55,7 +55,9 @@ _EMPTY: Final = re.compile(
 
 
 def mark_explicit_empty_lists(obj: Any, data: bytes) -> Any:
-    """Returns ``obj``, decoded from ``data``, with its explicitly empty lists replaced by RESET or EXPLICIT_EMPTY."""
+    """Returns ``obj`` with marker values in place of the lists that the client sent as `[]`. ``data`` is the
+    JSON from which ``obj`` was decoded.
+    """
     if _EMPTY.search(data) is None:
         return obj
     tree = parse_json(data)

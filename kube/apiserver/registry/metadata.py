@@ -46,7 +46,7 @@ def check_name_matches_url(obj: Any, name: str) -> None:
 
 
 def is_valid_revision(version: str) -> bool:
-    """Returns whether a new object's resourceVersion is a plausible store revision. Other values are ignored."""
+    """Returns whether the string has the form of a store revision: a positive 64-bit decimal number."""
     return version.isascii() and version.isdecimal() and len(version) <= 20 and 0 < int(version) < 2**64
 
 
@@ -104,7 +104,7 @@ def ignore_timestamp_only_changes(obj: Any, old: Any) -> Any:
     given, held = obj.metadata.managed_fields, old.metadata.managed_fields
     if given is held or len(given) != len(held) or not given:
         return obj
-    if replace(old, metadata=obj.metadata) != obj:  # fast path: something besides the metadata changed
+    if replace(old, metadata=obj.metadata) != obj:  # fast path: a field outside the metadata changed
         return obj
     kept = replace(obj, metadata=replace(obj.metadata, managed_fields=held))
     if kept != old:

@@ -64,11 +64,13 @@ class NamespaceFinalizeStrategy(StatusStrategy):
 
 
 class AlwaysFinalizedDeletionStore(Store):
-    """The store for namespaces and CRDs, whose deletion always waits for a controller."""
+    """The registry store for namespaces and CRDs. Deleting one always waits until a controller has removed
+    its contents.
+    """
 
     async def create_deleter(self, ctx: Context, options: DeleteOptions) -> ObjectDeleter:
-        """Checks the UID precondition early, because upstream words that error differently for namespaces and
-        CRDs.
+        """Checks the UID precondition before the generic code does, because upstream has a different error
+        message for namespaces and CRDs.
         """
         wanted = options.preconditions
         if wanted is not None and wanted.uid is not None:

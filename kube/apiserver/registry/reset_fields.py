@@ -1,5 +1,5 @@
-"""The fields that a write to a resource or subresource cannot change. Such a write never gains ownership of
-them.
+"""The fields that a write to a given resource or subresource cannot change, such as the spec in a status
+update. The writer never becomes their field manager.
 
 Source of the facts: GetResetFields and GetResetFieldsFilter of upstream's strategies.
 """

@@ -57,9 +57,10 @@ def _build_field_getter(zero: Any, field: SelectableField) -> FieldGetter:
 
 
 def _string_attribute_path(value: Any, path: str) -> str | None:
-    """Returns the attrgetter path of a field that is always a string, or None for any other field.
+    """Converts a JSON field path to a Python attribute path. Returns None unless the field always holds a
+    string.
 
-    ``value`` is the kind's zero object, in which every optional field is None.
+    ``value`` is an empty object of the kind, in which every optional field is None.
     """
     steps: list[str] = []
     for step in path.split("."):
@@ -74,11 +75,9 @@ def _string_attribute_path(value: Any, path: str) -> str | None:
 
 
 _CHARS_PER_FILTER: Final = 1024
-"""When estimating the cost of matching, each run of this many selector characters counts as one extra
-filter.
-"""
+"""The estimated cost of matching one object grows by 1 for every this many characters of selector text."""
 _COST_PER_CHAR: Final = 7
-"""The cost of one selector character, in `kube.base.cost` units."""
+"""The estimated CPU cost of parsing one selector character, charged to the event loop's work budget."""
 
 
 class SelectorCompiler:
@@ -151,7 +150,9 @@ class SelectorCompiler:
     def _extract_key_terms(
         self, namespace: str, terms: tuple[fields.FieldRequirement, ...]
     ) -> tuple[str, str, tuple[fields.FieldRequirement, ...]]:
-        """Extracts the exact namespace and name that the terms require, and returns them with the remaining terms."""
+        """Returns the namespace and name that the field selector requires, if any, and the selector's
+        remaining terms.
+        """
         if self._resource.namespaced and not namespace:
             asked = _exact_match_value(terms, _NAMESPACE)
             if asked is not None and not check_dns1123_label(asked):

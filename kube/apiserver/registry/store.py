@@ -68,8 +68,8 @@ quota and IPs reserved for it must be kept.
 class Store:
     """Serves a stored resource or, with a different strategy, a subresource such as status.
 
-    ``unattended`` lists the disabled controllers that this resource's objects need. Creating such an object
-    returns a warning.
+    ``unattended`` lists the controllers that this resource needs but that are disabled. A client that creates
+    an affected object gets a warning.
     """
 
     def __init__(
@@ -169,8 +169,9 @@ class Store:
         return [*own, *[each.warning for each in self._unattended if each.concerns(new)]]
 
     async def create(self, ctx: Context, new: Any, undo: Undo) -> ObjectResult:
-        """Stores a validated object. Raises ApiError (409). Clears ``undo`` unless the write definitely
-        failed, so that reservations are not rolled back.
+        """Stores a validated object. Raises ApiError (409).
+
+        If the write succeeded or may have succeeded, the rollback callbacks in ``undo`` are discarded.
         """
         name = new.metadata.name
         try:
@@ -218,7 +219,9 @@ class Store:
     def begin_update(
         self, ctx: Context, preconditions: Preconditions | None, *, may_create: bool
     ) -> OptimisticKeyUpdate:
-        """With ``may_create``, a missing object is created even if its kind does not allow create-on-update."""
+        """Starts an optimistic update. With ``may_create``, a missing object is created even if its kind does
+        not allow create-on-update.
+        """
         return self.storage.begin_update(
             self.key(ctx.namespace, ctx.name),
             may_create=(may_create or self.resource.created_by_update) and not ctx.subresource,
@@ -268,8 +271,9 @@ class Store:
     async def finish_update(
         self, ctx: Context, update: OptimisticKeyUpdate, new: Any, old: Any, undo: Undo
     ) -> ObjectResult:
-        """Stores a validated object, or deletes it if its last finalizer was removed. Clears ``undo`` unless
-        the write definitely failed, so that reservations are not rolled back.
+        """Stores a validated object, or deletes it if its last finalizer was removed.
+
+        If the write succeeded or may have succeeded, the rollback callbacks in ``undo`` are discarded.
         """
         is_over = (
             old is not None
@@ -327,8 +331,8 @@ class Store:
     ) -> ListResult:
         """Lists the objects that a deletecollection request will delete."""
         ctx.warn(*self.strategy.warnings_on_delete(options))
-        # Always set a limit, as upstream does, because that makes the list read exactly the requested
-        # resourceVersion.
+        # With a limit, a list is read at exactly the requested resourceVersion. Upstream also always sets one
+        # here.
         return await self.list(ctx, replace(list_options, limit=list_options.limit or sys.maxsize))
 
     async def delete(self, ctx: Context, options: DeleteOptions) -> None:

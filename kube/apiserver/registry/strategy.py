@@ -28,9 +28,7 @@ from kube.apiserver.registry.reset_fields import metadata_for_status_update
 from kube.base.chance import SeededRandom
 
 _KINDS_WITHOUT_METADATA_CHECK: Final = frozenset((("", "Event"), ("policy", "PodDisruptionBudget")))
-"""The kinds whose upstream validation function skips the metadata. They get only the generic metadata
-validation.
-"""
+"""For these kinds, upstream's kind-specific validation ignores the metadata. Only the generic metadata checks apply."""
 _KINDS_WITHOUT_METADATA_DIFF: Final = frozenset(
     (
         "CSINode",
@@ -48,9 +46,7 @@ _KINDS_WITHOUT_METADATA_DIFF: Final = frozenset(
         "VolumeAttachment",
     )
 )
-"""The kinds whose upstream validation function checks the new metadata, but does not compare it with the
-old.
-"""
+"""For these kinds, upstream's kind-specific validation checks the new metadata without comparing it to the old."""
 _FORMERLY_ACCEPTED_ERRORS: Final = re.compile(
     r"\.image\.reference: |tolerations\[\d+\]\.operator: |leading 0s|IPv4-mapped|beyond the prefix length"
     r"|dnsConfig\.searches\[|name must consist of alphabetic|for zero sleep"
@@ -162,10 +158,11 @@ class Strategy:
     def with_metadata_errors(
         self, ctx: Context, faults: list[FieldError], new: Any, old: Any
     ) -> list[FieldError]:
-        """Returns the generic metadata errors, followed by the kind's own validation errors (``faults``).
+        """Returns the generic metadata errors, followed by the kind-specific errors in ``faults``. As in
+        upstream, a metadata error may appear twice.
 
-        When finalizers change, this is called even with no ``faults``, because many kinds do not validate
-        finalizers themselves. As in upstream, a metadata error can be reported twice.
+        Many kinds do not validate finalizers, so this is called whenever finalizers change, even if
+        ``faults`` is empty.
         """
         if (ctx.resource.group, self.resource.kind) in _KINDS_WITHOUT_METADATA_CHECK:
             faults = [fault for fault in faults if not fault.field.startswith("metadata")]
@@ -177,16 +174,17 @@ class Strategy:
     def select_update_blocking_errors(
         self, ctx: Context, faults: list[FieldError], old: Any
     ) -> list[FieldError]:
-        """Returns the errors that should reject the update.
+        """Returns the validation errors that should reject the update.
 
-        An object imported from a dump may already be invalid. Its existing errors must not block status
-        updates or finalizer removal, because then its namespace could never be deleted. Custom resources have
-        their own validation ratcheting instead.
+        An object imported from a cluster dump may be invalid from the start. Such old errors must not block
+        status updates or finalizer removal, or the object's namespace could never be deleted. Custom
+        resources are not covered, because they have validation ratcheting.
         """
         is_deleted = old.metadata.deletion_timestamp is not None
         if not faults or self.resource.is_custom or not (is_deleted or ctx.subresource == "status"):
             return faults
-        # A negative generation makes observedGeneration invalid too, so tolerate that.
+        # If the stored generation is negative, an observedGeneration copied from it is invalid too. Ignore
+        # that error.
         if old.metadata.generation < 0:
             faults = [each for each in faults if not each.field.endswith(".observedGeneration")]
         known = self.with_metadata_errors(ctx, self.validate_update(ctx, old, old), old, old)

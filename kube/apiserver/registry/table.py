@@ -100,8 +100,8 @@ STRATEGIES: Final[Mapping[Name, type[Strategy]]] = {
     ("scheduling.k8s.io", "priorityclasses"): traits.PriorityClassStrategy,
     ("storage.k8s.io", "csidrivers"): traits.CSIDriverStrategy,
 }
-"""Strategies that are constructed from the resource alone. ``install_all_resources`` builds those with
-further dependencies.
+"""Maps resources to their special strategies. Strategies that need extra constructor arguments are built in
+``install_all_resources`` instead.
 """
 
 SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]]] = {
@@ -193,13 +193,17 @@ def install_all_resources(
     service_range: str = DEFAULT_CIDR,
     tuning: Tuning = DEFAULT_TUNING,
 ) -> Mapping[Name, Store]:
-    """Installs every resource in the registry's table. Returns the stores, keyed by group and resource.
+    """Installs every resource in the registry's table, and returns the stores by group and resource. Raises
+    LookupError if a resource has no handler.
 
-    ``reviews`` holds the REST handlers of the review kinds. ``guard`` checks for RBAC escalation, if given.
-    ``authorizer`` checks field-level permissions. ``controllers`` names the running controllers, or is None
-    if they are unknown. Creating an object that needs any other controller returns a warning. ``components``
-    holds the health checks for componentstatuses. ``prepare_ips`` is awaited before a cluster IP is
-    allocated. ``issuer`` signs service account tokens. Raises LookupError if a resource has no handler.
+    - ``reviews``: the REST handlers of the review kinds.
+    - ``guard``: checks for RBAC escalation, if given.
+    - ``authorizer``: checks field-level permissions.
+    - ``controllers``: the running controllers, or None if unknown. Creating an object that needs another one
+      gives a warning.
+    - ``components``: the health checks for componentstatuses.
+    - ``prepare_ips``: awaited before a cluster IP is allocated.
+    - ``issuer``: signs service account tokens.
     """
     rows = {(row.group, row.plural): row for row in registry.table.list_storage_version_resources()}
 

@@ -41,7 +41,7 @@ class IPAddressStrategy(Strategy):
 
 
 class ServiceCIDRStrategy(Strategy):
-    """Without ServiceCIDRStatusFieldWiping, writes to the main resource set the status too."""
+    """If the ServiceCIDRStatusFieldWiping feature gate is off, a create or update can also set the status."""
 
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
         return super().prepare_for_create(ctx, obj) if "ServiceCIDRStatusFieldWiping" in ctx.features else obj

@@ -23,7 +23,9 @@ class DeploymentStrategy(Strategy):
 
 
 class DaemonSetStrategy(Strategy):
-    """Tracks the pod template's generation in an annotation, which replaces a field of older API versions."""
+    """Counts changes to the pod template in an annotation. Older API versions had the field
+    templateGeneration for this.
+    """
 
     def prepare_for_create(self, ctx: Context, obj: DaemonSet) -> DaemonSet:
         asked = _get_template_generation(obj)

@@ -23,7 +23,7 @@ class CacheCounts(Struct, frozen=True, kw_only=True):
     returned: int
     """The number of objects returned by lists that were served from the cache."""
     stored_lists: int
-    """The number of lists that were read from the store. The next two fields count the objects in those lists."""
+    """The number of lists that were read from the store instead of the cache."""
     stored_fetched: int
     stored_returned: int
 

@@ -102,8 +102,8 @@ class Cacher:
         self._watchers.dispatch(changes)
 
     def _cache_entry_from_store_event(self, event: Event) -> StoredObjectVersion:
-        """Returns the entry for a store event. If this process made the write, its entry is reused. Otherwise
-        the stored value is decoded.
+        """Returns the cache entry for a store event. If this process made the write, the event carries the
+        decoded object. Otherwise the stored value is decoded.
         """
         note = event.note
         if type(note) is StoredObjectVersion and note.key == event.kv.key:
@@ -120,8 +120,8 @@ class Cacher:
 
     @property
     def is_cache_populated(self) -> bool:
-        """Whether the cache has content to serve. That content may be stale if a corrupt value has stopped
-        the cache's updates.
+        """Whether the cache has been filled. Its content may be stale if an undecodable value has stopped its
+        updates.
         """
         return self._follower.is_populated
 
@@ -311,7 +311,7 @@ class Cacher:
                 prev = known.pop(kv.key, None)
                 if prev is None and event.prev_kv is not None:
                     prev = self._storage.decode_entry(event.prev_kv)
-                # The previous version of this key is no longer available after compaction.
+                # The key existed before this event, so a missing previous value means that it was compacted.
                 if prev is None and kv.version != 1:
                     raise too_old_resource_version(after, kv.mod_revision)
                 entry = None if event.type is EventType.DELETE else self._storage.decode_entry(kv)

@@ -40,7 +40,8 @@ class Codec:
         # Cache the spec's JSON only for unscheduled pods, whose specs are often identical.
         if obj.__class__ is Pod and not obj.spec.node_name:
             obj = replace(obj, spec=_encode_pod_spec(obj.spec))
-        buffer, self._buffer = self._buffer, bytearray()  # take the buffer, so that no other thread uses it
+        # Remove the shared buffer while it is in use, so that no other thread writes to it.
+        buffer, self._buffer = self._buffer, bytearray()
         encode_into(obj, buffer)
         value = empty_lists_to_null(obj, bytes(buffer))
         if len(value) <= MAX_REUSED_BUFFER_BYTES:
@@ -48,8 +49,8 @@ class Codec:
         return value
 
     def decode(self, value: bytes) -> tuple[Any, bool]:
-        """Returns the object, and whether ``value`` is exactly its JSON (no defaults were added). Raises
-        DecodeError.
+        """Returns the decoded object, and whether ``value`` is already its exact JSON, without conversion or
+        added defaults. Raises DecodeError.
         """
         objects, is_own = self._objects, value[:3] != b"k8s"
         read = objects.decode(nulls_to_zero_values(objects.zero, value)) if is_own else None

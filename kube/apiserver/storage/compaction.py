@@ -23,7 +23,7 @@ CHECK_SECONDS: Final = 10.0
 BUSY_CHECK_SECONDS: Final = 2.0
 """The check interval while the history uses more than half of its limit."""
 PRUNED_SECONDS: Final = 5.0
-"""The check interval after a compaction by size. It gives the store time to free the memory."""
+"""The delay before the next check after an oversized history was compacted. The store needs time to free the memory."""
 MAX_HISTORY_BYTES: Final = 128 * 1024 * 1024
 """The memory limit for the history, summed over all store members."""
 KEPT_SHARE: Final = 0.75
@@ -50,10 +50,10 @@ class StoreCompactor:
         self._pause = CHECK_SECONDS
 
     async def run(self, grown: asyncio.Event | None = None) -> None:
-        """Compacts until cancelled. Store errors are logged, and the next check retries.
+        """Runs compaction until cancelled. Store errors are logged, and the next check retries.
 
-        If ``grown`` is given, a small history is checked only when that event is set, instead of being
-        polled. The caller must set it after each large volume of writes.
+        ``grown`` is an event that the caller sets whenever much data has been written. If it is given, the
+        history's size is not polled while it is small.
         """
         async with TaskOwner("compaction") as tasks:
             if grown is not None:

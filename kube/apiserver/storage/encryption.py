@@ -23,8 +23,8 @@ _GCM_NONCE: Final = 12
 
 
 class _CipherScheme(NamedTuple):
-    """A cipher. `seal` takes (secret, plaintext, storage key, rng), and `unseal` takes (secret, ciphertext,
-    storage key).
+    """A cipher's two functions. `seal` encrypts (secret, plaintext, storage key, random source), and `unseal`
+    decrypts (secret, ciphertext, storage key).
     """
 
     seal: Callable[[bytes, bytes, bytes, Random], bytes]

@@ -90,8 +90,8 @@ class Etcd3Storage:
         value, is_current = kv.value, True
         try:
             if self._encryption is not None:
-                # If the value was encrypted with an older key, the entry does not keep the stored bytes. The
-                # next update then counts as a change and re-encrypts the value.
+                # If the value was encrypted with an old key, its bytes are not kept for comparison. The next
+                # update then always writes, which re-encrypts the value.
                 value, is_current = self._encryption.from_storage(value, kv.key)
             obj, exact = self._codec.decode(value)
         except DecodeError as error:
@@ -132,11 +132,10 @@ class Etcd3Storage:
     async def compare_and_swap(
         self, key: bytes, obj: Any, current: StoredObjectVersion | None, ttl: int
     ) -> StoredObjectVersion | KeyValue | None:
-        """Writes ``obj`` if the key still has the revision of ``current`` (compare-and-swap). An unchanged
-        value is not written.
+        """Writes ``obj`` if the key still has the revision of ``current``. An unchanged value is not written.
 
-        Returns the object's entry. If a concurrent write won, returns the key's new KeyValue instead, or None
-        if it was deleted.
+        On success, returns the stored entry. After a conflict, returns the key's current KeyValue, or None if
+        the key was deleted.
         """
         # ``StoredObjectVersion.set_revision`` mutates the object, so make a private copy.
         obj = with_metadata(obj, "resource_version", "")
@@ -315,7 +314,9 @@ class Etcd3Storage:
 
 
 class _Etcd3GuaranteedUpdate(Struct):
-    """Implements ``OptimisticKeyUpdate``. A failed write returns the key's new state, so a retry needs no read."""
+    """An ``OptimisticKeyUpdate`` on etcd. After a conflict, etcd returns the key's new value, so a retry
+    needs no read.
+    """
 
     storage: Etcd3Storage
     key: bytes

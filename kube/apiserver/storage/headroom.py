@@ -1,8 +1,8 @@
-"""Makes writes leave headroom below the store's value size limit.
+"""Rejects writes that come too close to the store's size limit for values.
 
-An object at the size limit could not be labelled or marked for deletion. So a create must leave room for
-updates, and an update must leave room for the deletion marks. This does not apply to a real etcd, which does
-not report its limit.
+An object right at the limit could no longer be labelled or marked for deletion. So a create must leave room
+for updates, and an update must leave room for a deletionTimestamp and finalizer. A real etcd does not report
+its limit, so the check does not apply to it.
 """
 
 from typing import Any, Final

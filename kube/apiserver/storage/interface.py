@@ -50,7 +50,9 @@ class DerivedFormCache(msgspec.Struct, eq=False, kw_only=True):
     _views: dict[Hashable, Any] | None = None
 
     def get_or_compute(self, key: Hashable, make: Callable[[Self], T]) -> T:
-        """Returns ``make(self)``, cached under ``key`` (such as an API version, a representation or a frame)."""
+        """Returns ``make(self)``, cached under ``key``. A key identifies one derived form, such as an API
+        version or encoding.
+        """
         if self._views is None:
             self._views = {}
         try:
@@ -61,12 +63,12 @@ class DerivedFormCache(msgspec.Struct, eq=False, kw_only=True):
 
 
 class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
-    """One version of one object.
+    """One stored version of an API object. It is immutable, except through :meth:`set_revision`.
 
-    ``object`` is the decoded object, whose resourceVersion is ``revision``. ``value`` is its stored JSON,
-    which has no resourceVersion. ``value`` is None for dry-run results and for objects that were converted or
-    defaulted on read. ``cause`` traces a write made by this process. Only :meth:`set_revision` modifies an
-    instance.
+    - ``object``: the decoded object, whose resourceVersion is ``revision``.
+    - ``value``: the stored JSON, which has no resourceVersion. None after a dry run, or if the object was
+      converted or defaulted on read.
+    - ``cause``: what triggered the write, if this process made it.
     """
 
     # gc=False is set because entries are numerous and never form reference cycles.
@@ -81,12 +83,10 @@ class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
     """The offset in ``value`` at which to insert the resourceVersion, or 0 if unknown."""
 
     def set_revision(self, revision: int, stored: KeyValue | None = None) -> None:
-        """Sets the revision at which this entry was written. Later calls do not change the revision.
+        """Sets the revision once the write has committed. Later calls do not change it.
 
-        The revision is 0 until the write commits. No other code uses the object before then, so it is safe to
-        set its resourceVersion in place.
-
-        ``stored`` is the store's record of the write. The entry reuses the record's key and bytes where
+        The object's resourceVersion is set in place, which is safe because no other code uses the object
+        before the commit. ``stored`` is the store's record of the write. Its key and bytes are shared where
         possible, to save memory.
         """
         if not self.revision:
@@ -113,11 +113,11 @@ class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
         return self._encoded or b"".join(parts)
 
     def encoded_chunks(self, start: int) -> tuple[bytes, bytes, memoryview]:
-        """Returns ``encoded[start:]`` in three chunks. ``start`` may skip at most the leading kind and
-        apiVersion.
+        """Returns the object's JSON from offset ``start``, in three chunks. ``start`` may skip only the
+        leading kind and apiVersion.
 
-        Inserts the resourceVersion into the stored bytes on every call, to avoid keeping a second copy of
-        each object in memory.
+        The chunks are the stored bytes with the resourceVersion inserted in the middle. This avoids keeping a
+        second copy of each object in memory.
         """
         if self._encoded is None:
             value = self.value or b""
@@ -176,9 +176,9 @@ class EventSink(Protocol):
 class Selection(msgspec.Struct, frozen=True, kw_only=True):
     """The objects that a list or a watch selects.
 
-    ``namespace`` and ``name`` select by key, and ``matches`` checks everything else. ``index`` is an optional
-    (field, value) pair that the cache can look up directly. After such a lookup, only ``residual`` remains to
-    be checked.
+    ``namespace`` and ``name`` restrict the storage key, and the predicate ``matches`` checks all other
+    conditions. As a shortcut, the cache may look up the (field, value) pair ``index``, and then apply only
+    the predicate ``residual``.
     """
 
     namespace: str = ""
@@ -322,9 +322,7 @@ class Storage(Protocol):
 
     @property
     def is_cache_populated(self) -> bool:
-        """Whether the cache holds the current state, or the last state before an undecodable value stopped
-        its updates.
-        """
+        """Whether the watch cache has been filled. It may be stale if an undecodable value has stopped its updates."""
         ...
 
     async def start(self) -> None:

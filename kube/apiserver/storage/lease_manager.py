@@ -27,8 +27,8 @@ MAX_EXPIRING: Final = 50_000
 
 
 class _GrantedLease(msgspec.Struct):
-    """A lease that the store has granted. ``objects`` estimates the number of attached keys by counting
-    writes. ``counted`` is True once the store has reported the exact number.
+    """A lease that the store has granted. ``objects`` is the number of attached keys. It is an estimate,
+    based on the number of writes, until ``counted`` is True.
     """
 
     id: int
@@ -74,8 +74,8 @@ class LeaseManager:
             return granted.id
 
     def _try_reuse_lease(self, ttl: int) -> int:
-        """Attaches an object to the newest lease and returns its ID, or returns 0 if the lease is full or
-        does not fit ``ttl``.
+        """Assigns an object to the newest lease and returns the lease's ID. Returns 0 if that lease is full,
+        or expires too early or too late for ``ttl``.
         """
         if not self._held:
             return 0

@@ -1,9 +1,9 @@
 """Handles the empty lists and zero timestamps that upstream serializes as null.
 
-Upstream's storage format cannot represent an empty list. Lists that are always serialized therefore come back
-as null, and this server does the same. A zero timestamp is only stored if a client has set it.
+Upstream's storage cannot represent an empty list, so an empty list without `omitempty` is read back as null.
+This server does the same. A zero timestamp is stored only if a client has set it.
 
-Fields are matched by their full path, because free-form values may have keys with the same names.
+Fields are matched by their full path, because free-form JSON may contain keys with the same names.
 """
 
 from collections.abc import Mapping, Sequence
@@ -52,7 +52,7 @@ class _JsonFieldValueReplacer:
         self._path = path.split(".")
         self._old, self._new = Raw(old.encode()), Raw(new.encode())
         self.hint = f'"{self._path[-1]}":{old}'.encode()
-        """JSON that does not contain these bytes can be skipped without parsing."""
+        """A substring for a quick check: JSON that does not contain it needs no replacement."""
 
     def __call__(self, data: bytes) -> bytes:
         try:
@@ -97,10 +97,9 @@ def empty_lists_to_null(obj: Any, data: bytes) -> bytes:
 
 
 def nulls_to_zero_values(zero: Any, data: bytes) -> bytes:
-    """Replaces the nulls that stand for empty lists and zero timestamps with those values, so that they
-    decode correctly.
+    """Turns nulls in stored JSON back into the empty lists and zero timestamps that they stand for.
 
-    ``zero`` is an object of the same kind as ``data``. Only its apiVersion and kind are used.
+    ``zero`` is any object of the same kind as ``data``. Only its apiVersion and kind are used.
     """
     for swap in _READ.get((zero.api_version, zero.kind), ()):
         if swap.hint in data:

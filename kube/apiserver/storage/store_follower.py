@@ -1,7 +1,8 @@
-"""Keeps a watch cache in sync with the store: lists, watches, and restarts the watch after an error.
+"""Keeps a watch cache in sync with the store by listing and then watching. The watch is restarted after an
+error.
 
-An in-process store passes each change to the cache before it makes the change visible. A consistent list
-therefore never has to wait for the cache.
+An in-process store updates the cache before a change becomes visible to readers, so a consistent list never
+has to wait for the cache.
 """
 
 import asyncio
@@ -27,7 +28,7 @@ log = get_logger(__name__)
 WAIT_SECONDS: Final = 3.0
 """How long a request waits for the cache to start or to reach a revision (upstream's blockTimeout)."""
 PROGRESS_SECONDS: Final = 0.1
-"""The interval between progress requests to a remote store while a request is waiting."""
+"""While a request waits for the cache to catch up, a remote store is asked for a progress notification this often."""
 CORRUPT_SECONDS: Final = 1.0
 """The interval between retries after a corrupt value has stopped the cache, as in upstream."""
 _RETRY: Final = Backoff(initial=0.1, cap=10.0)
@@ -105,8 +106,7 @@ class WatchCacheFeeder:
             task = self._ensure_startup_task()
             try:
                 async with asyncio.timeout(self._wait_seconds):
-                    # return_exceptions keeps a cancellation of the startup task from propagating to this
-                    # caller.
+                    # With return_exceptions, this caller is not cancelled if the startup task is.
                     await asyncio.gather(asyncio.shield(task), return_exceptions=True)
             except TimeoutError:
                 raise too_many_requests("storage is (re)initializing", 1) from None
@@ -175,7 +175,8 @@ class WatchCacheFeeder:
         except CorruptObjectError:
             return True
         except StoreError:
-            return False  # restart anyway: the restart waits for the store and logs the outage
+            # The store is unavailable. Let the cache restart, which waits for the store and logs the outage.
+            return False
         return False
 
     async def _try_start_watch(self) -> StoreError | CorruptObjectError | None:

@@ -31,7 +31,7 @@ def convert_upstream_value(value: bytes) -> bytes:
             case "apiextensions.k8s.io/v1beta1":
                 _convert_v1beta1_crd_spec_to_v1(tree["spec"])
             case "apiregistration.k8s.io/v1beta1":
-                """This version has the same fields as v1."""
+                """Only the apiVersion needs to change, because v1beta1 has the same fields as v1."""
             case _:
                 return value
     except (msgspec.DecodeError, RecursionError, LookupError, TypeError, AttributeError) as error:

@@ -25,7 +25,7 @@ MAX_HISTORY_BYTES: Final = 16 * 1024 * 1024
 additional memory.
 """
 FRESH_SECONDS: Final = 75.0
-"""Events older than this are dropped (upstream's eventFreshDuration), down to a minimum history size."""
+"""Events older than this are dropped from the history, unless it is already small (upstream's eventFreshDuration)."""
 MIN_HISTORY_BYTES: Final = 256 * 1024
 
 FieldGetter = Callable[[Any], str]
@@ -82,10 +82,11 @@ class CacheEvent(Struct, eq=False):
 
 
 class SharedChangeWatchEvents(Struct, eq=False):
-    """The watch events that different watchers receive for one change. Each event is built and encoded only
-    once.
+    """Builds the ADDED, MODIFIED and DELETED events for one change on demand, so that all watchers share
+    them.
 
-    A watcher receives ADDED if the object starts matching its selector, and DELETED if it stops matching.
+    Watchers can see the same change differently: an object that starts matching a watcher's selector is
+    ADDED, and one that stops matching is DELETED.
     """
 
     change: CacheEvent
@@ -94,7 +95,9 @@ class SharedChangeWatchEvents(Struct, eq=False):
     _deleted: StoredEvent | None = None
 
     def event_for_selector_match(self, was: bool, now: bool) -> StoredEvent | None:
-        """Returns the event for a watcher, given whether the object matched before (``was``) and matches ``now``."""
+        """Returns the event for a watcher, or None. ``was`` and ``now`` say whether its selector matched the
+        object before and after the change.
+        """
         entry, prev = self.change.entry, self.change.prev
         if now and entry is not None:
             if was:
@@ -116,14 +119,15 @@ class SharedChangeWatchEvents(Struct, eq=False):
         return self._deleted
 
     def get_filtered_event(self, filter_: Filter, was: bool, now: bool) -> StoredEvent | None:
-        """Returns the event for a watcher whose selection also depends on ``filter_``."""
+        """Like ``event_for_selector_match``, but the object counts as matching only if it also passes ``filter_``."""
         entry, prev = self.change.entry, self.change.prev
         was = was and prev is not None and filter_(prev.object)
         return self.event_for_selector_match(was, now and entry is not None and filter_(entry.object))
 
 
 class WatchCache:
-    """Holds all objects as of ``revision``, and every change after the revision ``floor``.
+    """Holds the objects of one resource as of ``revision``, and the history of changes since the older
+    revision ``floor``.
 
     ``fields`` maps each indexed field to a function that reads it from an object. ``prefix`` is the
     resource's key prefix and ends in a slash. The rest of a key is ``namespace/name``, or ``name`` for

@@ -26,14 +26,14 @@ ANY: Final = ("", "")
 """The index key for watchers of all objects. It is a tuple, so that no namespace name can collide with it."""
 
 _Change = tuple[SharedChangeWatchEvents, bool, bool]
-"""A change, and whether its object matched the watchers' index key before and after it."""
+"""A change as seen by the watchers under one index key: (events, object matched before, object matches now)."""
 
 
 class Watcher:
-    """A single watch, which also serves as the handle to cancel it.
+    """A single watch, which is also the handle to cancel it.
 
-    The watcher buffers new events until its initial events are delivered. It is then ``live`` until it is
-    closed.
+    New events are buffered until the initial events have been delivered. After that, ``live`` is true and
+    events are delivered immediately.
     """
 
     __slots__ = (
@@ -68,7 +68,7 @@ class Watcher:
         self.backlog: list[StoredEvent] = []
 
     def cancel(self) -> None:
-        """Stops the watch without calling the sink's ``closed``. Idempotent."""
+        """Stops the watch without notifying its sink. It is safe to call this more than once."""
         if self.active:
             self.active = self.live = False
             self.backlog.clear()

@@ -51,7 +51,7 @@ class Rule:
             late.forward_due_events(everything=True)
 
     def takes(self, call: InterceptedCall) -> bool:
-        """Counts the request and returns whether the rule applies to it."""
+        """Returns whether the fault should be injected into this request, and updates the rule's request counters."""
         spec = self.spec
         if self.hits == (spec.times or (1 if spec.nth else inf)) or not spec.matches(call):
             return False
@@ -154,8 +154,8 @@ class Faults:
     async def disturb(
         self, call: InterceptedCall, send: Callable[[], Awaitable[T]], watch: InterceptedWatch | None
     ) -> T:
-        """Applies the rules to a request in order. Delays accumulate, and the first rule that injects an
-        error stops the search.
+        """Sends a request, injecting the faults of all rules that apply to it. Rules are checked in order.
+        Their delays add up, and the first one that injects an error ends the check.
         """
         delay = 0.0
         for rule in self:

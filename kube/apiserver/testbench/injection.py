@@ -35,8 +35,8 @@ async def send_with_injected_fault(
     send: Callable[[], Awaitable[T]],
     sleep: Callable[[float], Awaitable[None]] = asyncio.sleep,
 ) -> T:
-    """Sends a request with an injected fault. If the server itself rejects the request, the server's error is
-    raised instead of the injected error.
+    """Sends a request, injecting the fault. If the request is really executed and fails, that error is raised
+    instead of the injected one.
     """
     if fault.delay:
         await sleep(fault.delay)

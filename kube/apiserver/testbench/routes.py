@@ -79,7 +79,8 @@ def build_routes(
         return log.role(name, user=user, agent=agent)
 
     async def wait_until_settled(query: dict[str, str], _: bytes) -> object:
-        # The parameter is called "within" because the API server itself consumes "timeout".
+        # The time limit is called "within", because the API server already uses the query parameter
+        # "timeout".
         quiet, within = parse_parameters(query, quiet="1s", within="30s")
         try:
             await wait_until_requests_settle(interceptor, quiet, within)
@@ -122,7 +123,9 @@ def parse_parameters(query: Mapping[str, str], **defaults: str) -> list[str]:
 
 
 def _escape_surrogates(request: LoggedRequest) -> LoggedRequest:
-    """Escapes surrogates in the names. In-process callers can send them, for example from a file name."""
+    """Escapes lone Unicode surrogates in the request's name and namespace. An in-process caller can pass
+    them, for example in a string taken from a file name.
+    """
     if request.name.isascii() and request.namespace.isascii():
         return request
     name, namespace = (

@@ -29,8 +29,8 @@ class Selection(TypedDict, total=False):
     """The keyword arguments that select the requests for a ``Faults`` method. An omitted one matches everything."""
 
     user: str
-    """The user name, in which ``*`` matches any string. If it is omitted, the cluster's own components are
-    not affected.
+    """The user name, in which ``*`` matches any string. If omitted, the rule matches every client except the
+    cluster's own components.
     """
     agent: str
     """The program name from the User-Agent header, in which ``*`` matches any string."""
@@ -53,10 +53,11 @@ class Selection(TypedDict, total=False):
 
 
 class RuleSpec(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
-    """Empty selectors select everything. ``user``, ``agent``, ``namespace`` and ``name`` may contain ``*``.
+    """A fault rule: an action, and the requests that it applies to. Empty fields match every request.
+    ``user``, ``agent``, ``namespace`` and ``name`` may contain ``*``.
 
-    The rule starts at the ``nth`` matching request and affects a fraction (``share``) of the requests from
-    there on. It stops after ``times`` hits. If only ``nth`` is set, it affects just that request.
+    The rule starts at the ``nth`` matching request, and from then on affects the fraction ``share`` of them.
+    It stops after affecting ``times`` requests. With ``nth`` but no ``times``, it affects only one.
     """
 
     action: str

@@ -12,7 +12,9 @@ _LONGEST: Final = 1e9
 
 
 def parse_positive_duration(given: object, what: str, *, is_jump: bool = False) -> float:
-    """Converts a duration to a positive number of seconds. Zero is allowed only for a clock jump. Raises ValueError."""
+    """Converts a duration to a positive number of seconds. With ``is_jump`` (advancing the clock), zero is
+    also allowed. Raises ValueError.
+    """
     seconds = _try_parse_duration(given)
     if is_jump and seconds is not None and seconds < 0:
         raise ValueError(f"time does not go back: give a positive duration, not {given!r}")

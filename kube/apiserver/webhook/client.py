@@ -41,14 +41,14 @@ _REDIRECTS: Final = {301: False, 302: False, 303: False, 307: True, 308: True}
 """Maps each redirect status to whether it preserves the method and body."""
 _MAX_REDIRECTS: Final = 10
 OVERDUE_SECONDS: Final = 0.5
-"""A request counts as overdue after this long. It is shorter than the minimum webhook timeout."""
+"""A request is reported as overdue after this long, which is before even the shortest webhook timeout expires."""
 
 
 class WebhookClient:
-    """Sends requests to external servers, without forwarding client credentials. If ``Target.is_guarded`` is
-    set, the resolved IP address is checked, and the connection goes to exactly that address.
+    """Sends requests to external servers. Clients' credentials are never forwarded.
 
-    aiohttp is imported lazily, on the first request.
+    For an untrusted target (``Target.is_guarded``), the client checks that the resolved IP address is
+    allowed, and connects to exactly that address. aiohttp is imported on the first request.
     """
 
     def __init__(self, services: ServiceResolver, metrics: Metrics | None = None) -> None:
@@ -164,7 +164,8 @@ class WebhookClient:
         url, host, name = await self._resolve_target(target)
         trust = target.trust
         if not trust.server_name:
-            # Include the server name in the TLS context, so that connections are also pooled by name.
+            # Connections are pooled per TLS context. Use one context per server name, so that a connection is
+            # never reused for another name.
             trust = replace(trust, server_name=name)
         tls = await self._contexts.get(trust)
         if self._transport is None:
@@ -193,7 +194,7 @@ class WebhookClient:
                 raise OutgoingRequestError("the URL must have the form https://host[:port][/path]")
             host = parts.netloc.rpartition("@")[2]
             port = host.rpartition(":")[2]
-            # API validation lets out-of-range ports through, as upstream does.
+            # Check the port here, because API validation accepts out-of-range ports, as it does upstream.
             if port.isdecimal() and int(port) > _MAX_PORT:
                 raise OutgoingRequestError(f"dial tcp: address {port}: invalid port")
             return target.url, host, parts.hostname

@@ -10,7 +10,9 @@ from kube.apiserver.webhook.addresses import ForbiddenAddressError, is_local_or_
 
 
 class CheckedAddressResolver(AbstractResolver):
-    """Resolves a name once per connection, so that the connection uses an address that was checked."""
+    """A DNS resolver that rejects forbidden addresses. The connection uses this result, with no second,
+    unchecked lookup.
+    """
 
     async def resolve(
         self, host: str, port: int = 0, family: socket.AddressFamily = socket.AF_INET

@@ -31,11 +31,11 @@ class PodPortResolver(Protocol):
     """Resolves a pod's port to an address that the API server can connect to."""
 
     async def resolve_port(self, namespace: str, pod: str, port: int) -> WebhookServiceAddress | None:
-        """Returns the forwarding address for a pod's port, or None if the pod's own IP and port are
-        reachable.
+        """Returns an address that forwards to the pod's port, or None if the pod's IP can be reached
+        directly.
 
-        Raises OutgoingRequestError if no host program serves the port. The message tells the user how to
-        start one.
+        Raises OutgoingRequestError if no program serves the port. The message tells the user how to start
+        one.
         """
         ...
 
@@ -50,7 +50,9 @@ class SimulatedPodPortResolver:
 
 
 class ServiceResolver:
-    """Resolves Services to addresses. `pods` forwards the ports of simulated pods, which are otherwise unreachable."""
+    """Resolves a Service to an endpoint's address. A simulated pod has no reachable IP, so `pods` supplies an
+    address for it.
+    """
 
     def __init__(
         self,

@@ -50,9 +50,9 @@ class Target(Struct, frozen=True, kw_only=True):
     headers: tuple[tuple[str, str], ...] = ()
     """Headers to send with every request, such as credentials for this server."""
     is_guarded: bool = True
-    """Whether the address is untrusted, because cluster users may have chosen it. It is False for addresses
-    from the administrator's flags or files. Only those may use plain HTTP, local addresses, redirects and the
-    proxy from the environment.
+    """Whether the address is untrusted, because a cluster user may have chosen it. Addresses from the
+    administrator's flags or files are trusted. Only trusted addresses may use plain HTTP, local IPs,
+    redirects and the proxy from the environment.
     """
 
     @property

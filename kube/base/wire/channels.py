@@ -185,7 +185,7 @@ class SpdyChannels:
                 await self._pipe.write(self._writer.ping_frame(number))
 
     def _create_channel(self, number: int, headers: Mapping[str, str]) -> Channel:
-        async def send_data_frame(data: bytes, last: bool) -> None:  # matches the Send signature
+        async def send_data_frame(data: bytes, last: bool) -> None:  # `last` marks the final chunk
             if number in self._channels:
                 await self._pipe.write(self._writer.data_frame(number, data, last=last))
 
@@ -221,7 +221,7 @@ class WebSocketChannels:
         self.channels = {number: self._create_channel(number) for number in numbers}
 
     def _create_channel(self, number: int) -> Channel:
-        async def send(data: bytes, last: bool) -> None:  # matches the Send signature
+        async def send(data: bytes, last: bool) -> None:  # `last` marks the final chunk
             if not last:  # skip the final EOF, which WebSocket clients don't expect
                 await self.send(number, data)
 

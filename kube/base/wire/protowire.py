@@ -26,7 +26,7 @@ class WireError(ValueError):
 
 def encode_varint(number: int) -> bytes:
     """Encodes a 64-bit integer as a varint. A negative number takes ten bytes."""
-    if 0x80 <= number < 0x4000:  # fast path for the size of most objects
+    if 0x80 <= number < 0x4000:  # fast path: two bytes, enough for the length of most objects
         return (number << 8 & 0x7F00 | 0x8000 | number >> 7).to_bytes(2)
     number &= _MASK
     found = bytearray()

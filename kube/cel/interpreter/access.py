@@ -18,7 +18,7 @@ def build_field_access(run: Run, key: str, *, is_object: bool = False) -> Run:
         try:
             value = run(frame)
         except EvaluationError:
-            frame[0] += 1  # The planner charged for this field selection in advance. Refund that cost.
+            frame[0] += 1  # This field access was charged in advance but never happens, so refund its cost.
             raise
         found = value.get(key) if type(value) is dict else None
         if found is not None:

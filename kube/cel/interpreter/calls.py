@@ -67,7 +67,9 @@ def _build_metered_call(call: Callable[..., Any], cost: Callable[..., int], runs
 
 
 def _plan_in_constant_list(_: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
-    """Plans `x in [1, 2]`. A constant list costs nothing and can be searched as a set."""
+    """Plans `x in [1, 2]`, where the list is constant. The search has no CEL cost, and uses a Python set if
+    possible.
+    """
     value, over = steps
     if not over.is_constant or not isinstance(over.constant, list):
         return None
@@ -93,7 +95,9 @@ def _build_set_lookup(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) 
 
 
 _HASHED: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, float)}
-"""Maps each element type that can be looked up in a set to the types that can compare equal to it."""
+"""The element types for which `x in [...]` can use a set. Each maps to the types of `x` that can equal such
+an element.
+"""
 
 
 def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep:
@@ -145,8 +149,8 @@ def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalSte
 
 
 def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalStep | None:
-    """Plans `+` for lists and dynamic types. CEL charges only 1 even for long lists, so the result's length
-    is also charged to the work limit.
+    """Plans `+` for lists and dynamic types. Its CEL cost is only 1, even for long lists. To bound the
+    running time, the result's length is charged to a separate work budget.
     """
     if len(node.overloads) == 1 and node.overloads[0].id != "add_list":
         return None

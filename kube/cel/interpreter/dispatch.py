@@ -22,8 +22,8 @@ _OPERANDS: Final[dict[str, tuple[Kind, ...]]] = {
     **dict.fromkeys(("_<_", "_<=_", "_>_", "_>=_"), (*_NUMBERS, Kind.BOOL, Kind.BYTES)),
     "@in": tuple(Kind),
 }
-"""Maps each operator to the kinds of value that it accepts as its first operand. This decides whether a "no
-such overload" error names the operator.
+"""The kinds of first operand that each operator accepts. If the first operand is accepted, a "no such
+overload" error omits the operator's name.
 """
 
 

@@ -24,8 +24,8 @@ _END: Final = object()
 _CHECK: Final = {"all": 2, "exists": 3}
 """The cost of the loop condition, which checks before each iteration whether the result is already decided."""
 _KEEP: Final = {"entries": 2, "exists_one": 2, "list": 12, "map": 3}
-"""Maps each kind of macro to the cost of adding one element to its result. For lists, the cost is 10 lower if
-the element is a literal.
+"""The cost of adding one element to a macro's result, by kind of macro. Adding a literal to a list costs 2
+instead of 12.
 """
 
 
@@ -169,7 +169,9 @@ _COLLECTORS: Final[dict[str, Callable[[_Rounds, int, Run], Run]]] = {
 
 
 def _plan_variable_binding(planner: LoopExpressionPlanner, node: Comprehension) -> CompiledEvalStep:
-    """Plans the zero-iteration comprehension that `optMap` expands to, which only binds a value to a name."""
+    """Plans the binding of a value to a variable name, as in `optMap`. The syntax tree represents it as a
+    loop with no iterations.
+    """
     value = planner.plan_node(node.fold.initial)
     slot = planner.allocate_slot()
     outer = planner.names

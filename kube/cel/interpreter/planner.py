@@ -30,8 +30,10 @@ _INDEXING: Final = ("_[_]", "_[?_]", "_?._")
 
 
 class EvaluationPlanner:
-    """Compiles one expression to closures. `names` maps variable and type names to their compiled form, and
-    `size` is the number of slots in the evaluation frame.
+    """Compiles one expression to closures.
+
+    `names` maps variable and type names to their compiled form. `size` is the length of the list (the frame)
+    in which the closures keep their variables.
     """
 
     def __init__(self, variables: Mapping[str, Type], types: Mapping[str, CompiledEvalStep]) -> None:
@@ -58,9 +60,7 @@ class EvaluationPlanner:
         return step.with_conversion(node.type)
 
     def compile_operand(self, node: syntax.Node) -> CompiledEvalStep:
-        """Like ``plan_node``, but does not charge for reading a variable. Used for the left side of a field
-        selection and for the branches of `?:`.
-        """
+        """Compiles a branch of `?:`, or the `a` in `a.b`. Reading a variable in these positions has no cost."""
         return self.plan_reference(node) or self.plan_node(node)
 
     def plan_reference(self, node: syntax.Node) -> CompiledEvalStep | None:

@@ -60,8 +60,8 @@ def _estimate_replace(sizes: CostEstimator, text: Node, old: Node, new: Node, *_
 
 
 def _count_replacements(length: int, found: int, keeps: bool) -> tuple[int, int]:
-    """Estimates a replacement in a string of ``length`` characters, where ``found`` is the length of the
-    substring to replace. Returns the number of replacements and the number of characters left over.
+    """Estimates the work of `replace` on a string of ``length`` characters. ``found`` is the length of the
+    substring to replace. Returns (number of replacements, number of characters that are not replaced).
     """
     if found == 0:
         return min(length + 1, UNLIMITED), length
@@ -203,8 +203,8 @@ def build_sort_cost_rule(kind: Kind, by_keys: bool = False) -> Rule:
 
 
 def _build_ip_address_cost_rule(passes: int, base: int) -> Rule:
-    """Returns the cost rule for an IP address function. It charges for ``passes`` scans of the address, plus
-    parsing the second argument if that is a string.
+    """Returns the cost rule for `containsIP` or `containsCIDR`. ``passes`` is how often the function reads an
+    address. A string argument also costs the time to parse it.
     """
 
     def compute_cost(cidr: Any, other: Any, _: Any) -> int:
@@ -241,8 +241,8 @@ VALIDATE: Final = _build_cost_rule(
 
 
 def _estimate_selector_parse_cost(length: EstimateRange) -> EstimateRange:
-    """Estimates the cost of parsing a selector, assuming up to one requirement (a list and an object) per two
-    characters.
+    """Estimates the cost of parsing a selector. In the worst case, every two characters form one requirement,
+    which allocates a list and an object.
     """
     requirements = length.scaled(0.5).scaled(50)
     return exact_range(_NEW_LIST).plus(length.scaled(TRAVERSAL)).plus(requirements)

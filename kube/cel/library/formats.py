@@ -25,7 +25,7 @@ class NamedStringFormat:
     name: str
     check: Callable[[str], Sequence[str]]
     pattern_length: int
-    """Validating a string costs as much as matching it against a regular expression of this length."""
+    """The length of a regular expression that would be as expensive as this check. It determines the CEL cost."""
 
     def __eq__(self, other: object) -> bool:
         return isinstance(other, NamedStringFormat) and self.name == other.name

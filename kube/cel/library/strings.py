@@ -223,4 +223,4 @@ JSON_PATCH: Final = (
         **costs.KEEPS_LENGTH,
     ),
 )
-"""This function is available only in expressions that build JSON patches."""
+"""`jsonpatch.escapeKey`, which is available only in expressions that build JSON patches."""

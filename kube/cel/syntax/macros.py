@@ -231,7 +231,9 @@ _OPTIONALS: Final = {("optMap", 2), ("optFlatMap", 2)}
 def _expand_optional_map(
     position: int, function: str, target: syntax.Node, arguments: list[syntax.Node]
 ) -> syntax.Node:
-    """Expands `optMap` or `optFlatMap` to a `hasValue()` conditional around a binding of the value."""
+    """Expands `x.optMap(v, body)` or `optFlatMap`. The expansion evaluates `body` with `v` bound to
+    `x.value()` if `x` has a value, and gives `optional.none()` otherwise.
+    """
     variable, body = arguments
     if not isinstance(variable, syntax.Identifier):
         message = f"{function}() variable name must be a simple identifier"

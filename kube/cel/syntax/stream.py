@@ -28,8 +28,8 @@ _START: Final = frozenset(("[", "{", "(", ".", "-", "!", *_TOKENS[11:-1]))
 _FOLLOWING: Final = frozenset(
     ("EOF", ")", "]", "}", "?", ":", "||", "&&", "in", *"<>+-*/%", "<=", ">=", "==", "!=")
 )
-"""The tokens that can follow a closing bracket. If such a token appears where the bracket is expected, the
-bracket is reported as missing.
+"""The tokens that can follow a closing bracket. If the parser expects the bracket and finds one of these, it
+reports a missing bracket.
 """
 
 

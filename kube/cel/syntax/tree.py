@@ -128,11 +128,10 @@ class ComprehensionFold(NamedTuple):
 class Comprehension(Node):
     """A macro that loops over a list or over the keys of a map.
 
-    `variables` holds the names of the loop variables. A single variable is the element or key, and the second
-    name is then empty. Two variables are the index and element, or the key and value. `macro` is `all`,
-    `exists`, `exists_one` or `bind`, or else the kind of collection that the loop builds: `list`, `map` or
-    `entries`. `test` and `body` are the macro's arguments. `fold` is the same loop in cel-go's general form,
-    used for types and costs.
+    - `variables` names the loop variables: (element or key, ""), (index, element) or (key, value).
+    - `macro` is `all`, `exists`, `exists_one` or `bind`, or what the loop builds: `list`, `map` or `entries`.
+    - `test` and `body` are the macro's arguments.
+    - `fold` is the same loop in cel-go's general form, which determines types and costs.
     """
 
     __slots__ = ("body", "fold", "macro", "over", "test", "variables")

@@ -30,8 +30,8 @@ from kube.tracing.options import TracingOptions
 
 Say = Callable[[str], None]
 Start = Callable[[ActorSystem, HTTPTransport, AsyncExitStack, Say], Awaitable[None]]
-"""A function that starts a component in an actor system. The exit stack is closed after the actors have
-stopped. The function calls its last argument with ``RUNS`` or ``STANDS_BY`` to report its state.
+"""A function that starts a component in an actor system. It registers cleanup on the exit stack, which is
+closed after the actors have stopped. It calls ``Say`` to report that the component is running or on standby.
 """
 RUNS: Final = "runs against"
 STANDS_BY: Final = "stands by, since another process leads, at"
@@ -113,8 +113,8 @@ def load_connection(path: Path | None) -> Connection:
 
 
 def create_cause_factory(options: TracingOptions | None, clock: Clock, stack: AsyncExitStack) -> CauseFactory:
-    """Returns the ``CauseFactory`` for a standalone component. If tracing is on, this also starts exporting
-    spans until ``stack`` is closed.
+    """Returns the factory that creates a standalone component's trace contexts. If tracing is on, spans are
+    exported until ``stack`` is closed.
     """
     if options is None:
         return CauseFactory()

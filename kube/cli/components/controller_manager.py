@@ -101,7 +101,7 @@ def controller_manager(  # noqa: PLR0917  # click passes them by name
         stack.push_async_callback(machines.aclose)
         chosen, own_part = names, controller_subset_name(names, table)
         if (permitted := await _find_permitted_controllers(TypedClient(transport), names)) is not None:
-            # Keep the default Lease name, the only one that this user may update.
+            # Use the default Lease name, because system:kube-controller-manager may update no other Lease.
             chosen, own_part = permitted, ""
             transport = ServiceAccountTransport(transport, system.clock, system.metrics)
             stack.push_async_callback(transport.aclose)
@@ -118,8 +118,8 @@ def controller_manager(  # noqa: PLR0917  # click passes them by name
 
 
 async def _find_permitted_controllers(client: TypedClient, names: Sequence[str]) -> tuple[str, ...] | None:
-    """Return the controllers that can run as their service accounts, or None if all act as the kubeconfig's user. Raises
-    CommandError.
+    """Returns the controllers whose service accounts have a role binding. Returns None if the client is not
+    ``system:kube-controller-manager``, in which case no service accounts are used. Raises CommandError.
     """
     try:
         if not await is_controller_manager(client):

@@ -23,8 +23,10 @@ def with_leader_election(
     part: str = "",
     **times: Any,
 ) -> Start:
-    """Returns a function that starts the component, after winning the leader election if that is enabled.
-    ``make`` receives the transport and the table of served resources. Raises click.UsageError.
+    """Returns a function that starts the component. If leader election is enabled, the component first has to
+    win it.
+
+    ``make`` creates the component from a transport and the served resources. Raises click.UsageError.
     """
     config = build_election_config(**times)
 

@@ -35,11 +35,14 @@ async def start_node(
     rules: Sequence[ImageRule] = (),
     registries: RegistrySettings | None = None,
 ) -> KubeletApi:
-    """Starts the node and returns once its Node is registered. The kubelet's ``port`` defaults to 10250, or
-    to a free port if that is taken. ``folder`` holds the files of real containers. With ``lasting``, those
-    containers outlive this process. ``rules`` select the host programs that pods may run.
+    """Starts the node and returns once its Node is registered. Raises CommandError.
 
-    Close ``stack`` only after the actor system has stopped. Raises CommandError.
+    - ``port`` is the kubelet's port. It defaults to 10250, or to a free port if 10250 is taken.
+    - ``folder`` holds the files of real containers.
+    - ``lasting`` makes those containers outlive this process.
+    - ``rules`` select the host programs that pods may run.
+
+    Close ``stack`` only after the actor system has stopped.
     """
     client, chance = TypedClient(transport), system.chance
     api = KubeletApi(client, transport.connection.ca, system.clock, chance.fork("certificates"))

@@ -50,9 +50,10 @@ async def create_real_node(
     lasting: bool = False,
     registries: RegistrySettings | None = None,
 ) -> KubeletNode:
-    """Creates the node. ``config.node_ip`` is the host address at which the API server reaches the kubelet.
-    With ``lasting``, containers outlive this process, and the next process with the same ``folder`` adopts
-    them. Raises CommandError.
+    """Creates a node that runs real containers. Raises CommandError.
+
+    The API server reaches the kubelet at ``config.node_ip``. If ``lasting`` is true, containers outlive this
+    process, and the next process with the same ``folder`` adopts them.
     """
     server = urlsplit(transport.connection.server)
 
@@ -118,8 +119,8 @@ def guess_cluster_cidr(cidr: str, others: Iterable[str]) -> str:
 
 
 async def _has_network_permissions(client: TypedClient) -> bool:
-    """Returns whether the node has the permissions to also run kube-proxy, DNS and a network plugin. kubeadm
-    does not grant them to nodes. Raises CommandError.
+    """Returns whether the node may read what kube-proxy, DNS and a network plugin need. Nodes in a kubeadm
+    cluster may not. Raises CommandError.
     """
     try:
         for kind in (Node, EndpointSlice, NetworkPolicy):
@@ -135,8 +136,8 @@ async def _has_network_permissions(client: TypedClient) -> bool:
 
 
 async def _wait_for_pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]:
-    """Registers the Node and waits for its pod CIDRs. This must precede the node's startup, because the node
-    takes its own IP address from them. Raises CommandError.
+    """Registers the Node and waits until it is assigned pod CIDRs. Call this before starting the node, whose
+    own IP address comes from those CIDRs. Raises CommandError.
     """
     try:
         await client.create(Node(metadata=ObjectMeta(name=name)))

@@ -86,7 +86,7 @@ def _normalize_flag_values(name: str, option: click.Option, values: list[str]) -
         # Strip the optional component prefix, as in kube:Gate=true.
         if name in ("feature-gates", "emulated-version"):
             items = [item.strip().removeprefix("kube:").removeprefix("kube=") for item in items]
-        # Remove duplicate items, except in the two flags where the last value wins.
+        # Remove duplicates, except in --feature-gates and --runtime-config, where the last value wins.
         values = [",".join(items if name in ("feature-gates", "runtime-config") else dict.fromkeys(items))]
     if option.type.name == "boolean":
         return [str(pflag.convert_flag_value(name, values[-1], pflag.parse_bool))]

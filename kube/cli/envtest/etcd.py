@@ -1,8 +1,7 @@
-"""The ``etcd`` replacement of ``kube envtest``. It serves ``/health`` and proxies all other connections to
-``shared_store``.
+"""The ``etcd`` replacement of ``kube envtest``. It serves ``/health`` itself, and proxies all other
+connections to the store (see ``shared_store``).
 
-Every test suite runs this executable twice at startup, although few suites talk to etcd. It therefore imports
-little and avoids click.
+This module imports little and avoids click, because every test suite runs it twice at startup.
 """
 
 import os

@@ -45,8 +45,8 @@ def build_feature_settings(
 
 
 def _resolve_admission_plugins(enable: Sequence[str], disable: Sequence[str]) -> tuple[set[str], set[str]]:
-    """Returns the enabled and disabled plugins. NodeRestriction is off by default, as in a plain
-    kube-apiserver, although this package's other clusters enable it.
+    """Returns the enabled and the disabled admission plugins. As in kube-apiserver, but unlike in ``kube
+    up``, NodeRestriction is off by default.
     """
     disable = [name for name in disable if name not in _MISSING_PLUGINS]
     try:
@@ -66,7 +66,7 @@ def parse_runtime_config(text: str, flag: str, version: str | None = None) -> di
         is_served = make_is_resource_served_check(resolve_features(version), {})
         if name in list_runtime_config_keys() and is_served(name):
             chosen[name] = is_on
-        elif is_on:  # an unknown version is not an error, since a test that uses it fails clearly anyway
+        elif is_on:  # only warn: a test that needs the unknown version will fail with a clear error
             warn([f"{flag}: {name} does not exist here, so requests for it get 404"])
         if name in ("api/all", "api/beta") and is_on:
             added = [each for each in OPTIONAL_VERSIONS if is_served(each)]

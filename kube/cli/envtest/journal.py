@@ -31,7 +31,7 @@ _LENGTH_BYTES: Final = 8
 
 class JournalRecord(msgspec.Struct, array_like=True):
     """A journal record, which holds either a full snapshot or a batch of changes. A deleted key has version
-    0. ``time`` includes any clock jumps.
+    0. ``time`` is read from the cluster's clock, which a test may have advanced.
     """
 
     time: float

@@ -1,8 +1,7 @@
-"""The kube-apiserver 1.33 to 1.37 flags that have no effect here. Each is either ignored with a warning or
-rejected.
+"""The flags of kube-apiserver 1.33 to 1.37 that have no effect here.
 
-Each flag is listed with the value that describes what this server does anyway. Passing that value causes no
-warning. The flag's type is inferred from it.
+Each flag is listed with the value that matches this server's fixed behavior, and that value also gives the
+flag's type. Any other value is either ignored with a warning or rejected.
 """
 
 import re
@@ -72,8 +71,8 @@ FLAGS: Final = {
     for why, flags in (*_HARMLESS.items(), ("", _FIXED))
     for name, _, value in (each.partition("=") for each in flags.split())
 }
-"""Maps each flag to (the value that describes this server, why other values are harmless). If the second item
-is empty, other values are rejected.
+"""Maps each flag to (value, reason). The value matches this server's behavior. The reason explains why other
+values can be ignored; if it is empty, they are rejected.
 """
 
 

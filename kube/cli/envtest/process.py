@@ -57,8 +57,8 @@ async def run_cluster_until_signal(
     when_ready: Callable[[Cluster], AbstractContextManager[object]] = nullcontext,
     make: Callable[..., Cluster] = Cluster,
 ) -> None:
-    """Runs ``Cluster(**settings)`` until it is signalled, and enters ``when_ready`` once it has started.
-    Raises CommandError.
+    """Runs ``Cluster(**settings)`` until a stop signal arrives. The context manager ``when_ready(cluster)``
+    is entered once the cluster has started. Raises CommandError.
     """
     stopped = asyncio.Event()
     install_stop_handlers(stopped.set)

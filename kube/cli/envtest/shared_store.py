@@ -36,8 +36,8 @@ CONNECT_SECONDS: Final = 5.0
 
 class JournaledEtcdStore:
     def __init__(self, folder: Path, prefix: str = PREFIX) -> None:
-        """Opens the journal for the key ``prefix``. Only the default prefix also gets a socket for etcd
-        clients. Raises CommandError.
+        """Opens the journal of the keys under ``prefix``. If the prefix is ``/registry``, also opens a socket
+        for etcd clients. Raises CommandError.
         """
         self._listener: socket.socket | None = None
         self._parts = AsyncExitStack()

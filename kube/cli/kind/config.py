@@ -18,7 +18,9 @@ from kube.cri.network.node_network import NODE_CIDRS
 CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
 _NO_LOAD_BALANCER: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
 _NODE_FILES: Final = ("/etc/containerd", "/etc/kubernetes", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet")  # fmt: skip
-"""The configuration directories of the components inside real kind nodes, which do not run here."""
+"""The directories that configure containerd, etcd and Kubernetes in a real kind node. Mounting files there
+does not configure a node here.
+"""
 _REMEDY: Final = "leave it out, or use the real kind"
 
 
@@ -154,8 +156,8 @@ def read(data: bytes, source: str) -> KindConfig:
 
 
 def build_cluster_settings(config: KindConfig, name: str, image: str, runtime: str) -> dict[str, Any]:
-    """Returns the ``Cluster`` arguments as JSON values, with KubeletConfig fields for each node. Warns about
-    settings that have no effect. Raises UsageError.
+    """Translates a kind configuration to JSON-serializable ``Cluster`` arguments. Warns about settings that
+    have no effect. Raises UsageError.
     """
     warn(dict.fromkeys(_ignored_setting_warnings(config, image, runtime)))
     nodes, publish, roles = [], [], Counter[str]()

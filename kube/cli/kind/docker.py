@@ -1,4 +1,6 @@
-"""The ``docker`` wrapper of ``kube kind --skip-docker-build``. Its first argument is the host images as JSON."""
+"""The ``docker`` wrapper of ``kube kind --skip-docker-build``. It skips the build of images that
+``--host-image`` names. Its first argument holds those ``--host-image`` values as JSON.
+"""
 
 import json
 import os

@@ -269,7 +269,7 @@ def export_logs(folder: Path | None, name: str) -> None:
 @_name_option()
 @_nodes_option
 def load_docker_image(names: tuple[str, ...], name: str, nodes: tuple[str, ...]) -> None:
-    """Loads images from Docker, except host images."""
+    """Loads images from Docker, except those named by kube kind --host-image."""
     from kube.cli.kind import images  # noqa: PLC0415  # only kind load needs it
 
     facts = _find_cluster(name, nodes)

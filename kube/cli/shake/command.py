@@ -24,7 +24,7 @@ _REPLAYED: Final = (
     "nodes",
     "controllers",
 )
-"""The flags that are copied into the command that replays a trial."""
+"""The flags that are repeated in the printed ``kube shake --replay`` command, which reruns the test with one fault."""
 _EXCLUSIVE: Final = {
     "replay": ("only", "shard", "list", "accept"),
     "list": ("junit", "known"),

@@ -147,7 +147,9 @@ class SimulationQuestionRunner:
     def _run_and_save_scenario(
         path: Path, tree: dict[str, Any], origin: SourceCluster, *, ends_with_steps: bool
     ) -> Result:
-        """Runs a scenario and writes it to ``path``, with the duration that the run actually took."""
+        """Runs a scenario, and saves it to ``path`` with its ``duration`` set to the simulated time that the
+        run took.
+        """
         _refuse_foreign_file_overwrite(path, _MARK.encode())
         loaded = load_scenario_from_bytes(_to_yaml(tree), path, origin)
         with TerminalProgressLine(loaded) as line:

@@ -94,7 +94,7 @@ _API_OPTIONS: Final = (
     output_option,
     log_level_option,
 )
-"""Most of these flags are the same as etcd's."""
+"""The options that configure the etcd API. Most are the same as etcd's flags."""
 
 
 def add_etcd_api_options(command: Callable[..., None]) -> Callable[..., None]:

@@ -152,7 +152,9 @@ async def backup_from_directory(path: Path) -> AsyncGenerator[bytes, None]:
 
 
 class BackupSource(NamedTuple):
-    """A backup file and the options for reading it. It is not read until all other arguments have been validated."""
+    """A backup file and the options for reading it. This lets a command validate its other arguments before
+    it reads the file.
+    """
 
     file: Path
     skip_hash_check: bool

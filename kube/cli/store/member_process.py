@@ -43,8 +43,8 @@ from kube.store.wal.disk import DataDirectoryError
 from kube.store.wal.segment import WalIdentity
 
 TICKS: Final = 2
-"""The number of Raft ticks per heartbeat. Election timeouts are a random number of ticks, so finer ticks make
-simultaneous elections less likely.
+"""The number of Raft ticks per heartbeat. Election timeouts are a random number of ticks, so shorter ticks
+make it less likely that two members time out together.
 """
 HAND_OVER_SECONDS: Final = 0.7
 REMOVAL_GRACE_SECONDS: Final = 0.5
@@ -161,8 +161,8 @@ class _StopSignalEvent(asyncio.Event):
 
 
 class _MemberIdentity(NamedTuple):
-    """A member's identity. ``stored`` is true if the data directory already has the member. Otherwise
-    ``initial`` is the Raft snapshot that the member starts from.
+    """A member's identity. ``stored`` is true if the identity was read from the data directory. A member
+    without stored data starts from the Raft snapshot ``initial``.
     """
 
     cluster_id: int
@@ -177,8 +177,8 @@ class _MemberIdentity(NamedTuple):
 
 
 class _MemberProcess:
-    """The components of a member process. They are created in dependency order, and ``parts`` closes them in
-    reverse.
+    """The components of a member process. They are created in dependency order, and the exit stack ``parts``
+    closes them in reverse order.
     """
 
     def __init__(
@@ -262,7 +262,7 @@ class _MemberProcess:
         if identity.members:
             network.set_members(
                 MemberTable(identity.members)
-            )  # so that other members can fetch the member table
+            )  # other members fetch the member list from this network
         return network
 
     def _on_member_removed(self) -> None:

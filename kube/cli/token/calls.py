@@ -105,7 +105,7 @@ async def _ensure_object_exists(client: TypedClient, obj: Any) -> None:
             return
         meta, patch = obj.metadata, {"data": dict(obj.data)}
         stored = await client.get(ConfigMap, meta.name, namespace=meta.namespace)
-        # Don't overwrite settings from kubeadm, which writes YAML rather than JSON.
+        # Update only data that this command wrote, which is JSON. kubeadm's data is YAML, and is kept.
         if all(stored.data.get(key, "{").startswith("{") for key in obj.data):
             await client.patch(ConfigMap, meta.name, patch, type="merge", namespace=meta.namespace)
 

@@ -328,8 +328,8 @@ def up(  # noqa: PLR0917  # click passes them by name
     _check_kubeconfig_writable(path.expanduser())
     exit_on_ctrl_c()
     gc.disable()  # startup creates little garbage, and the running cluster re-enables GC
-    # Disable OpenBLAS threads: nothing here multiplies matrices, and starting them takes half as long as
-    # importing numpy.
+    # Importing numpy starts OpenBLAS threads, which is slow. Disable them, as nothing here multiplies
+    # matrices.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
     # Disable gRPC's fork support, which would only log noise when real nodes start subprocesses.
     os.environ.setdefault("GRPC_ENABLE_FORK_SUPPORT", "false")
@@ -405,8 +405,8 @@ def _parse_admission_plugins(enable: str = "", disable: str = "") -> tuple[str, 
 
 
 def _apply_snapshot(file: Path, settings: dict[str, Any]) -> dict[str, Any]:
-    """Adds a snapshot to the settings. The snapshot's own settings override flags that the user did not set.
-    Raises CommandError.
+    """Returns the ``Cluster`` settings for starting from a snapshot file. Flags that the user set take
+    precedence over the snapshot's settings, but default values do not. Raises CommandError.
     """
     from kube.actors.snapshots.snapshot import Snapshot, SnapshotError  # noqa: PLC0415  # only --from needs it
 

@@ -36,8 +36,8 @@ def start_detached(path: Path | None, *, as_json: bool) -> None:
 
 
 def launch_detached_cluster(command: list[str]) -> tuple[NamedCluster, Facts]:
-    """Starts a process that calls ``redirect_output_to_log``, and waits until its cluster appears in ``kube
-    list``. Exits if it fails.
+    """Runs ``command`` in the background, and waits until its cluster appears in ``kube list``. Exits if the
+    command fails. The command must call ``redirect_output_to_log``.
     """
     process = subprocess.Popen(  # noqa: S603  # runs this package's own module
         command,

@@ -161,11 +161,11 @@ def _write_kubeconfigs(
 
 
 def _update_home_kubeconfig_entry(config: kubeconfig.Kubeconfig) -> bool:
-    """Refreshes the entry that an earlier run added to ~/.kube/config. This is needed because an in-memory
-    cluster gets a new CA on each start.
+    """Refreshes the cluster's entry in ~/.kube/config, if there is one, because an in-memory cluster gets a
+    new CA on each start. Raises KubeconfigError.
 
-    Returns False if the entry has a different address, since it may belong to a cluster on another machine.
-    Raises KubeconfigError.
+    An entry with a different server address may belong to a cluster on another machine. It is left unchanged,
+    and False is returned.
     """
     name = config.current_context
     try:

@@ -26,10 +26,11 @@ CONFLICT: Final = 409
 
 
 class PendingDeletion(Struct, frozen=True):
-    """A deletion that the cache has not seen yet. The object is tracked by UID, because a delete returns no
-    resource version to wait for. ``prefix`` is the resource's storage prefix.
+    """A deletion that the cache has not seen yet. It is tracked by the object's UID, because a delete request
+    returns no resource version to wait for.
 
-    ``is_gone`` is False if the object may only have been marked for deletion.
+    ``prefix`` is the resource's key prefix in the store. ``is_gone`` is False if the request may only have
+    set deletionTimestamp.
     """
 
     prefix: str
@@ -47,9 +48,9 @@ class PendingDeletion(Struct, frozen=True):
 class ReconcileWriteLog:
     """The writes of one reconciliation.
 
-    ``versions`` maps each storage prefix to the newest resource version written. ``ends`` lists the objects
-    that were deleted or found missing. ``doubtful`` lists the requests that failed with a conflict or with an
-    unknown outcome.
+    - ``versions`` has the newest resource version written for each resource, keyed by its storage prefix.
+    - ``ends`` lists the objects that were deleted or found missing.
+    - ``doubtful`` lists the requests that failed with a conflict or with an unknown outcome.
     """
 
     __slots__ = ("_caches", "doubtful", "ends", "versions")
@@ -87,7 +88,7 @@ class ReconcileWriteLog:
         self, request: Request, error: BaseException, aim: PendingDeletion | None
     ) -> None:
         if request.resource.storage_prefix not in self._caches:
-            return  # some resources, such as access reviews, cannot be read at all
+            return  # there is no cache to wait for; access reviews, for example, can't be read back
         if request.verb == "deletecollection" or (isinstance(error, ConnectionFailedError) and error.refused):
             return
         if not isinstance(error, ApiError) or error.code == CONFLICT or error.code >= 500:
@@ -155,10 +156,10 @@ class WriteRecordingTransport:
 
 
 class ConsistencyStore:
-    """Tracks, for each key, the writes that the caches do not reflect yet.
+    """Tracks, for each work queue key, the writes that the informer caches do not reflect yet.
 
-    ``caches`` maps each tracked resource's storage prefix to its lister. ``skipped(prefix)`` is called when a
-    key is deferred because that cache is stale. ``wake(key)`` is called once the key's caches have caught up.
+    ``caches`` holds the listers, keyed by each resource's storage prefix. ``skipped(prefix)`` is called when
+    a stale cache delays a key. ``wake(key)`` is called once the caches have caught up.
     """
 
     def __init__(
@@ -200,8 +201,8 @@ class ConsistencyStore:
         return [*self._behind, *self._doubtful]
 
     def record_writes(self, key: str, writes: ReconcileWriteLog, *, failed: bool) -> None:
-        """Records the writes of a finished reconciliation. Its failed requests are recorded only if the
-        reconciliation itself failed.
+        """Records the writes of a finished reconciliation. Requests with an uncertain outcome are recorded
+        only if the reconciliation ``failed``.
         """
         if failed and writes.doubtful:
             self._doubtful[key] = writes.doubtful
@@ -219,7 +220,7 @@ class ConsistencyStore:
             self._track_pending_deletion(key, end)
 
     def _track_pending_deletion(self, key: str, end: PendingDeletion) -> None:
-        """Rechecks after each cache change until the cache reflects the deletion."""
+        """Checks whether the cache reflects the deletion. If not, schedules another check for the next cache change."""
         if end.is_reflected_in_cache():
             self._on_cache_caught_up(key, end.prefix)
         else:

@@ -29,7 +29,9 @@ from kube.client.kinds import Kind, T
 from kube.client.typed import Selector, TypedClient, build_request_options
 
 INBOX_SIZE: Final = 256
-"""The maximum number of messages queued for the listeners. Beyond it, the watch is closed and resumed later."""
+"""The maximum number of watch messages that may wait for the listeners. If more arrive, the watch is closed
+and resumed later.
+"""
 
 Listener = Callable[[T | None, T | None], Awaitable[None] | None]
 """A callback that receives ``(old, new)`` for each change, and ``(None, None)`` once the initial list is
@@ -38,10 +40,10 @@ complete. It may be async, in which case each call is awaited before the next.
 
 
 class SharedInformer(Generic[T]):
-    """Caches all objects of a selection while ``run`` is running. An exception in a listener ends ``run``.
+    """Caches all selected objects while ``run`` is running. An exception in a listener ends ``run``.
 
-    ``latest`` is passed to ``Reflector``. If ``selection`` is None, the subclass must call
-    ``_set_watch_selection`` before running.
+    If ``latest`` is true, the first list must return the server's latest state. If ``selection`` is None, the
+    subclass must call ``_set_watch_selection`` before running.
     """
 
     def __init__(
@@ -174,7 +176,8 @@ class SharedInformer(Generic[T]):
                 if done is not None:
                     await done
         self._notifications += 1
-        if self._notifications % 16 == 0:  # a checkpoint per event would cost more than handling the event
+        # Let other tasks run only every 16 events, because the check costs more than handling an event.
+        if self._notifications % 16 == 0:
             await checkpoint(128, "informers")
 
     @staticmethod

@@ -1,7 +1,7 @@
-"""Sends a reflector's list and watch requests, and passes the results as messages to the stream's owner.
+"""Sends a reflector's list and watch requests, and reports the results as messages.
 
-The owner is the actor (``kube.actors.informer.WatchStream``) or informer that created the stream. It handles
-each message later, in its own task.
+The messages go to the stream's owner: the informer or actor (``kube.actors.informer.WatchStream``) that
+created it. The owner handles them later, in its own task.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -37,7 +37,9 @@ class ListWatchScope(msgspec.Struct, frozen=True):
 
 
 class ListWatchResultMessage(msgspec.Struct, frozen=True):
-    """The result of a request. The owner passes it to ``ListWatch.iter_changes_by_event`` or ``receive``."""
+    """The result of a list or watch request. To apply it to the cache, pass it to
+    ``ListWatch.iter_changes_by_event`` or ``ListWatch.receive``.
+    """
 
     attempt: "_ListOrWatchAttempt"
     act: Callable[[Any], Iterable[Sequence[Change[Any]]]]
@@ -65,10 +67,11 @@ class _ListOrWatchAttempt:
 class ListWatch(Generic[T]):
     """Keeps ``reflector.indexer`` in sync with the server by listing and watching.
 
-    The stream passes each message to its owner through the ``tell`` callback. The owner applies it by
-    iterating over ``iter_changes_by_event(message)`` or ``receive(message)``. If its queue is full, the owner
-    returns False from ``tell`` and calls ``start`` again later. A new stream can reuse the reflector and
-    resume where the old one stopped.
+    Each result is passed as a message to the ``tell`` callback. The receiver applies it to the cache by
+    iterating over ``iter_changes_by_event(message)`` or ``receive(message)``. A receiver whose queue is full
+    returns False from ``tell``, and calls ``start`` again later.
+
+    A new ListWatch can reuse the reflector, and resumes where the old one stopped.
     """
 
     __slots__ = ("_clock", "_handle", "_tasks", "_transport", "attempt", "reflector", "selection", "tell")
@@ -118,8 +121,8 @@ class ListWatch(Generic[T]):
         """Yields the changes in a message, grouped by event. Each change is applied to the cache before it is
         yielded.
 
-        While the changes of an event are being yielded, that event's ``Cause`` is the current one. The caller
-        must exhaust the iterator.
+        The caller handles each group in the trace context (``Cause``) of its event, and must exhaust the
+        iterator.
         """
         return message.act(message.argument) if message.attempt is self.attempt else ()
 

@@ -96,8 +96,8 @@ class Reflector(Generic[T]):
         self.synced = True
 
     def watch(self, now: float) -> StartWatchInstruction:
-        """Returns a watch from the last resource version. Call this after a list, or after the receiver has
-        closed the stream.
+        """Returns the instruction to watch from the last resource version. Call this after a list, or to
+        resume a watch that the caller has closed.
         """
         return self._build_watch_request(now)
 

@@ -30,8 +30,8 @@ _STDOUT, _STDERR, _STATUS = 1, 2, 3
 _DATA, _ERROR = 0, 1
 _CHUNK_SIZE: Final = 32 * 1024
 _LINGER_SECONDS: Final = 5.0
-"""How long the pod may stay silent, after the local peer has stopped sending, before the connection is
-closed. A timeout is needed because the protocol cannot tell the pod that the peer has closed.
+"""After the local client stops sending, a forwarded connection is closed once the pod has been silent for
+this long. The protocol has no way to tell the pod that the client has finished.
 """
 
 

@@ -60,13 +60,12 @@ SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
 MAX_INFLATED: Final = 32 << 20
 MAX_RATIO: Final = 100
-"""The limit on decompression: a response may expand to MAX_INFLATED bytes plus this many times its compressed
-size. A larger response is requested again without compression, so that memory is only spent on bytes that the
-server really sent.
+"""A compressed response may expand to 32 MiB plus this many times its compressed size. If it expands further,
+it is requested again without compression. This keeps a small response from using a lot of memory.
 """
 USER_AGENT: Final = f"kube-actors/{VERSION}"
 _NO_TIMEOUT: Final = Request(verb="watch", resource=BUILTIN[0])
-"""A placeholder watch request, passed as ``watch_of`` to disable the timeout."""
+"""A dummy watch request. Watches have no overall timeout, so passing this as ``watch_of`` disables the timeout."""
 
 
 class CredentialProvider(Protocol):

@@ -108,7 +108,7 @@ class Connection(Struct, frozen=True):
     impersonate_extra: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     exec: ExecConfig | None = None
     exec_cluster_config: Any = None
-    """The cluster's extension for exec plugins."""
+    """The data that the kubeconfig's cluster entry holds for the exec plugin, in its ``extensions``."""
     disable_compression: bool = False
 
     @property

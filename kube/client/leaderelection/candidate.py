@@ -85,8 +85,8 @@ class LeaseCandidateState:
             self.leads_until = 0.0
 
     def record_lease_write(self, lease: Lease, began: float) -> None:
-        """Records a successful write of the Lease. ``began`` is the time when the request was sent. The Lease
-        is counted as renewed then, which is the earliest that another candidate could have seen it.
+        """Records a successful write of the Lease. The renewal counts from ``began``, when the request was
+        sent, because no other candidate can have seen it earlier.
         """
         self.lease = lease
         self._seen_at = began

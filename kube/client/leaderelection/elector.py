@@ -138,7 +138,7 @@ class LeaderElector:
     async def _wait_until_lease_available(self, timers: TimerScheduler, tasks: TaskOwner) -> bool:
         """Waits until another candidate's Lease can be taken over. Returns False if the watch broke first."""
         if self._candidate.can_acquire(self._elapsed()):
-            return False  # the Lease is already free, so there is nothing to wait for
+            return False  # the Lease is free but acquiring it just failed, so the caller backs off
         follower = _LeaseWatcher(self._candidate, self._elapsed, timers)
         watching = tasks.start(self._watch_lease(follower), name="watch")
         try:
@@ -315,8 +315,8 @@ class _LeaseWatcher:
 
     def deliver(self, events: Sequence[AnyWatchEvent]) -> bool:
         for event in events:
-            # Ignore a deletion of the Lease. The leader keeps leading until its next renewal, so the Lease
-            # must expire first.
+            # Deleting the Lease does not free it. The leader keeps leading until its next renewal, so wait
+            # until the Lease would have expired.
             if event.type not in (BOOKMARK, DELETED):
                 self._candidate.record_lease_read(event.object, self._elapsed())
         if self._candidate.can_acquire(self._elapsed()):
@@ -350,7 +350,7 @@ class LeaderGatedTransport:
         self._elector = elector
 
     def wrap_transport(self, transport: Transport) -> "LeaderGatedTransport":
-        """Wraps another transport so that it is fenced by the same elector."""
+        """Wraps another transport, so that its writes are also allowed only while this candidate is the leader."""
         return LeaderGatedTransport(transport, self._elector)
 
     async def call(self, request: Request) -> Any:

@@ -15,8 +15,8 @@ DAY: Final = 24 * HOUR
 
 
 def compute_csr_deletion_time(request: CertificateSigningRequest) -> float:
-    """Returns when to delete a CSR. A pending or unsigned CSR is deleted a day after its last change, and any
-    other CSR after an hour. A CSR is never kept after its certificate expires.
+    """Returns when to delete a CSR. A CSR that is pending, or approved but not yet signed, is kept for a day.
+    A signed, denied or failed CSR is kept for an hour, but not after its certificate expires.
     """
     created = request.metadata.creation_timestamp
     times = [to_seconds(created) + DAY] if created is not None and not request.status.conditions else []

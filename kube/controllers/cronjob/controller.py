@@ -54,8 +54,8 @@ class CronJobController:
         return (Watch(CronJob, self._keys_for_cron_job), Watch(Job, jobs, INDEXES))
 
     def _keys_for_cron_job(self, old: CronJob | None, new: CronJob | None) -> Iterable[str]:
-        """Returns the keys to enqueue now for a changed CronJob. After a schedule change, the CronJob is
-        enqueued for its next start time instead.
+        """Returns the CronJob's key, so that it is reconciled now. If its schedule has changed, returns no
+        key, and enqueues the CronJob for its next start time instead.
         """
         keys = own_key(old, new)
         if old is None or new is None:

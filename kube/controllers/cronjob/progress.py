@@ -36,8 +36,8 @@ class MutableCronJobStatus(Struct):
         )
 
     def recover_from_jobs(self, jobs: Iterable[Job], now: datetime) -> None:
-        """Restores the last schedule time and the active list from the existing Jobs. They can be stale if a
-        status update failed after a Job was created, which could start that Job twice.
+        """Restores the last schedule time and the active list from the existing Jobs. The status misses a Job
+        if its update failed after the Job was created. Without this repair, that Job could be started twice.
         """
         known = self.last_schedule or ""
         for job in jobs:

@@ -17,8 +17,8 @@ TOO_CLOSE: Final = "time difference between two schedules is less than 1 second"
 
 
 class MostRecentSchedule(Struct, frozen=True):
-    """The scheduled times since ``earliest``. ``time`` is the most recent one, and ``missed`` estimates how
-    many there were.
+    """The most recent start ``time`` that a schedule had after ``earliest``, if any. ``missed`` estimates how
+    many start times there were in that period.
     """
 
     earliest: datetime
@@ -28,7 +28,9 @@ class MostRecentSchedule(Struct, frozen=True):
 
 _FIRST: Final = datetime(2, 1, 1, tzinfo=UTC)
 _LAST: Final = datetime(9990, 1, 1, tzinfo=UTC)
-"""The upper bound to which times are clamped, because datetime only supports the years 1 to 9999."""
+"""The latest time that is used in calculations. Later times are clamped to it, because datetime ends with the
+year 9999.
+"""
 
 
 def to_datetime(time: Time | float) -> datetime:
@@ -51,8 +53,8 @@ def parse_schedule(cron_job: CronJob) -> Schedule:
 def most_recent_schedule_time(
     cron_job: CronJob, schedule: Schedule, now: datetime, *, with_deadline: bool
 ) -> MostRecentSchedule:
-    """Finds the latest scheduled time since the last Job. ``with_deadline`` excludes times that are past the
-    starting deadline.
+    """Finds the latest time at which a Job was due since the last Job was scheduled. If ``with_deadline`` is
+    true, times more than startingDeadlineSeconds ago are ignored.
 
     Raises CronError for a schedule that never fires.
     """

@@ -150,8 +150,8 @@ class DaemonSetController:
     def _plan_terminated_pod_deletions(
         self, key: str, daemon_set: DaemonSet, plan: DaemonSetPlan
     ) -> float | None:
-        """Adds terminated pods to the plan's deletions, with backoff for failed pods. Returns the seconds
-        until the DaemonSet is requeued.
+        """Adds terminated pods to the plan's deletions. A failed pod is left out until its backoff expires.
+        Returns the seconds until the first backoff expires, or None.
         """
         wait: float | None = None
         for pod in plan.ended:

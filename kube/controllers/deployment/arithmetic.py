@@ -69,7 +69,9 @@ def max_total_replicas(deployment: Deployment) -> int:
 
 
 def new_replica_set_size(deployment: Deployment, sets: Iterable[ReplicaSet], current: int) -> int:
-    """Returns the size that the new ReplicaSet may grow to from ``current``, given the total replicas in ``sets``."""
+    """Returns how many replicas the new ReplicaSet may have without exceeding maxSurge. ``current`` is its
+    size now, and ``sets`` are the ReplicaSets that count towards the limit.
+    """
     replicas = spec_replicas(deployment)
     if not is_rolling_update(deployment):
         return replicas

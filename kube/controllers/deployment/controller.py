@@ -46,8 +46,8 @@ class DeploymentController:
         )
 
     def _keys_for_pod(self, old: Pod | None, new: Pod | None) -> Iterable[str]:
-        """Requeues a Recreate Deployment when one of its pods terminates. Such a Deployment waits for its old
-        pods to stop, which its ReplicaSets' status does not reveal.
+        """Requeues a Deployment with the Recreate strategy when one of its pods terminates. It must wait for
+        all old pods to stop, and ReplicaSet status does not show when they have.
         """
         if old is None or (new is not None and not (is_pod_terminal(new) and not is_pod_terminal(old))):
             return ()

@@ -56,11 +56,11 @@ def is_new_replica_set_complete(deployment: Deployment, new: ReplicaSet | None) 
 def plan_scaling(
     deployment: Deployment, new: ReplicaSet | None, old: Sequence[ReplicaSet]
 ) -> list[ReplicaSetScaleAction]:
-    """Returns the steps that scale the active ReplicaSets to the Deployment's size. If there are several,
-    they are scaled proportionally.
+    """Returns the actions that scale the active ReplicaSets to the Deployment's size. Several ReplicaSets are
+    scaled proportionally.
 
-    A ReplicaSet that keeps its size still gets a step, so that its replica annotations are updated. With
-    stale annotations, every reconcile would detect scaling, and the rollout would stall.
+    A ReplicaSet that keeps its size gets an action too, which updates its replica annotations. Stale
+    annotations would look like a new scaling event in every reconcile, and block the rollout.
     """
     single = _find_active_or_latest(new, old)
     wanted = spec_replicas(deployment)

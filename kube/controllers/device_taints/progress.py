@@ -14,9 +14,7 @@ IN_PROGRESS = "EvictionInProgress"
 
 class EvictionCounts(Struct, frozen=True):
     pending: Sequence[Pod]
-    """The pods that the rule will evict. If its effect is not NoExecute, these are the pods that it would
-    evict with that effect.
-    """
+    """The pods that the DeviceTaintRule will evict, or would evict if its effect were NoExecute."""
     evicted: int
     published: int = 0
     allocated: int = 0

@@ -138,7 +138,8 @@ class DisruptionController:
             expected = await self._get_expected_pod_count(budget, pods)
         evicted = find_disrupted_pods(budget, pods, now)
         for pod in evicted.late:
-            namespace = budget.metadata.namespace  # upstream's message has the namespace in place of the name
+            # Upstream's message repeats the namespace where the PDB's name should be.
+            namespace = budget.metadata.namespace
             message = f"Pod was expected by PDB {namespace}/{namespace} to be deleted but it wasn't"
             say(pod, WARNING, "NotDeleted", message)
         await self._update_status(budget, calculate_status(budget, pods, expected, evicted.pods, now))

@@ -244,7 +244,9 @@ class EndpointSliceController:
 
 
 def _consume_own_write(state: _ServiceState, old: EndpointSlice | None, new: EndpointSlice | None) -> bool:
-    """Returns whether the change is this controller's own write, and stops tracking that write."""
+    """Returns whether a watch event only reports this controller's own write. If so, removes the write from
+    ``state.written``.
+    """
     obj = old if new is None else new
     assert obj is not None
     version = state.written.get(obj.metadata.name)

@@ -84,7 +84,9 @@ def new_slice(service: Service, address_type: str, ports: Ports) -> EndpointSlic
 
 
 class _SlicePacker:
-    """Packs endpoints into the slices that share one set of ports."""
+    """Distributes a Service's endpoints over EndpointSlices. One instance handles the slices that have the
+    same ports.
+    """
 
     def __init__(self, blank: EndpointSlice, held: Sequence[EndpointSlice], most: int) -> None:
         self._labels = blank.metadata.labels
@@ -173,8 +175,8 @@ def plan_slices(
     *,
     most: int = MAX_ENDPOINTS,
 ) -> SlicePlan:
-    """Plans the writes that turn the ``existing`` slices of one address type into ``desired``, which maps
-    ordered ports to endpoints. If there are no endpoints, one empty placeholder slice remains.
+    """Plans the writes that make the ``existing`` slices of one address type hold the ``desired`` endpoints,
+    which are grouped by their ports. A Service without endpoints keeps one empty placeholder slice.
     """
     create: list[EndpointSlice] = []
     update: list[EndpointSlice] = []

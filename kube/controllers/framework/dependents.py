@@ -29,9 +29,10 @@ OWNER_INDEXES: Final[Mapping[str, Callable[[Any], Iterable[str]]]] = {_BY_SELECT
 
 
 class OwnerKeyMapper(Generic[T]):
-    """A ``Watch.keys`` function for dependents such as pods. It returns the owner's key, or for an orphan the
-    keys of all owners that could adopt it. Modelled on addPod, updatePod and deletePod in
-    pkg/controller/replicaset/replica_set.go.
+    """Maps a change of a dependent, such as a pod, to the work queue key of its owner. An orphan maps to the
+    keys of all owners that could adopt it. Use an instance as ``Watch.keys``.
+
+    Modelled on addPod, updatePod and deletePod in pkg/controller/replicaset/replica_set.go.
     """
 
     def __init__(

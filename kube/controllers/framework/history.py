@@ -61,7 +61,8 @@ def matches_owner_template(revision: ControllerRevision, owner: Any, patch: byte
 
 def new_revision(owner: Any, patch: bytes, number: int, hash_label: str = HASH_LABEL) -> ControllerRevision:
     spec, collisions = owner.spec, owner.status.collision_count
-    # The first status write changes the count from None to 0, which must not change the hash.
+    # A StatefulSet's collisionCount changes from None to 0 with its first status update. Both must give the
+    # same hash.
     if owner.kind == "StatefulSet":
         collisions = collisions or 0
     name = template_hash(spec.template, collisions)

@@ -37,8 +37,10 @@ T = TypeVar("T", bound=HasMetadata)
 R = TypeVar("R")
 
 NOT_CACHED: Final = Result(5.0)
-"""The result that requeues a key whose object is on the server but not in the cache yet. Waiting for a watch
-event is not enough: if the object is deleted while the informer is disconnected, no event ever arrives.
+"""Requeues a key after 5 seconds. Return it if an object is on the server but not in the cache yet.
+
+A watch event may never requeue the key, because the object could be deleted while the informer is
+disconnected.
 """
 
 Keys = Callable[[T | None, T | None], Iterable[str]]
@@ -122,7 +124,7 @@ class Controller(Protocol):
 
     These methods are optional:
 
-    - ``differences()`` describes how the controller's state differs from that of a new instance.
+    - ``differences()`` is a consistency check. It lists any state that a new instance would not have built.
     - ``watch_of(resource)`` returns a Watch, or None, for each new custom resource.
     - ``forget_kind(resource)`` is called when a custom resource stops being served.
     - ``startup_reconcile_keys()`` returns extra keys to reconcile at startup.

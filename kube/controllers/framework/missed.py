@@ -9,15 +9,15 @@ from kube.client.keys import HasMetadata, meta_namespace_key
 from kube.controllers.framework.interface import Controller, Listers, Result, Watch
 
 FAILED_CHANGE_PREFIX: Final = "missed:"
-"""The work queue key prefix for a change whose ``Watch.keys`` call raised. The rest of the key is the watch's
-number and the object's key.
+"""The prefix of work queue keys that retry a failed ``Watch.keys`` call. The full key is
+``missed:WATCH_ID:OBJECT_KEY``.
 """
 
 
 class FailedChangeRetrier:
-    """Wraps a controller to retry the changes for which ``Watch.keys`` raised an exception. Each such change
-    is queued under a special key, and retried with backoff. The retry presents the object as newly added or
-    deleted.
+    """Wraps a controller, and retries with backoff when one of its ``Watch.keys`` functions raises an
+    exception. The retry calls ``keys(None, obj)`` if the object still exists, and ``keys(obj, None)`` if it
+    was deleted.
     """
 
     def __init__(
@@ -28,7 +28,7 @@ class FailedChangeRetrier:
         self._enqueue = enqueue
         self._numbers = count()
         self.watches = {next(self._numbers): watch for watch in controller.watches()}
-        """The watches by number. Numbers are never reused, because queued keys may outlive their watch."""
+        """The controller's watches by ID. IDs are never reused, because queued retries may refer to a removed watch."""
         self._last: dict[str, HasMetadata] = {}
 
     @property

@@ -79,7 +79,7 @@ def plan_ownership(
     release: list[T] = []
     for obj in controlled:
         labels = obj.metadata.labels
-        if labels is not checked:  # skip the match if this is the same labels dict as last time
+        if labels is not checked:  # reuse the last result for pods that share a labels dict
             checked, fits = labels, matches(labels)
         if fits and (is_member is None or is_member(obj)):
             owned.append(obj)

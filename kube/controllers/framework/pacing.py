@@ -16,8 +16,8 @@ MIN_PODS_TO_THROTTLE: Final = 50
 
 
 class ReconcileThrottle:
-    """Tracks the earliest time at which each key may be reconciled again. A new version of the object cancels
-    the delay.
+    """Tracks the earliest time at which each work queue key may be reconciled again. The delay is cancelled
+    if the object's version (usually its generation) changes.
     """
 
     def __init__(self, monotonic: Now, *, pace: float = DELAY_PER_POD, longest: float = inf) -> None:
@@ -37,8 +37,8 @@ class ReconcileThrottle:
         self._delays[key] = (self._monotonic() + seconds, version)
 
     def delay_by_scanned_pod_count(self, key: str, version: int, count: int, *, more: bool = False) -> None:
-        """Delays the key's next reconcile in proportion to ``count``, the number of pods scanned. Pass
-        ``more=True`` to skip the delay when pods still have to be created or deleted.
+        """Delays the key's next reconcile in proportion to ``count``, the number of pods scanned. There is no
+        delay if ``more`` is true, which means that pods still have to be created or deleted.
         """
         if count >= MIN_PODS_TO_THROTTLE and not more:
             self.set_reconcile_delay(key, version, min(count * self._pace, self._longest))

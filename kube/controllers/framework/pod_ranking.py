@@ -51,8 +51,8 @@ def deletion_rank(pod: Pod, neighbours: int, now: float) -> Rank:
 
 
 def deletion_age_ratios(doomed: Iterable[Pod], pods: Iterable[Pod], now: float) -> list[int]:
-    """``doomed`` are the pods to be deleted. For each of them that is ready, returns its age divided by the
-    age of the youngest ready pod.
+    """Returns the age of each ready pod in ``doomed`` (the pods to delete), as a multiple of the age of the
+    youngest ready pod in ``pods``.
     """
 
     def pod_age_seconds(pod: Pod) -> float:

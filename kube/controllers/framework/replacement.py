@@ -2,8 +2,8 @@
 immediately, the replacement may fail in the same way. Without backoff, controllers would create and delete
 pods in a tight loop.
 
-Upstream has this backoff only for DaemonSets, because client-side rate limits slow down its other
-controllers. This project has no such rate limits, so it needs the backoff there too.
+Upstream has this backoff only for DaemonSets, and relies on client-side rate limits elsewhere. This project
+has no such limits, so other workload controllers use the backoff too.
 """
 
 from collections.abc import Iterable, Iterator
@@ -46,9 +46,9 @@ def shortest_delay(*waits: float | None) -> float | None:
 
 
 class ReplacementBackoff:
-    """Tracks how often and how recently pods were replaced, in order to delay repeated replacements.
+    """Delays repeated replacements of a pod, based on how often and how recently it was replaced.
 
-    A ``place`` is the slot that a replacement pod fills: either a node name or a pod name.
+    Replacements are counted per owner (``key``) and per node name or pod name (``place``).
     """
 
     def __init__(self, monotonic: Now, backoff: Backoff = REJECTED_BACKOFF) -> None:

@@ -138,7 +138,9 @@ class GarbageCollector:
                 else:
                     keys = graph.observe_deletion(obj.metadata.uid)
             except Exception:
-                graph.reset_to_virtual_node(obj.metadata.uid)  # treat the next event as an addition
+                # Forget the partial update, so that the object's next event adds it to the graph from
+                # scratch.
+                graph.reset_to_virtual_node(obj.metadata.uid)
                 raise
             if keys:
                 self._report_invalid_owner_refs()
@@ -190,7 +192,9 @@ class GarbageCollector:
         return Result()
 
     async def _check_unseen_owner_exists(self, node: GraphNode) -> Result:
-        """Asks the server whether an owner exists that is known only from owner references (a virtual node)."""
+        """Asks the server whether an owner exists. This is for owners that appear in owner references, but
+        that no watch has reported yet.
+        """
         identity = node.identity
         if await self._fetch_object(identity) is not None:
             return Result(VIRTUAL_RETRY)

@@ -23,7 +23,7 @@ LINEAR_SEARCH_LIMIT: Final = 16
 """Up to this many owner references are searched linearly. Larger lists use binary search."""
 
 LINK_BATCH_SIZE: Final = items_per_time_slice(4)
-"""The maximum number of owners that are linked to a dependent in one event loop iteration."""
+"""The maximum number of an object's owner references that are added to the graph in one event loop iteration."""
 
 _UID: Final = attrgetter("uid")
 

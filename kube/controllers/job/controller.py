@@ -56,8 +56,8 @@ REMOVE_FINALIZER_PATCH: Final = {"$deleteFromPrimitiveList/finalizers": [FINALIZ
 ADD_FINALIZER_PATCH: Final = {"finalizers": [FINALIZER]}
 
 DELAY_PER_POD: Final = 1e-3
-"""The reconcile delay per pod, in seconds. It is fairly long, so that one reconcile can handle several
-finished pods.
+"""The delay between a Job's reconciles, in seconds per pod. It is longer than the default, so that one
+reconcile can handle several finished pods.
 """
 MAX_SYNC_DELAY: Final = 1.0
 """The maximum reconcile delay, which matches upstream's SyncJobBatchPeriod."""

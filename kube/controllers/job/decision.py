@@ -37,8 +37,8 @@ class PodActions(Struct, frozen=True):
     """The next actions for a Job. At most one of ``create`` and ``delete`` is non-empty. ``wait`` is the
     number of seconds until the Job is requeued.
 
-    ``track`` holds pods that need their tracking finalizer back. The finalizer was removed in order to delete
-    them, but the deletion failed.
+    ``track`` holds the pods whose tracking finalizer must be added again, because it was removed for a
+    deletion that then failed.
     """
 
     create: tuple[Pod, ...] = ()
@@ -124,8 +124,8 @@ def _build_indexed_pod(seen: ObservedJobState, index: int) -> Pod:
 
 
 def _failure_count_annotations(job: Job, before: Pod | None) -> dict[str, str]:
-    """Returns the failure count annotations for an index's next pod, including the failure of the previous
-    pod ``before``.
+    """Returns the annotations that tell a new pod how often its completion index has failed. ``before`` is
+    the failed pod that it replaces, if any.
     """
     if before is None:
         return {FAILURE_COUNT: "0"}

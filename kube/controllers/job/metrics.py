@@ -48,8 +48,8 @@ class JobMetrics:
         self._meter.inc("jobs_by_external_controller_total", job.spec.managed_by or "")
 
     def count_finalizer_event(self, event: str) -> None:
-        """Counts a finalizer event of a terminated pod: ``add`` when it is first seen with the tracking
-        finalizer, and ``delete`` when it loses that finalizer.
+        """Increments the metric for tracking finalizers on terminated pods. ``event`` is ``add`` when such a
+        pod is first seen, and ``delete`` when its finalizer is removed.
         """
         self._meter.inc("terminated_pods_tracking_finalizer_total", event)
 

@@ -56,8 +56,8 @@ def is_success_policy_met(job: Job) -> bool:
 
 
 def is_pod_failed(job: Job, pod: Pod) -> bool:
-    """Returns whether the pod counts as failed. A terminating pod may count as failed too, but not once the
-    Job has met its success policy (KEP-3998).
+    """Returns whether the pod counts as failed. A terminating pod counts as failed unless the Job waits for
+    pods to terminate. Once the Job has met its success policy, terminating pods never count (KEP-3998).
     """
     if pod.metadata.deletion_timestamp is not None and is_success_policy_met(job):
         return False
@@ -69,13 +69,14 @@ def is_pod_failed(job: Job, pod: Pod) -> bool:
 
 
 class ObservedJobState(Struct, frozen=True, kw_only=True):
-    """A summary of a Job and its pods. In ``job``, the status fields startTime and uncountedTerminatedPods
-    are always initialized.
+    """A summary of a Job and its pods.
 
-    ``succeeded`` and ``failed`` include pods that the status has not counted yet. ``verdict`` is the
-    SuccessCriteriaMet or FailureTarget condition, once the outcome is decided. ``failed_indexes`` is None
-    unless backoffLimitPerIndex is set. ``replaced`` holds the last failed pod of each index that needs a
-    retry. ``deadline`` is the seconds until the Job exceeds its deadline.
+    - ``job`` always has startTime and uncountedTerminatedPods initialized in its status.
+    - ``succeeded`` and ``failed`` include pods that the status has not counted yet.
+    - ``verdict`` is the SuccessCriteriaMet or FailureTarget condition, once the outcome is decided.
+    - ``failed_indexes`` is None unless backoffLimitPerIndex is set.
+    - ``replaced`` holds the last failed pod of each index that needs a retry.
+    - ``deadline`` is the seconds until the Job exceeds its deadline.
     """
 
     job: Job

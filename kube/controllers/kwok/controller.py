@@ -1,4 +1,5 @@
-"""Simulates the nodes that have KWOK's annotation, and any objects for which Stages are defined.
+"""Emulates KWOK, a tool that fakes nodes and pods. It simulates the nodes that have KWOK's annotation, and
+any objects for which Stages (KWOK's lifecycle rules) are defined.
 
 If there are no Stages for nodes or pods, an annotated node gets a simulated kubelet. Modelled on pkg/kwok in
 kubernetes-sigs/kwok.
@@ -98,8 +99,8 @@ class SimulatedMachines(Protocol):
 
 
 class _ScheduledStage(Struct):
-    """The Stage that will run for an object at the time ``due``. ``step`` is the number of the Stage's steps
-    that have already run.
+    """A KWOK Stage that will be applied to an object at the time ``due``. ``step`` is the index of the next
+    step to run.
     """
 
     version: str
@@ -153,8 +154,8 @@ class KwokController:
         ]
 
     def startup_reconcile_keys(self) -> Iterable[str]:
-        """Returns the keys of all nodes that have simulated machines. These nodes may have been deleted while
-        the controller was down, and no watch event would report that.
+        """Returns the keys of all nodes that have a simulated machine. Checking them at startup finds nodes
+        that were deleted while the controller was down.
         """
         return [
             f"{_key_prefix(_NODES)}{name}"
@@ -411,8 +412,8 @@ def _is_registered_by_kubelet(node: Node) -> bool:
     """Returns whether a kubelet created the Node. Such a Node is not simulated, because simulated heartbeats
     would hide a failure of the real kubelet.
 
-    The creator is the field manager that owns the ``metadata.annotations`` map itself. Entries in
-    managedFields that are older than the Node are ignored, because they were copied from another Node.
+    The creator is read from managedFields: it is the manager that created the ``metadata.annotations`` map.
+    Entries older than the Node were copied from another Node, and are ignored.
     """
     return any(
         entry.manager == "kubelet"

@@ -75,7 +75,9 @@ class _TemplateParser:
         yield "text", rest
 
     def parse_block(self) -> tuple[Step, str]:
-        """Parses up to the next ``end`` or ``else``. Returns the compiled block and the code of that closing action."""
+        """Parses up to the next ``{{end}}`` or ``{{else}}``. Returns the compiled block and the text between
+        those braces, or "" at the end of the template.
+        """
         steps: list[Step] = []
         for kind, text in self._parts:
             if kind == "text":

@@ -189,8 +189,8 @@ def _evaluate_expression_from(source: ExpressionFrom, subject: StageEvaluatedObj
 def _resolve_duration(
     milliseconds: int | None, source: ExpressionFrom | None, subject: StageEvaluatedObject, now: float
 ) -> float | None:
-    """Returns a delay in seconds, from a fixed duration or from an expression that gives a duration or
-    timestamp. Returns None if there is no value.
+    """Returns a delay in seconds, or None if none is given. The expression ``source`` may yield a duration,
+    or a timestamp to wait for. ``milliseconds`` is the fallback.
     """
     default = None if milliseconds is None else milliseconds / 1000
     found = None if source is None else _evaluate_expression_from(source, subject)

@@ -14,7 +14,9 @@ RESOURCE: Final = ("kwok.x-k8s.io", "v1alpha1", "stages")
 
 
 class JqQuerySpec(Struct, frozen=True):
-    """A jq query, which is either a condition (``key``) or the source of a value (``expression``)."""
+    """A jq query in a KWOK Stage. A selector condition uses ``key``, ``operator`` and ``values``. A computed
+    value uses ``expression``.
+    """
 
     expression: str = ""
     key: str = ""
@@ -54,8 +56,8 @@ class StageSelector(Struct, frozen=True, rename="camel"):
 
 
 class StageDelay(Struct, frozen=True, rename="camel"):
-    """The delay before a Stage runs. It is a random value between the duration and the jitter duration. If
-    the jitter duration is shorter than the duration, the delay equals the jitter duration.
+    """The delay before a Stage runs. It is chosen at random between the duration (minimum) and the jitter
+    duration (maximum). If the maximum is below the minimum, the maximum is used.
     """
 
     duration_milliseconds: int | None = None

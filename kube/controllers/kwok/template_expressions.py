@@ -98,8 +98,8 @@ class ExpressionParser:
         return names, assign_variable
 
     def _parse_assignment(self) -> list[str]:
-        """Parses a prefix such as ``$a, $b :=``. Returns the names followed by the operator, or an empty list
-        if there is no assignment.
+        """Parses the start of an assignment. For ``$a, $b :=``, returns ``["$a", "$b", ":="]``. Returns an
+        empty list if there is no assignment.
         """
         signs = [text for kind, text, _ in self._tokens if kind == "sign" and text in (":=", "=")]
         if not signs:

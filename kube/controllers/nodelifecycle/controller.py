@@ -54,8 +54,8 @@ TAINT_RETRY: Final = 0.05
 
 
 class NodeLifecycleConfig(Struct, frozen=True, kw_only=True):
-    """Periods are in seconds. The defaults match ``--node-monitor-period``, ``--node-monitor-grace-period``,
-    ``--node-startup-grace-period``, ``--node-eviction-rate`` and related flags.
+    """The settings of the node lifecycle controller, with periods in seconds. The defaults match those of
+    kube-controller-manager's flags, such as ``--node-monitor-period``.
     """
 
     monitor_period: float = 5.0
@@ -184,8 +184,8 @@ class NodeLifecycleController:
     def _seconds_until_next_pass(self) -> float | None:
         """Returns the seconds until all nodes must be checked again, or None if no check is needed.
 
-        Checks are aligned to multiples of the monitor period. This keeps the time at which a node is marked
-        Unknown independent of other nodes.
+        Checks happen only at multiples of the monitor period. Otherwise, the heartbeats of other nodes would
+        affect when a node is marked Unknown.
         """
         config, now = self._config, self._environment.monotonic()
         due = now

@@ -21,8 +21,8 @@ NO_RESOURCE: Final = "the server could not find the requested resource"
 
 
 class MetricError(Exception):
-    """Raised when no replica count can be computed from a metric. ``context`` is a prefix for the message in
-    the summary of all failed metrics.
+    """Raised when no replica count can be computed from a metric. ``context`` is put before the message when
+    the failure is reported as "failed to get ... metric value".
     """
 
     def __init__(self, message: str, context: str = "") -> None:

@@ -29,9 +29,11 @@ _NO_PODS: Final = "no pods returned by selector while calculating replica count"
 
 
 class MetricTargetWithTolerance(Struct, frozen=True):
-    """A metric target. It is either ``utilization``, in percent of requests, or an ``average`` per pod.
-    ``resource`` is empty for non-resource metrics. ``down`` and ``up`` are the tolerances for scaling in each
-    direction, as fractions of the target.
+    """The target value of a metric: either ``utilization``, in percent of requests, or an ``average`` per
+    pod.
+
+    ``resource`` is empty for non-resource metrics. ``down`` and ``up`` say how far the metric may fall below
+    or rise above the target without scaling, as fractions of the target.
     """
 
     resource: str = ""
@@ -173,8 +175,8 @@ def propose_replicas(
 def replicas_for_value_target(
     pods: Sequence[Pod], value: int, whole: int, current: int, target: MetricTargetWithTolerance
 ) -> int:
-    """Returns the replica count that would bring a metric from its current ``value`` to the target value
-    ``whole``. Raises MetricError.
+    """Returns the replica count for a metric with a target of type Value. ``value`` is the metric's current
+    value, and ``whole`` is the desired value. Raises MetricError.
     """
     ratio = value / whole
     if not current:

@@ -146,7 +146,8 @@ class StatefulSetController:
         if (early := self._pacing.defer_if_throttled(key, stateful_set.metadata.generation)) is not None:
             return early
         if stateful_set.spec.update_strategy.type == "Recreate":
-            # Feature gates apply only to the API server, so this controller has the gate's default.
+            # Controllers don't read the configured feature gates, so this one treats Recreate as disabled,
+            # which is the default.
             why = "uses Recreate strategy but feature gate StatefulSetRecreateStrategy is disabled"
             self._environment.recorder.event(
                 stateful_set, WARNING, "UnknownStrategy", f"statefulset {key} {why}"

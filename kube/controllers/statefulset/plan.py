@@ -22,10 +22,13 @@ TERMINAL_PHASES: Final = ("Failed", "Succeeded")
 
 
 class StatefulSetPlan(Struct):
-    """The next actions for a StatefulSet. ``create`` holds the ordinals of the pods to create. For pods in
-    ``keep``, the labels and PVCs are checked. For pods in ``scaled_down``, only the PVCs are checked. Pods in
-    ``ended`` have terminated, and are deleted so that they can be replaced. Pods in ``revise`` are deleted
-    for a rolling update.
+    """The next actions for a StatefulSet.
+
+    - ``create``: the ordinals of the pods to create.
+    - ``keep``: pods whose labels and PVCs must be checked.
+    - ``scaled_down``: surplus pods, of which only the PVCs must be checked.
+    - ``ended``: terminated pods, which are deleted so that they can be replaced.
+    - ``revise``: pods to delete for a rolling update.
     """
 
     create: list[int] = field(default_factory=list)
@@ -96,7 +99,8 @@ def _plan_missing_pods(view: StatefulSetSnapshot, found: StatefulSetPlan, *, in_
             found.keep.append(pod)
         if in_order and not view.is_available(pod):
             return False
-        # Billions of replicas may be wanted, so stop here. The new pods requeue the StatefulSet.
+        # Limit the pods created per reconcile, because spec.replicas may be huge. Creating them triggers the
+        # next reconcile.
         if len(found.create) == BURST:
             return False
     return True
@@ -139,8 +143,8 @@ def _plan_rolling_update(view: StatefulSetSnapshot, found: StatefulSetPlan) -> N
     allowed = max(1, resolve_int_or_percent(rolling.max_unavailable, len(wanted), round_up=False))
     allowed -= sum(not view.is_available(pod) for pod in pods)
     old = [pod for pod in candidates if pod is not None and _is_outdated(view, pod)]
-    # Replace all unavailable pods at once, because that does not reduce availability. Such pods get here only
-    # with the Parallel policy.
+    # Replace all unavailable pods at once, because that does not reduce availability. With the OrderedReady
+    # policy, there are none at this point.
     found.revise.extend(pod for pod in old if not view.is_available(pod))
     found.revise.extend([pod for pod in old if view.is_available(pod)][: max(0, allowed)])
 

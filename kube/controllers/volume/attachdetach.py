@@ -54,8 +54,8 @@ OF_NODE: Final = "attachdetach/node"
 Users = Mapping[str, Sequence[Pod]]
 """The pods that use a volume, by node."""
 Waits = dict[tuple[str, bool], float]
-"""Maps (node name, in use) to the time when a wait began. If a pod on the node uses the volume, the wait is
-for the attach. Otherwise, it is for the unmount.
+"""When the controller began to wait for a volume on each node. The key is (node name, True) for an attach,
+and (node name, False) for an unmount.
 """
 
 
@@ -117,8 +117,8 @@ class AttachDetachController:
         return (*claimed, *inline_volumes_by_name(pod))
 
     def _keys_for_node(self, old: Node | None, new: Node | None) -> Iterable[str]:
-        """Enqueues the volumes that may now be detached from the node. If this controller has just become
-        responsible for the node's volumes, enqueues all of them.
+        """Enqueues the volumes that may now be detached from the node. If the node has just got the
+        controller-managed-attach-detach annotation, enqueues the volumes of all its pods.
         """
         if old is not None and new is None:
             self._mounted.record_deleted_node(old)
@@ -193,8 +193,8 @@ class AttachDetachController:
         return users
 
     def _should_track_node_pods(self, name: str) -> bool:
-        """Returns whether the pods on this node count as users of their volumes. The pods of a deleted node
-        still count.
+        """Returns whether this controller attaches volumes for the pods on this node. For a deleted node, it
+        does as long as the node has VolumeAttachments.
         """
         node = self._nodes.get("", name)
         return (
@@ -211,8 +211,8 @@ class AttachDetachController:
         attachments: Mapping[str, VolumeAttachment],
         leaving: Container[str],
     ) -> list[VolumeAttachment]:
-        """Returns the VolumeAttachments that no pod needs and no node has mounted. Also records when the wait
-        for each node began.
+        """Returns the VolumeAttachments that no pod needs and no node has mounted. Also records, for
+        timeouts, since when each node's attach or unmount has been pending.
         """
         unused: list[VolumeAttachment] = []
         waits: Waits = {}
@@ -266,8 +266,8 @@ class AttachDetachController:
     ) -> str:
         """Takes the next step towards attaching the volume to the node. Returns the latest warning, or "".
 
-        If this creates a VolumeAttachment, it also adds it to ``attachments``. That keeps the caller from
-        attaching a single-node volume to a second node.
+        A newly created VolumeAttachment is added to ``attachments``, so that the next call does not attach a
+        single-node volume to a second node.
         """
         attachment = attachments.get(node)
         if attachment is None and attachments and not allows_multi_attach(volume):

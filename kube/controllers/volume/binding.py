@@ -187,11 +187,11 @@ def _next_action_for_bound_pvc(
 
 
 def next_volume_phase(volume: PersistentVolume, claim: PersistentVolumeClaim | None) -> str:
-    """Returns the volume's next phase. ``claim`` is the PVC that the volume's claimRef refers to, or None if
-    that PVC was deleted.
+    """Returns the volume's next phase. ``claim`` is the PVC in the volume's claimRef, or None if that PVC was
+    deleted.
 
-    The result is Pending if the volume will be bound when its PVC is reconciled. It is Available if the PVC
-    is already bound to a different volume.
+    Pending means that the PVC is not bound yet, and its own reconcile will bind it. If the PVC is bound to
+    another volume, this one becomes Available, or Released if it was provisioned with the Delete policy.
     """
     reference = volume.spec.claim_ref
     if reference is None or not reference.uid:

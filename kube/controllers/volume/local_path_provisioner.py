@@ -216,8 +216,8 @@ def _keys_for_released_volume(_: PersistentVolume | None, volume: PersistentVolu
 
 
 def _keys_for_default_namespace(old: Namespace | None, new: Namespace | None) -> tuple[str, ...]:
-    """Returns the work queue key that installs the default StorageClass. This happens at startup, when the
-    ``default`` namespace first appears.
+    """Triggers the installation of the default StorageClass at startup. Returns its work queue key ("") when
+    the ``default`` namespace is first seen.
     """
     return ("",) if old is None and new is not None and new.metadata.name == "default" else ()
 

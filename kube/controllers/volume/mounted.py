@@ -24,7 +24,7 @@ class NodeMountedVolumeTracker:
             self._of_deleted[node.metadata.name] = node.status.volumes_in_use
 
     def prune_deleted_nodes(self, is_free: Callable[[str], bool]) -> None:
-        """Drops the records of deleted nodes for which ``is_free`` reports that no volumes are attached."""
+        """Forgets each deleted node that has no attached volumes left, as reported by ``is_free(node name)``."""
         for name in [name for name in self._of_deleted if is_free(name)]:
             del self._of_deleted[name]
 

@@ -140,8 +140,9 @@ def _pod_needs_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
 
 
 def _pod_may_mount_claim(pod: Pod, claim: PersistentVolumeClaim) -> bool:
-    """Returns whether a kubelet may have the PVC's volume mounted for the pod. Terminated pods count until
-    they are deleted. The exception is a terminated pod that owns the PVC.
+    """Returns whether a kubelet may have the PVC's volume mounted for the pod. Any scheduled pod that uses
+    the PVC counts, even after it has terminated. For an ephemeral volume, the pod must own the PVC, and stops
+    counting once it is being deleted and its containers have stopped.
     """
     return bool(pod.spec.node_name) and any(
         name == claim.metadata.name

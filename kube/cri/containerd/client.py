@@ -26,7 +26,8 @@ _OPTIONS: Final = (
     ("grpc.default_authority", "localhost"),  # Go servers reject a socket path as authority
     ("grpc.max_receive_message_length", _MAX_MESSAGE),
     ("grpc.initial_reconnect_backoff_ms", 100),
-    ("grpc.min_reconnect_backoff_ms", 5_000),  # the timeout of one connection attempt
+    # Despite its name, this option is the timeout of one connection attempt.
+    ("grpc.min_reconnect_backoff_ms", 5_000),
     ("grpc.max_reconnect_backoff_ms", 3_000),
     ("grpc.enable_http_proxy", 0),
     ("grpc.use_local_subchannel_pool", 1),  # each node has its own connection

@@ -3,8 +3,9 @@
 Each Python type is named after its CRI message. Types that are not listed here number their fields 1, 2, 3, …
 in declaration order.
 
-The notation ``uid=1.2`` means that ``uid`` is field 2 of the nested message in field 1. A list can be
-collected from several protobuf fields, as in ``ips=5.1,5.2.1``. Fields without a number are not sent.
+- ``uid=1.2`` means that ``uid`` is field 2 of the nested message in field 1.
+- ``ips=5.1,5.2.1`` means that the list ``ips`` combines the values of two fields.
+- Fields without a number are not sent.
 """
 
 from collections.abc import Mapping

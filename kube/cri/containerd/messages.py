@@ -79,8 +79,7 @@ def encode(message: msgspec.Struct) -> bytes:
 def _encode_field(number: int, value: Any) -> bytes:
     """Encodes one field, repeating it for lists and maps. A pair is encoded as a message with two fields."""
     match value:
-        # containerd passes environment variables on as JSON, which can't hold invalid UTF-8, so replace such
-        # bytes.
+        # Replace invalid UTF-8, because containerd passes environment variables on as JSON.
         case str():
             return encode_string_field(
                 number, value.encode("utf-8", "surrogateescape").decode("utf-8", "replace")

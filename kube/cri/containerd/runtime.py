@@ -53,8 +53,8 @@ _NOT_READY: Final = {
 
 
 class CRIRuntime:
-    """Implements RuntimeService. ``on_range`` is called with the node's pod CIDRs before they are sent to the
-    runtime.
+    """Implements RuntimeService with CRI calls. The callback ``on_range`` receives the node's pod CIDRs just
+    before the runtime does.
     """
 
     def __init__(
@@ -69,8 +69,8 @@ class CRIRuntime:
         self.name = ""
         self.version = ""
         self.handlers: tuple[RuntimeHandler, ...] = ()
-        """The runtime handlers that the runtime reports. This is empty for containerd 1.x, which ignores
-        requests for recursive read-only mounts and user namespaces.
+        """The runtime handlers and their features, as the runtime reports them. containerd 1.x reports none,
+        and it ignores requests for recursive read-only mounts and user namespaces.
         """
         self._pod_cidr = ""
         """A pod CIDR that has not been sent to the runtime yet."""

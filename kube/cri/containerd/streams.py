@@ -30,8 +30,8 @@ from kube.cri.streaming import ContainerLog, Terminal
 
 
 class CRIStreams:
-    """Implements StreamingService. ``dial`` opens connections from the network namespace of the runtime and
-    its pods.
+    """Implements StreamingService with CRI calls. ``dial`` opens a connection from the runtime's network
+    namespace, where pod IPs are reachable.
     """
 
     def __init__(self, client: ContainerdClient, runtime: CRIRuntime, clock: Clock, dial: Dial) -> None:

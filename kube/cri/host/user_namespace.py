@@ -1,4 +1,6 @@
-"""Support for the user namespace of rootless mode, which maps the user to root and subordinate IDs to other users."""
+"""Support for the user namespace in which containers run without root. In it, the current user is root, and
+that user's subordinate IDs (/etc/subuid) are the other users.
+"""
 
 import getpass
 from pathlib import Path
@@ -15,8 +17,8 @@ _USERNS_SYSCTLS: Final = (
     ("kernel.unprivileged_userns_clone", "0", "1"),
     ("kernel.apparmor_restrict_unprivileged_userns", "1", "0"),
 )
-"""Sysctls that control user namespaces, as (name, forbidding value, allowing value). The AppArmor sysctl is
-enabled since Ubuntu 23.10. With it, users can create a namespace but have no capabilities in it.
+"""The sysctls that can forbid user namespaces, as (name, value that forbids, value that allows). Ubuntu 23.10
+and later enable the AppArmor one, which lets users create a namespace but gives them no capabilities in it.
 """
 _SUBID_FILES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
 _IDS: Final = 65536
@@ -32,7 +34,7 @@ def diagnose_userns_error(message: str) -> HostFinding | None:
     """Explains the last error line of ``unshare``, or of a program that failed in the user namespace. Returns
     None if the namespace is not the cause.
     """
-    if "unshare --help" in message:  # unshare printed its usage hint, as it lacks --map-auto
+    if "unshare --help" in message:  # this unshare is too old to know --map-auto
         return suggest_running_as_root("users other than root need util-linux 2.38 or later")
     is_of_unshare = message.startswith(("unshare:", "newuidmap:", "newgidmap:"))
     if is_root() or not (is_of_unshare or "not permitted" in message or "ermission denied" in message):

@@ -140,7 +140,7 @@ def parse_image_configuration(content: bytes) -> ImageConfigDocument:
 
 
 def verify_layer_count(configuration: ImageConfigDocument, layers: int) -> None:
-    """Raises ImageError if the number of layers in the image configuration differs from that in ``layers``."""
+    """Raises ImageError unless the image configuration lists exactly ``layers`` layers."""
     if len(configuration.diff_ids) != layers:
         raise ImageError(
             f"mismatched image rootfs and manifest layers: {len(configuration.diff_ids)} and {layers}"
@@ -170,8 +170,8 @@ def select_platform_manifest(index: ImageIndex, machine: str = "") -> Descriptor
 
 
 def _rank_platform_match(found: Platform | None, runs: tuple[tuple[str, str], ...]) -> int | None:
-    """Returns the platform's rank, or None if the host can't run it. The rank is the index in ``runs``, which
-    lists the host's platforms in order of preference. An unspecified platform ranks last.
+    """Ranks an image's platform by its index in ``runs``, which lists the platforms that the host can run,
+    best first. Returns None if it is not listed. An image without a platform ranks last.
     """
     if found is None:
         return len(runs)

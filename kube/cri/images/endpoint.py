@@ -19,8 +19,8 @@ from kube.cri.registries import is_loopback_registry
 
 
 class RegistryRepositoryEndpoint:
-    """A repository on one server. ``root`` is the URL prefix before the repository's ``path``. If the server
-    is a mirror, ``mirrored`` is the name of the registry that it mirrors.
+    """An image repository on one registry server or mirror. Its URL is ``root`` followed by ``path``. For a
+    mirror, ``mirrored`` is the name of the original registry.
     """
 
     def __init__(

@@ -143,7 +143,7 @@ class ImageDirectory:
         return self.layer_path(layer).is_dir()
 
     def has_implicit_dirs(self, layer: str) -> bool:
-        """Returns whether the layer has files whose parent directories have no tar entry."""
+        """Returns whether the layer's tar archive omitted the entry for some file's parent directory."""
         return bool(json.loads((self.root / "layers" / layer / UNPACKED).read_bytes())["implied"])
 
     def move_unpacked_layer_into_store(self, layer: str, unpacked: Path) -> None:

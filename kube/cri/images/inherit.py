@@ -1,16 +1,12 @@
-"""A program that restores directory attributes from lower layers: ``python inherit.py TARGET LAYER...``.
+"""A program that restores directory attributes from lower layers: ``python inherit.py TARGET LAYER...``, with
+the top layer first.
 
-Some tools write layers that contain ``tmp/a`` but no entry for ``tmp``. overlayfs takes a directory's owner
-and mode from the topmost layer, so ``/tmp`` would lose the values from the base image. The same goes for
-extended attributes.
+Some tools write layers that contain ``tmp/a`` but no entry for ``tmp``. overlayfs takes a directory's owner,
+mode and extended attributes from the topmost layer, so ``/tmp`` would lose those of the base image.
 
-This script restores them by building an extra top layer in TARGET. It prints the number of directories that
-it fixed.
-
-The layers are listed top layer first.
-
-containerd fixes the attributes in the layer itself while unpacking it. Doing that here would prevent images
-with different lower layers from sharing the layer.
+This program builds an extra top layer in TARGET with the correct attributes, and prints the number of
+directories that it fixed. containerd edits the layer itself instead, but then images with different lower
+layers could not share that layer.
 """
 
 import json
@@ -34,8 +30,8 @@ class UnpackedImageLayer:
         self.implied = frozenset(json.loads((path / "unpacked.json").read_bytes())["implied"])
 
     def has_directory(self, path: str) -> bool | None:
-        """Returns whether this layer has a directory at ``path``. Returns None if a whiteout or other file is
-        in the way, which also hides the directory in lower layers.
+        """Returns whether this layer has a directory at ``path``. Returns None if ``path`` or one of its
+        parents is a whiteout or another file, which hides the directory in all lower layers.
         """
         place = str(self._files)
         for part in path.strip("/").split("/"):
@@ -63,7 +59,7 @@ class UnpackedImageLayer:
 def get_actual_and_correct_attrs(
     layers: list[UnpackedImageLayer], path: str
 ) -> tuple[Attributes, Attributes] | None:
-    """Returns a directory's (actual, correct) attributes, where the actual ones are what overlayfs shows.
+    """Returns the attributes that overlayfs shows for a directory, and the attributes that it should have.
     Returns None if the directory is hidden.
     """
     found = []

@@ -108,7 +108,9 @@ class ImageInstaller:
                 await delete_directories([workspace])
 
     async def _ensure_attribute_fix_layer(self, layers: tuple[str, ...], top: Path) -> bool:
-        """Adds a top layer that fixes directory attributes, if needed. Returns whether the image has such a layer."""
+        """Adds a top layer if needed, to restore the owners and modes of directories that lack a tar entry
+        (see inherit.py). Returns whether the image has such a layer.
+        """
         if self._folder.has_layer(top.name):
             return True
         if not any(map(self._folder.has_implicit_dirs, layers[1:])):

@@ -92,8 +92,8 @@ class Repository:
         async with await endpoint.request("HEAD", path, headers) as head:
             digest, size = head.headers.get("Docker-Content-Digest", ""), head.content_length
             media_type = head.content_type
-            # Fall through to a GET for 403, 405 and 429. The registry may not support HEAD, and only a GET
-            # response has an error message.
+            # After a 403, 405 or 429, retry with GET below. The registry may not support HEAD, and a HEAD
+            # response has no error message.
             if head.status not in {403, 405, 429}:
                 await self._raise_for_status(head, "not found")
         if head.status >= 300 or not digest or not size:

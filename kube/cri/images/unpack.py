@@ -79,7 +79,7 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
             state["fileobj"] = _SizeLimitedTarHeaderStream(source)
         try:
             return super()._proc_member(archive)  # type: ignore[misc]  # typeshed leaves it out
-        except (IndexError, ValueError):  # the sparse map is truncated
+        except (IndexError, ValueError):  # the map of a sparse file is truncated
             raise tarfile.TarError("archive/tar: invalid tar header") from None
         finally:
             state["fileobj"] = source
@@ -336,7 +336,8 @@ def _set_xattr(path: str, name: str, value: bytes) -> None:
     try:
         os.setxattr(path, name, value, follow_symlinks=False)
     except PermissionError:
-        if not name.startswith("user."):  # expected for user.* attributes on symlinks and devices
+        # Linux rejects user.* attributes on symlinks and devices, so ignore the error for those names.
+        if not name.startswith("user."):
             raise
     except OSError as error:
         if error.errno != 95:  # EOPNOTSUPP: the file system lacks extended attributes
@@ -368,7 +369,7 @@ def unpack_layer_stream(source: IO[bytes], algorithm: str, *, is_root: bool) -> 
     with tarfile.TarFile(fileobj=stream, tarinfo=SizeLimitedTarInfo, errorlevel=1) as archive:
         while entry := archive.next():
             layer.apply(entry, cast("IO[bytes]", archive.extractfile(entry)) if entry.issparse() else stream)
-            # Tarfile would otherwise keep every entry in memory.
+            # Clear tarfile's list of entries, which would otherwise grow with every file.
             vars(archive).update(members=[], pax_headers={})
     layer.finish()
     return {

@@ -31,12 +31,12 @@ _LOG: Final = get_logger(__name__)
 
 
 class NodeNetwork:
-    """The network between nodes. ``cidrs`` has one node CIDR per IP family, and ``other_cidrs`` has the pod
-    and Service CIDRs. Traffic to these ranges never leaves the cluster. ``node_ips`` overrides the addresses
-    when there is a single node. ``folder`` and ``lasting`` are passed to the router's
-    ``NodeLinuxNamespaces``.
+    """The network between nodes. Traffic to ``cidrs`` (one node CIDR per IP family) and ``other_cidrs`` (the
+    pod and Service CIDRs) never leaves the cluster. ``node_ips`` overrides the addresses if there is only one
+    node.
 
-    In rootless mode, create each node's ``NodeLinuxNamespaces`` with ``within`` set to the router's
+    A separate network namespace, the router, connects the nodes. ``folder`` and ``lasting`` are passed to its
+    ``NodeLinuxNamespaces``. In rootless mode, pass that object as ``within`` when creating each node's
     namespaces.
     """
 
@@ -135,12 +135,11 @@ class NodeNetwork:
         return _ON_LOOPBACK.sub(f"nameserver {self.addresses[0]}", text)
 
     async def dial(self, ip: str, port: int) -> socket.socket | None:
-        """Connects to a node, which may belong to another process. Returns None if the address can't be a
-        node's.
+        """Connects to a node, which may belong to another process. Returns None if ``ip`` is not a node
+        address or no local node is running. Raises OSError or MachineError.
 
-        The connection starts from one of this process's nodes. It can't start from the router, because every
-        process's router has the same address and replies would reach the wrong one. Raises OSError or
-        MachineError.
+        The socket is opened in a local node's network namespace. The router namespace would not work: it has
+        the same IP in every process, so replies would go to the wrong process.
         """
         node = next((each for each in self._nodes if each.is_running), None)
         try:

@@ -35,11 +35,11 @@ route add default dev {DEVICE}
 route add ::/0 dev {DEVICE}
 END
 """
-"""A shell script that sends the router's default route into a veth pair. This process reads the packets from
-the other end of the pair.
+"""A shell script that points the default route at a veth pair, so that this process can read outbound packets
+from the pair's other end.
 
-With ARP off, packets carry the sender's MAC address as their destination. The kernel therefore ignores them
-at the other end, instead of routing them again.
+The script turns ARP off, so that the packets are not addressed to the other end's MAC address. Otherwise the
+kernel would route them again.
 """
 PACKET_SOCKET: Final = 17
 """``socket.AF_PACKET``, which exists only on Linux."""

@@ -19,7 +19,7 @@ from kube.apimachinery.names import check_port_name
 
 Direction = Literal["ingress", "egress"]
 Family = Literal["ip", "ip6"]
-"""The names of IPv4 and IPv6 in nftables."""
+"""An IP family as nftables names it: ``ip`` for IPv4 and ``ip6`` for IPv6."""
 
 ADDRESS_TYPES: Final[Mapping[Family, str]] = {"ip": "ipv4_addr", "ip6": "ipv6_addr"}
 _EVERY_NAMESPACE: Final = Selector()

@@ -33,13 +33,13 @@ link set port master switch up
 link set switch up
 link set {device} up
 """
-"""Commands that put a bridge in front of the VXLAN interface. This is needed for packets between two
-processes on the same host. The kernel delivers those with the sender's cached route, and the bridge forces a
-new route lookup.
+"""``ip`` commands that put a bridge in front of the VXLAN interface, to force a new route lookup for each
+received packet. Without the bridge, the kernel would reuse the sender's cached route for packets from another
+process on the same host.
 """
 _METRIC: Final = 2000
-"""The metric of tunnel routes. It is high so that direct routes win. This matters after a restart, when the
-Node objects of local nodes briefly still have the old tunnel endpoint.
+"""The metric of tunnel routes. It is high, so that the kernel prefers a direct route to a local node. Both
+routes can exist briefly after a restart, while the Node object still lists its old tunnel endpoint.
 """
 _MTU: Final = 1500
 """The MTU of pod and node links."""
@@ -110,7 +110,7 @@ class VxlanTunnels:
             f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_METRIC} onlink"
             for cidr, host in routes.items()
         ]
-        changes += map(unreachable_route_command, routes)  # fallbacks for when a node is deleted
+        changes += map(unreachable_route_command, routes)  # used once a tunnel route is deleted
         await self._run_batch("ip", changes)
         with suppress(MachineError):  # some entries may already be deleted
             await self._run_batch(

@@ -1,5 +1,5 @@
-"""Finds the host's file systems, other than ``/``, that containers with a host image (``--host-image``) can
-see. Does no I/O.
+"""Finds the host's mounted disks other than ``/``. Containers that use the host's files as their image
+(``--host-image``) can see these disks. Does no I/O.
 """
 
 from typing import Final

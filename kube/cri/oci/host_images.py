@@ -35,8 +35,8 @@ class MountableImageService(ImageService, RootFileSystems, Protocol):
 
 
 class HostImageService:
-    """Implements MountableImageService. An image that matches ``rules`` is replaced by the host's files,
-    unless ``has_program(image)`` is true. All other images come from the image service ``others``.
+    """An image service that substitutes the host's files for images that match ``rules``, unless
+    ``has_program(image)`` is true. All other images come from the image service ``others``.
     """
 
     def __init__(
@@ -88,8 +88,9 @@ class HostImageService:
 
 
 def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
-    """Returns the environment variables for a host image. If a virtual environment is activated, it is
-    preferred over the one that ``kube`` runs in, which may be pipx's.
+    """Returns the environment variables for a container that uses the host's files as its image. The
+    container gets the user's activated virtual environment if there is one, because ``kube`` itself may run
+    in pipx's.
     """
     variables = {name: host[name] for name in INHERITED if name in host}
     path = variables.get("PATH", os.defpath).split(os.pathsep)

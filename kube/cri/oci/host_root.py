@@ -76,7 +76,7 @@ class _RootfsBuilder:
         for path, source in self._targets.items():
             with suppress(OSError):  # crun or runc will retry and report a clearer error
                 self._create_if_missing(path, 0o755 if Path(source).is_dir() else None)
-        if self._plan["readonly"]:  # crun and runc make only the root mount read-only, not nested mounts
+        if self._plan["readonly"]:  # crun and runc would leave nested mounts writable
             for place in self._overlays:
                 _remount_read_only(place)
         _call_libc("umount2", os.fsencode(self._scratch), _DETACH)  # existing overlays still work after this
@@ -105,7 +105,7 @@ class _RootfsBuilder:
         try:
             self._mount_overlay(path)
         except OSError:
-            if not inner:  # no nested mounts, so the file system type must be unsupported
+            if not inner:  # the file system type does not support overlays
                 _bind_read_only(path, self._path_in_rootfs(path))
                 return
             for entry in path.iterdir():

@@ -22,8 +22,8 @@ _VARIABLE: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
 def wrap_in_byte_decoding_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
-    """Wraps a process spec in a shell command that decodes its non-UTF-8 bytes. A shell may drop environment
-    variables with names such as ``a.b``, so a spec that has one is returned unchanged.
+    """Wraps a process spec in a shell command that decodes its non-UTF-8 bytes. Returns the spec unchanged if
+    an environment variable has a name that a shell might drop, such as ``a.b``.
     """
     if not all(_VARIABLE.match(each) for each in process["env"]):
         return process

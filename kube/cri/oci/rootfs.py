@@ -30,9 +30,8 @@ cd "$0"
 found=$(readlink -f "files/$2")
 case "$found/" in "$(readlink -f files)"/*) [ -e "$found" ] && echo "$found" ;; esac
 """
-"""A script that mounts an image volume and prints the resolved subpath. Nothing is printed if the subpath
-leads out of the image. A read-only overlay needs at least two layers, so the empty directory ``none`` is
-added.
+"""A script that mounts an image volume and prints its resolved subpath, unless the subpath escapes the image.
+The script adds an empty layer named ``none``, because a read-only overlay needs at least two layers.
 """
 
 
@@ -75,8 +74,8 @@ umount -l "$PWD"
 In a user namespace, a directory that contains mounts can't be overlaid. It is bind-mounted instead, so the
 container can modify the host's files there, with the user's permissions.
 
-The result would include the root file systems of other containers, doubling the number of mounts with each
-container. The script therefore unmounts them.
+The script unmounts other containers' root file systems from the new tree. Otherwise, each new container would
+double the number of mounts.
 """
 
 

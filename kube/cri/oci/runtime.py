@@ -133,10 +133,9 @@ class OciRuntime:
         await self._tasks.aclose()
 
     async def remove_all(self) -> None:
-        """Kills all processes in the machine and removes the containers, in preparation for stopping the
-        machine.
+        """Kills all of the node's processes and removes its containers, before the node stops.
 
-        Only the records of terminated pods are kept, so that their logs are available after a restart.
+        The records of terminated pods are kept, so that their logs are available after a restart.
         """
         folders = str(self.containers.folder), str(self._folder)
         await self.machine.run("sh", "-c", _REMOVE_ALL, *folders)
@@ -240,7 +239,7 @@ class OciRuntime:
         return [each.status.id for each in self.containers.records_for_sandboxes((sandbox_id,))]
 
     async def network_namespace(self, pod_uid: str) -> str:
-        """Returns the path of the pod's network namespace inside the machine, or an empty string for a
+        """Returns the path of the pod's network namespace inside the node, or an empty string for a
         host-network pod.
         """
         sandbox_id = (await self.list_pod_sandboxes()).get(pod_uid)

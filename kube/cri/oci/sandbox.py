@@ -1,7 +1,7 @@
 """Creates what the containers of a pod share: namespaces, shared memory, host name and resolv.conf.
 
-The namespaces are kept alive by bind mounts in the node's machine, under ``/run/sandboxes`` and at
-``/run/netns/SANDBOX_ID``. Only a shared PID namespace needs a process (``pause``).
+Bind mounts inside the node keep the namespaces alive (``/run/sandboxes`` and ``/run/netns/SANDBOX_ID``). A
+``pause`` process is needed only for a shared PID namespace.
 """
 
 import os
@@ -82,7 +82,8 @@ class SandboxManager:
             (shared / file).touch()
         settings = {} if config.host_network else dict(_DEFAULT_SYSCTLS)
         if not self._machine.is_root or in_user_namespace():
-            # The default for this sysctl covers all GIDs, but the user namespace maps only some.
+            # Skip the default ping_group_range, because it includes GIDs that this user namespace does not
+            # map.
             settings.pop("net/ipv4/ping_group_range", None)
         settings |= {_sysctl_path(name): value for name, value in config.linux.sysctls.items()}
         await self._machine.run(

@@ -18,7 +18,7 @@ FOLDER: Final = Path("/run/specifications")
 """The tmpfs directory on the node that holds the specs, with a subdirectory for each container."""
 CONFIG: Final = "config.json"
 _ORIGINAL: Final = "original.json"
-"""The file that keeps a container's original process spec, if the spec given to crun or runc had to be rewritten."""
+"""The file with a container's original process spec. It exists only if crun or runc was given a rewritten spec."""
 
 
 def write_oci_spec(
@@ -56,8 +56,8 @@ def _encode_with_raw_bytes(content: Mapping[str, Any], root: Path) -> bytes:
 
 
 def load_process_spec(machine: NodeLinuxNamespaces, bundle: Path) -> Mapping[str, Any]:
-    """Loads the process spec of a container created before a restart. Returns an empty mapping if the machine
-    has stopped since then. Raises OSError.
+    """Loads the process spec of a container that an earlier process created. Returns an empty mapping if the
+    node has stopped since then. Raises OSError.
     """
     link = bundle / CONFIG
     try:

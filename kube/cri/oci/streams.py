@@ -55,7 +55,7 @@ class OciStreams:
     async def attach(self, container_id: str, terminal: Terminal) -> None:
         container = self._runtime.containers.get_container(container_id)
         bundle, config = container.bundle, container.record.config
-        # As in containerd, detach when the client's input ends. The exception is a container with
+        # As in containerd, the client is detached when its stdin closes, unless the container has
         # ``stdin_once`` and no TTY.
         leaves = terminal.has_stdin and (config.tty or not config.stdin_once)
         try:

@@ -1,7 +1,7 @@
-"""Containers that run the programs configured by the cluster's image rules.
+"""Containers that run host programs, as configured by the cluster's image rules.
 
-A pod must not be able to choose which host program runs. A volume could shadow a program, so volumes are
-mounted at different paths than the pod requests. Arguments that refer to a volume are rewritten to match (see
+Volumes are not mounted at the paths that the pod requests. Otherwise, a pod could replace a host program by
+mounting a volume over it. Volume paths in the pod's arguments are rewritten to match (see
 ``kube.cri.programs``).
 """
 
@@ -27,8 +27,8 @@ from kube.cri.programs.rules import ImageRule
 from kube.cri.programs.runner import HostProgramRunner
 
 _SYSTEM_FILES: Final = frozenset({"/etc/hosts", "/dev/termination-log", ACCOUNT_PATH})
-"""The mounts that the kubelet adds. They keep their paths, unlike volumes, because they can't shadow a host
-program.
+"""The container paths that the kubelet itself mounts. Unlike volumes, these mounts are not relocated, because
+they can't hide a host program.
 """
 
 
@@ -94,8 +94,8 @@ class HostProgramContainerManager(ContainerManager):
     def build_exec_spec(
         self, container_id: str, command: Sequence[str], *, terminal: bool = False
     ) -> dict[str, object]:
-        """Returns the process spec for an exec command, such as a probe. The command is a host program, so a
-        rule must allow it.
+        """Returns the process spec for an exec command, such as a probe. The command runs a program of the
+        host, so the cluster's image rules must allow it.
         """
         if self.get_container(container_id).record.config.image_ref.startswith(host_images.PREFIX):
             return super().build_exec_spec(container_id, command, terminal=terminal)
@@ -123,7 +123,7 @@ def build_program_config(
     files: Sequence[Mount] = (),
 ) -> ContainerConfig:
     """Adapts the container config to run a host program, using this process's environment and working
-    directory. ``files`` are mounted files whose names must stay as they are in the container. Does no I/O.
+    directory. ``files`` lists the single-file mounts whose file names must be preserved. Does no I/O.
     """
     folders = {
         mount.container_path: f"/run/files/{number}/{Path(mount.container_path).name}"

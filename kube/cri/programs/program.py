@@ -1,4 +1,4 @@
-"""A program's in-memory log, and the pod object that is passed to a coroutine."""
+"""The in-memory log of a container's program, and the ``PodProgram`` object for coroutines that run as containers."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -61,8 +61,8 @@ class HostProgramContainerLog:
 
 
 class PodProcessLaunchHooks(NamedTuple):
-    """Hooks for a coroutine that starts the pod's process itself. ``kube shake`` uses them, so that it can
-    kill and restart the process.
+    """Callbacks for a coroutine that launches a pod's process itself. The ``kube shake`` command uses them,
+    because it needs to kill and restart that process.
     """
 
     command: Callable[[Sequence[str]], list[str]]
@@ -74,7 +74,9 @@ class PodProcessLaunchHooks(NamedTuple):
 
 
 class PodProgram:
-    """The pod that a coroutine runs in. It is passed as the argument: ``async def answer(pod: PodProgram)``."""
+    """Gives a coroutine that runs as a container access to its pod. It is passed as the argument: ``async def
+    answer(pod: PodProgram)``.
+    """
 
     def __init__(
         self,
@@ -87,7 +89,7 @@ class PodProgram:
         launch: PodProcessLaunchHooks | None = None,
     ) -> None:
         self.launch = launch
-        """Internal, and subject to change."""
+        """The callbacks for launching the pod's process. They are not part of the public API and may change."""
         self.name = pod.name
         self.namespace = pod.namespace
         self.container = container.name

@@ -79,10 +79,10 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
 
 def find_image_rule(rules: Sequence[ImageRule], image: str) -> ImageRule | None:
-    """Returns the first rule that matches the image, or None. If the image name itself names a host program
-    and a rule allows it, returns a new rule that runs the program.
+    """Returns the first rule that matches the image, or None. For an allowed ``host://`` or ``python://``
+    image, returns a new rule that runs the program that the image names.
 
-    Raises RuntimeServiceError if the referenced coroutine function does not exist.
+    Raises RuntimeServiceError if a ``python://`` image names a function that does not exist.
     """
     if is_host_program_image(image):
         if not any(

@@ -52,8 +52,8 @@ class ContainerProgramRun:
         self._adopted = 0
 
     def adopt_process_session(self, session: int) -> None:
-        """Registers a process session that a coroutine program has started. Connections to the pod's ports
-        may then be forwarded to processes in that session.
+        """Registers the session ID of a process that this container's coroutine has launched. Connections to
+        the pod's ports may then be forwarded to processes in that session.
         """
         self._adopted = session
 

@@ -1,1 +1,1 @@
-"""The simulated runtime, whose containers are scripted by pod annotations."""
+"""The simulated container runtime. Pod annotations define how its containers behave."""

@@ -32,8 +32,8 @@ PREFIX: Final = "sim.kube-actors.dev/"
 USAGE: Final = "kwok.x-k8s.io/usage-"
 """The prefix of KWOK's usage annotations, which are equivalent to ``cpu-usage`` and ``memory-usage``."""
 UNSCRIPTED: Final = "kube-actors.dev/unscripted"
-"""The annotation that lists a pod's containers without a script. The kubelet sets it in strict mode. The
-listed containers fail, unless they run a host program.
+"""The annotation that lists the containers for which no simulated behaviour is defined. The kubelet sets it
+in a ``strict`` simulation. The listed containers fail, unless they run a host program.
 """
 DEFAULT_RUN_TIME: Final = 1.0
 """The default run time in seconds when restartPolicy is not Always, so that Jobs complete."""
@@ -133,8 +133,8 @@ def container_has_script(annotations: Mapping[str, str], container: str) -> bool
 
 
 def failing_behaviour_for_strict_mode(image: str) -> ContainerRunBehaviour:
-    """Returns a behaviour that fails with an explanatory message. Strict mode uses it for containers that
-    have no script.
+    """Returns a behaviour that makes a container fail with an explanatory message. A ``strict`` simulation
+    uses it for containers whose behaviour is not defined.
     """
     why = (
         f"The node is simulated and does not run {image}, and the simulation is strict. "
@@ -177,8 +177,8 @@ def resolve_behaviour(
     *,
     who: str = "",
 ) -> ContainerRunBehaviour:
-    """Returns a container's behaviour for start number ``attempt``, counted from 0. ``who`` is the pod name.
-    Together with the ``seed`` annotation, it seeds the random values. Raises BehaviourError.
+    """Returns a container's simulated behaviour for the start ``attempt`` (0 is the first start). Random
+    values are seeded with the pod name ``who`` and the ``seed`` annotation. Raises BehaviourError.
     """
     if not annotations or not has_simulation_annotations(annotations):
         return default
@@ -240,7 +240,7 @@ def _get_seeded_rng(annotations: Mapping[str, str], chance: random.Random, *what
     is missing, returns ``chance`` instead.
     """
     seed = annotations.get(f"{PREFIX}{SEED}")
-    return chance if seed is None else random.Random(f"{seed} {what}")  # deliberately deterministic
+    return chance if seed is None else random.Random(f"{seed} {what}")  # deterministic for a given seed
 
 
 def probes_may_fail_later(annotations: Mapping[str, str]) -> bool:

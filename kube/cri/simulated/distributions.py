@@ -1,5 +1,5 @@
-"""Random values in scripts: ``1s..5s``, ``normal(5s, 1s)``, ``exponential(30s)``, ``lognormal(10s, 0.5)``,
-``weighted(1s: 9, 1m: 1)``. Does no I/O.
+"""Random distributions for simulation settings: ``1s..5s``, ``normal(5s, 1s)``, ``exponential(30s)``,
+``lognormal(10s, 0.5)``, ``weighted(1s: 9, 1m: 1)``. Does no I/O.
 
 Python code uses the classes directly. Their ``str()`` is the form used in annotations and files.
 """
@@ -83,7 +83,7 @@ class Exponential(Distribution, frozen=True):
 
 
 class LogNormal(Distribution, frozen=True):
-    """The log-normal distribution. With a ``sigma`` of 1, one value in six is above 2.7 times the median."""
+    """The log-normal distribution. A larger ``sigma`` gives a longer tail of large values."""
 
     median: float
     """The median, in seconds if the value is a time."""

@@ -136,7 +136,7 @@ class SimulatedRuntime:
             self._get_ip_pool(index).reserve(ip)
         for each, status in containers:
             behaviour = default = self._get_default_behaviour(each)
-            with suppress(RuntimeServiceError):  # reported when the container next starts
+            with suppress(RuntimeServiceError):  # a bad annotation is reported at the next start
                 behaviour = self._resolve_behaviour(pod, replace(each, attempt=status.attempt), default)
             limit = each.linux.resources.memory_limit_in_bytes
             container = self._containers[status.id] = SimulatedContainer(

@@ -16,8 +16,8 @@ _MAX_QUOTED_LENGTH: Final = 100
 
 
 class ScriptValueType(Struct, frozen=True):
-    """A value type. ``read`` parses a value, ``pick`` selects the value for one container start, and
-    ``allowed`` describes the type in error messages.
+    """The value type of a simulation annotation. ``read`` parses the annotation, ``pick`` selects the value
+    for one container start, and ``allowed`` describes the valid values in error messages.
     """
 
     read: Callable[[str], Any]

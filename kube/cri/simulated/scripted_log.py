@@ -16,8 +16,8 @@ MAX_LINES: Final = 10_000
 
 
 class LogScript(NamedTuple):
-    """A log script. ``lines`` holds (seconds since start, line) pairs. The whole sequence is written
-    ``times`` times, once per ``period``.
+    """The log output of a simulated container. ``lines`` holds (seconds since start, line) pairs. The lines
+    are written once per ``period``, and ``times`` is the number of periods.
     """
 
     lines: tuple[tuple[float, str], ...] = ()

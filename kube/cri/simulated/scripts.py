@@ -1,5 +1,5 @@
-"""A container script, given in Python or in a file. It is serialized as the annotations that ``behaviour``
-reads. Does no I/O.
+"""Defines a simulated container's behaviour in Python or in a file, and converts the definition to pod
+annotations. Does no I/O.
 """
 
 from collections.abc import Mapping, Sequence
@@ -29,10 +29,13 @@ else:
 class Script(
     Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True, rename="kebab"
 ):
-    """Scripts a simulated container. The fields are the annotation keys described in
-    docs/guides/simulated-nodes.md. A duration is a number of seconds, a string such as ``500ms``, or a
-    distribution. A list gives one value per container start or, for resource usage and probe results, the
-    phases of a timeline. Raises FieldError if a value is invalid.
+    """Defines the behaviour of a simulated container. The fields are the annotation keys described in
+    docs/guides/simulated-nodes.md. Raises FieldError if a value is invalid.
+
+    A duration is a number of seconds, a string such as ``500ms``, or a distribution.
+
+    A list gives one value per container start. For resource usage and probe results, a list instead gives the
+    values over time.
     """
 
     start_delay: Durations | None = None

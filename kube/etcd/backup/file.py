@@ -117,8 +117,9 @@ def _get_snapshot_state(snapshot: Snapshot) -> StateSnapshot:
 
 
 def rebuild_snapshot_from_storage(storage: Storage) -> Snapshot:
-    """Rebuilds a stopped member's state from its snapshot and its entire log. Entries past the member's
-    commit index are included, because other members may know them to be committed. Does blocking I/O.
+    """Rebuilds a stopped member's state from its snapshot and its entire log. Entries after the member's
+    commit index are also applied, because the cluster may have committed them without this member knowing.
+    Does blocking I/O.
     """
     snapshot = storage.snapshot()
     machine = StateMachine.restore(_get_snapshot_state(snapshot), lambda: 0.0)

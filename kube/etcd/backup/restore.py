@@ -17,23 +17,22 @@ PRUNE_BATCH_SIZE: Final = 1_000_000
 
 
 def restored_cluster_id(digest: bytes, fresh: int) -> int:
-    """Returns the cluster ID for a store restored from the backup with ``digest``. ``fresh`` is the ID that a
-    new, empty store with the same members would have.
+    """Returns the cluster ID for a restored store. ``digest`` is the backup's hash, and ``fresh`` is the ID
+    that an empty store with the same members would have.
 
-    The ID depends on the backup. This keeps out members that start empty or from a different backup, because
-    all members must start from the same state.
+    All members must start from the same state. A member that starts empty or from another backup gets a
+    different ID, and so can't join.
     """
     found = hashlib.sha256(fresh.to_bytes(8, "big") + digest).digest()
     return int.from_bytes(found[:8], "big") or 1
 
 
 def bump_revision(backup: Backup, amount: int) -> Backup:
-    """Returns the backup with its revision raised by ``amount`` and all earlier history compacted.
+    """Returns the backup with its revision raised by ``amount`` and all earlier history compacted. Raises
+    BackupError if the new revision would be too large.
 
-    This protects clients that have seen a newer revision than the backup's. They don't see the revision go
-    backwards, and their watches fail instead of missing changes.
-
-    Raises BackupError if the new revision would be too large.
+    Clients may have seen revisions newer than the backup. Raising the revision keeps it from going backwards
+    for them. The compaction makes their watches fail instead of silently missing changes.
     """
     kv = KVStore.restore(backup.contents.state.kv)
     if kv.revision + amount > LAST_REVISION:

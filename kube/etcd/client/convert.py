@@ -42,9 +42,10 @@ Message: TypeAlias = Any
 
 
 class EtcdMessageConverter:
-    """Converts requests and results to and from protobuf messages. ``scope`` is the (key, range_end) of all
-    keys under the prefix. ``pulse`` is a dummy key under the prefix. The client writes it to advance an idle
-    watch.
+    """Converts requests and results to and from protobuf messages.
+
+    ``scope`` is the (key, range_end) pair that covers all keys under the prefix. ``pulse`` is the dummy key
+    that the client writes to make an idle watch receive an event.
     """
 
     def __init__(self, prefix: bytes) -> None:

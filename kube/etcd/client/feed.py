@@ -1,8 +1,7 @@
-"""The feed is one ordered stream of all changes under the key prefix. All of the store's watches are served
-from it.
+"""Distributes the events of one etcd watch stream, called the feed, to all of this client's watches.
 
-Because there is only one stream, progress is exact: every watch that has caught up is at the feed's revision,
-regardless of its key range. This module does no I/O; the ``watches`` module reads the stream.
+The feed carries every change under the key prefix, in order. A watch that has caught up is therefore at the
+feed's revision, whatever its key range. This module does no I/O; the ``watches`` module reads the stream.
 """
 
 import asyncio
@@ -44,7 +43,9 @@ class SharedFeedWatch(Subscription):
         self.unwanted = tuple(each.excluded_event_type for each in filters)
         self.joined = False
         self.wanted = 0
-        """The revision at which the watch should get a progress notification, or 0 if none was requested."""
+        """The revision that the watch must reach before it gets the requested progress notification, or 0 if
+        none was requested.
+        """
         self.feed: WatchEventFeed | None = None
         self.catching_up: asyncio.Task[None] | None = None
         self._ask_progress = ask_progress
@@ -79,8 +80,8 @@ class SharedFeedWatch(Subscription):
 
 
 class WatchEventFeed:
-    """Distributes changes to watches. All changes up to revision ``position`` have been received. ``began``
-    is the revision at which the feed started.
+    """Distributes the events of one etcd watch stream to many watches. The stream started at revision
+    ``began``, and has delivered all changes up to revision ``position``.
     """
 
     def __init__(self, position: int) -> None:
@@ -122,7 +123,7 @@ class WatchEventFeed:
             return True
         subscription.deliver_events(_filter_by_key_range(subscription, events), revision)
         if revision >= self.position:
-            # Send a pending progress notification if the history has reached the revision that it waits for.
+            # Answer the watch's pending progress request if the watch has now reached the required revision.
             if 0 < subscription.wanted <= revision:
                 self._clear_progress_request(subscription)
                 subscription.deliver_or_end_watch(WatchBatch((), revision))

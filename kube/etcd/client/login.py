@@ -9,7 +9,7 @@ from kube.etcd.client.errors import LoginNotNeededError
 class AuthTokenCache:
     def __init__(self) -> None:
         self._token: str | None = None
-        """The token is an empty string if etcd has authentication disabled."""
+        """The cached auth token. It is an empty string if etcd has authentication disabled."""
         self._lock = asyncio.Lock()
         """Lets concurrent callers share one login request, because etcd checks passwords slowly."""
 

@@ -39,10 +39,10 @@ log = get_logger(__name__)
 
 
 class WatchCursor(Struct):
-    """The position of a watch. ``error`` is the reason why its last stream ended, if any.
+    """The position of a watch. ``error`` says why its last stream ended, if one has.
 
-    If ``is_live`` is true, the watch starts at etcd's current revision instead of replaying history, and
-    drops events before ``next_revision``. The flag is cleared once the watch is established.
+    ``is_live`` makes the watch start at etcd's current revision instead of replaying history. Events before
+    ``next_revision`` are still dropped. The flag is cleared once the watch is established.
     """
 
     next_revision: int

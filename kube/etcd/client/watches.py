@@ -1,8 +1,7 @@
-"""Serves watches from a real etcd: reads the feed, replays history for watches that start in the past, and
-ends all watches on close.
+"""Serves this client's watches from a real etcd, and replays history for those that start in the past.
 
-A feed is an etcd watch on the whole key prefix, and runs only while it has subscribers. There are at most two
-feeds: one with ``prev_kv`` and one without.
+The watches share one etcd watch on the whole key prefix, called a feed. Watches with ``prev_kv`` share a
+second feed. A feed runs only while it has subscribers.
 """
 
 import asyncio
@@ -33,8 +32,8 @@ FORCE_PROGRESS_DELAY = 0.02
 produces an event, which advances the watch to etcd's current revision.
 """
 UNPREFIXED_PROGRESS_DELAY = 1.0
-"""Replaces ``FORCE_PROGRESS_DELAY`` when there is no key prefix. It is longer because every revision then
-produces an event, so the dummy write is rarely needed.
+"""The delay to use instead of ``FORCE_PROGRESS_DELAY`` if there is no key prefix. The client then receives an
+event for every etcd revision, so it rarely needs to write a dummy key and can wait longer.
 """
 
 log = get_logger(__name__)
@@ -102,8 +101,8 @@ class WatchManager:
             subscription.catching_up = self._tasks.start(reading, name="history")
 
     async def _get_or_open_feed(self, now: int, *, prev_kv: bool) -> WatchEventFeed:
-        """Returns the open feed, or opens one that starts at revision ``now`` or later. Cancelling this call
-        does not close the new feed; the periodic cleanup does that.
+        """Returns the shared etcd watch stream, opening it at revision ``now`` or later if needed. If this
+        call is cancelled, the new stream stays open until the periodic cleanup closes it.
         """
         while True:
             if self._closed:
@@ -141,7 +140,7 @@ class WatchManager:
     # ---- reading
 
     async def _run_shared_watch_feed(self, now: int, *, prev_kv: bool) -> None:
-        """Opens a feed within the request timeout, and reads it until an unrecoverable error."""
+        """Opens the shared etcd watch stream within the request timeout, and reads it until an unrecoverable error."""
         key, range_end = self._convert.scope
         following = WatchCursor(now + 1, is_live=True)
         async with aclosing(

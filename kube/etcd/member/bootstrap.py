@@ -126,10 +126,10 @@ class MemberTableClient:
 async def check_not_bootstrapped(
     new: MemberBootstrapState, cluster: InitialClusterFlags, asker: MemberTableClient
 ) -> None:
-    """Raises BootstrapError if a peer knows that the member was started before.
+    """Asks the peers whether this member has been started before, and raises BootstrapError if so.
 
-    The request to the peers omits the cluster ID, because peers restored from a backup have a new ID and
-    would reject the old one.
+    The request has no cluster ID. Peers that were restored from a backup have a new ID, and would reject a
+    request with the old ID.
     """
 
     def was_started_before(answer: MembersResponse) -> bool:

@@ -80,7 +80,7 @@ class ProposalForwarder:
             self._retry(proposals)
             return
         for proposal in proposals:
-            proposal.term = term  # from now on, the proposal may be committed
+            proposal.term = term  # once sent, the leader may commit it in this term
         self._batches[self._number] = _ProposalBatch(leader, term, proposals)
 
     def handle_response(self, answer: Forwarded, applied_index: int, applied_term: int) -> None:
@@ -105,8 +105,8 @@ class ProposalForwarder:
         self, batch: _ProposalBatch, first: int, applied_index: int, applied_term: int
     ) -> None:
         self._proposals.record_log_positions(batch.proposals, batch.term, first)
-        # A snapshot that covers these proposals may have arrived before the leader's response. A snapshot
-        # does not include their results, so fail them.
+        # Fail any of these proposals that this member has already applied. That happens if it received a
+        # snapshot before the leader's response, and a snapshot does not include the proposals' results.
         self._proposals.fail_through_index(applied_index)
         if applied_term > batch.term:
             lost = [proposal for proposal in batch.proposals if proposal.index > applied_index]

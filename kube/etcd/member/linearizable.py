@@ -14,7 +14,9 @@ from kube.store.member import Member
 
 
 class _PendingRead(msgspec.Struct, eq=False):
-    """A read that is waiting for a read index. It times out at periodic check number ``last_sweep``."""
+    """A read that is waiting for a read index. It times out when the count of periodic timeout checks reaches
+    ``last_sweep``.
+    """
 
     future: "asyncio.Future[Member]"
     last_sweep: int
@@ -43,8 +45,8 @@ class LinearizableReads:
         """Waits until the local member has applied every write that was acknowledged before this call.
         Returns the local Member. Don't store the result, because the Member object may be replaced later.
 
-        The read times out once ``retry_or_fail_timed_out_reads`` has been called ``sweeps`` times. Raises the
-        error that was passed to that method or to ``fail_all``.
+        ``sweeps`` is the timeout, counted in calls to ``retry_or_fail_timed_out_reads``. Raises the error
+        given to that method or to ``fail_all``.
         """
         loop = asyncio.get_running_loop()
         reader = _PendingRead(loop.create_future(), self._sweep + sweeps)

@@ -1,4 +1,4 @@
-"""Prevents a member from starting with its own data at another member's address."""
+"""Detects a member that is started with another member's name and address, and refuses to start it."""
 
 from contextlib import suppress
 

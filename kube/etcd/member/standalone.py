@@ -1,4 +1,4 @@
-"""The store front end for a process that runs one member, whose peers run elsewhere.
+"""Handles client requests in a process that runs one store member, whose peers run elsewhere.
 
 Proposals are forwarded to the leader and complete when the local member applies them. A linearizable read
 waits until the local member has applied the leader's read index. Watches are served by the local member, even
@@ -110,7 +110,7 @@ def create_memory_storage(table: MemberTable) -> MemoryStorage:
 
 
 class StandaloneFrontend(StoreFrontend):
-    """The front end for one local member, whose ID is ``id``. ``on_removed`` is called when the member is
+    """Handles client requests for the local member ``id``. ``on_removed`` is called when the member is
     removed from the cluster, and should stop it.
     """
 
@@ -395,7 +395,7 @@ class StandaloneFrontend(StoreFrontend):
             await self._call_leader(PromoteMember(member))
         except MemberNotLearnerError:
             if not was_learner:
-                raise  # otherwise it was promoted, and that response was lost
+                raise  # for a former learner, an earlier attempt has succeeded
 
     async def _call_leader(self, ask: Ask) -> float | int:
         """Sends a request to the leader, retrying until the timeout. All such requests are safe to retry."""

@@ -56,10 +56,11 @@ class HandshakeRejection(msgspec.Struct, frozen=True, array_like=True):
 
 
 class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
-    """The response to a MEMBERS request.
+    """The response to a request for the member list.
 
-    ``known`` is the first ``Hello.incarnation`` that the requesting member ever sent to the responder. A
-    responder that was restarted may have forgotten that value, so it sends 0.
+    ``known`` is the first ``Hello.incarnation`` (a random number per start) that the responder received from
+    the requester. It is 0 if the responder has restarted, because the responder may then have forgotten that
+    number.
     """
 
     cluster: int
@@ -69,7 +70,7 @@ class MembersResponse(msgspec.Struct, frozen=True, array_like=True):
 
 
 class PeerHandshakePolicy(msgspec.Struct, frozen=True):
-    """The listening member's view of the cluster, used to accept or reject connections."""
+    """Decides whether to accept a peer's connection, based on what this member knows about the cluster."""
 
     cluster: int
     member: int

@@ -113,7 +113,7 @@ class Dispatcher:
         memo: list[tuple[Headers, GrpcRequestHeaders]] = []
 
         def on_new_stream(stream: Stream, headers: Headers) -> None:
-            if memo and memo[0][0] is headers:  # same headers object as in the previous request
+            if memo and memo[0][0] is headers:  # reuse the last parse result for repeated headers
                 head = memo[0][1]
             else:
                 head = parse_grpc_request_headers(headers)

@@ -23,10 +23,10 @@ _REQUIRE_LEADER: Final = "hasleader"
 
 
 class LeadershipMonitor(RpcAdmissionHook):
-    """Implements etcd's ``hasleader: true`` metadata. While there is no leader, calls with this metadata are
-    rejected and such streams are cancelled.
+    """Rejects calls that this member can't serve now.
 
-    A learner serves only its status, snapshots and serializable ranges.
+    While there is no leader, calls with etcd's ``hasleader: true`` metadata are rejected, and running streams
+    with that metadata are cancelled. A learner serves only its status, snapshots and serializable ranges.
     """
 
     def __init__(self, store: LocalStore, clock: Clock) -> None:
@@ -77,7 +77,7 @@ class LeadershipMonitor(RpcAdmissionHook):
     async def check(self, head: GrpcRequestHeaders, endpoint: GrpcMethod, request: Message | None) -> None:
         if self._learner and not _is_allowed_on_learner(endpoint, request):
             status = await self._get_status()
-            self._learner = status is None or status.is_learner  # check again, in case of a promotion
+            self._learner = status is None or status.is_learner  # it may have been promoted
             if self._learner:
                 raise LearnerError
         if head.metadata.get(_REQUIRE_LEADER) == "true":

@@ -53,7 +53,7 @@ class ServerProtocol(asyncio.Protocol):
     # ---- asyncio.Protocol
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
-        self._transport = cast("asyncio.Transport", transport)  # uvloop's transports don't subclass it
+        self._transport = cast("asyncio.Transport", transport)  # uvloop uses its own classes
         self._on_connect(self)
         socket: ssl.SSLObject | None = transport.get_extra_info("ssl_object")
         if socket is not None and socket.selected_alpn_protocol() == "h2":

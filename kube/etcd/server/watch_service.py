@@ -317,7 +317,7 @@ class WatchSession:
     def _queue_watch_batch(self, watch: StreamedWatch, batch: WatchBatch) -> None:
         """Queues a batch from the store. This is the watch's sink and must not block."""
         if watch.resume_revision or self._watches.get(watch.id) is not watch:
-            return  # the watch was removed, or will be resumed from an earlier revision
+            return  # the watch was removed, or will reread these events when it resumes
         error = batch.error
         if isinstance(error, SlowWatcherError):
             watch.resume_revision = error.resume_revision
@@ -402,8 +402,9 @@ class WatchSession:
 
     async def _run_writer(self) -> None:
         while True:
-            # Take the watches that have events to send. Events that arrive later belong to the next
-            # iteration, so the progress notification of this iteration must not cover them.
+            # Take the ready watches and the progress revision together, before any await. The progress
+            # notification must not cover events that arrive later, because those are sent in the next
+            # iteration.
             round_, self._ready = self._ready, {}
             progress = self._consume_progress_notify_revision()
             while self._control:

@@ -74,7 +74,7 @@ def build_pod_cgroup_resources(pod: Pod) -> LinuxContainerResources:
     qos = get_pod_qos_class(pod)
     if qos == "BestEffort":
         return LinuxContainerResources(cpu_shares=MIN_SHARES)
-    limits = pod_limits(replace(pod, status=_NO_STATUS))  # the status may still show the old limits
+    limits = pod_limits(replace(pod, status=_NO_STATUS))  # ignore the old limits in the status
     cpu, memory = limits.get("cpu", 0) // _MILLI, limits.get("memory", 0) // _UNIT
     spec = pod.spec
     own = () if spec.resources is None else spec.resources.limits

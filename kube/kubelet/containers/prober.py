@@ -64,7 +64,7 @@ class ProbeState(Struct):
     successes: int = 0
     failures: int = 0
     seconds: Histogram | None = None
-    """The durations of the successful probes, if they are measured."""
+    """A histogram of how long the successful probes took, or None if no duration has been recorded."""
 
     def schedule_next_probe(self, now: float) -> None:
         """Schedules the next attempt."""
@@ -103,7 +103,7 @@ class ProbeState(Struct):
 
 DEFAULT_PERIOD: Final = 10
 IMPLIED_READINESS: Final = Probe(period_seconds=1, failure_threshold=1, success_threshold=1)
-"""The readiness probe for containers that define none, but whose readiness is set by pod annotations."""
+"""The readiness probe that is used when a simulated container has no probe but an annotation controls its readiness."""
 
 
 class ContainerProbes:

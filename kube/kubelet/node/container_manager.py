@@ -56,11 +56,10 @@ for place in "$1"/volume-subpaths/*/*/* "$1"/volumes/*; do
 done
 rm -rf --one-file-system -- "$@"
 """
-"""The script that removes a pod's directories. It does nothing if a host directory is still mounted inside
-them.
+"""A script that removes a pod's directories, unless a host directory is still mounted inside them.
 
-It runs inside the node's namespaces. In rootless mode, files that belong to container users can be deleted
-only from there.
+The script runs in the node's namespaces, because a rootless process can't delete the files of container users
+from outside.
 """
 
 
@@ -284,7 +283,7 @@ class ContainerManager:
             self._limits[key] = limits
         if parent and not waiting:
             for each in status.containers:
-                if each.state is ContainerState.EXITED:  # its old limits could block lowering the pod's
+                if each.state is ContainerState.EXITED:  # a leftover cgroup could block a lower pod limit
                     self._cgroups.remove(f"{parent}/{each.id}")
             self._cgroups.create(parent, whole)
             self._pod_cgroup_limits[uid] = whole

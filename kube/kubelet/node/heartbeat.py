@@ -40,8 +40,8 @@ ALIGNMENT_FRACTION: Final = 0.0251327
 """Heartbeat times are rounded to a multiple of this fraction of the heartbeat interval, so that the store can
 batch the writes of many nodes.
 
-The odd value keeps heartbeats from coinciding with other timers, which would affect the order of events in a
-simulation.
+The value is deliberately not a round number. Otherwise, heartbeats would coincide with other timers and
+affect the order of events in a simulation.
 """
 STATUS_TRIES: Final = 5
 
@@ -181,12 +181,12 @@ class NodeHeartbeat:
             self._pause = pause = self._timers.wait_on_shared_timer(next_, self._period)
 
     async def _wait_for_status_change(self) -> float:
-        """Waits until the node's status may have changed. Returns the current time, rounded down to a
-        multiple of the alignment period.
+        """Waits until the node's status may have changed. Returns the current monotonic time, rounded down to
+        a multiple of ``_period``.
         """
         state = self._state
-        # Compare the image lists, because pulling an image again signals a change even though the status
-        # stays the same.
+        # Pulling an image that the node already has also wakes this loop. Compare the image lists to see
+        # whether anything really changed.
         while not (self._outdated or state.network_error or await state.images.list_images() != self._images):
             await state.wait_for_change()
         return state.clock.monotonic() // self._period * self._period
@@ -195,7 +195,7 @@ class NodeHeartbeat:
         """Renew the lease, and write the status if it is due. Raises ApiError, RuntimeServiceError."""
         state = self._state
         if state.network_error:
-            self._changed()  # retry passing the pod CIDR to the runtime
+            self._changed()  # makes the kubelet try again to set the runtime's pod CIDR
         if self._failures:
             await self._read_node()
         if self._deleted:

@@ -59,8 +59,8 @@ def _file_size(path: Path) -> int:
 
 
 def _compress_and_prune_logs(log: Path) -> None:
-    """Compresses rotated logs and deletes the oldest ones. Two of the allowed files are reserved, for the
-    active log and for the log that is about to be rotated.
+    """Compresses rotated logs and deletes the oldest ones. Keeps at most ``MAX_FILES - 2``, to leave room for
+    the log that is about to be rotated and for the new active log.
     """
     earlier = sorted(each for each in log.parent.glob(f"{log.name}.*") if each.suffix != ".tmp")
     surplus = max(0, len(earlier) - (MAX_FILES - 2))

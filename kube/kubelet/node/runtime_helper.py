@@ -34,8 +34,8 @@ _UNMEASURED: Final = nullcontext()
 
 
 class RuntimeHelper:
-    """The implementation for simulated containers, which have no files, hooks or cgroups.
-    ``kube.kubelet.runtimes`` has subclasses for the other runtimes.
+    """Performs the runtime-specific steps of a pod's lifecycle. This base class is for simulated containers,
+    which have no files, hooks or cgroups. The subclasses are in ``kube.kubelet.runtimes``.
 
     ``script`` returns the annotations that control a pod's simulated containers. The async methods raise
     RuntimeServiceError; in subclasses they may also raise ApiError, OSError and ValueError.
@@ -54,8 +54,8 @@ class RuntimeHelper:
     # Pods
 
     async def run_sandbox(self, pod: Pod, attempt: int) -> str | None:
-        """Creates the pod's sandbox and returns its ID. May return None instead, to make the caller read the
-        sandbox's IP addresses before starting containers.
+        """Creates the pod's sandbox and returns its ID. A subclass returns None instead if the caller must
+        first read the sandbox's status to get the pod's IP addresses.
         """
         return await self._runtime.run_pod_sandbox(self._build_sandbox_config(pod, attempt))
 

@@ -28,7 +28,9 @@ UsageProvider = Callable[[Pod, Node, str], Mapping[str, float]]
 
 
 class SimulatedUsageSource(Struct):
-    """The resource usage that API objects declare for simulated containers. All simulated nodes share one instance."""
+    """Holds an optional function that overrides the resource usage of simulated containers. All simulated
+    nodes share one instance.
+    """
 
     of: UsageProvider | None = None
 
@@ -59,9 +61,9 @@ class NodeState:
         declared: SimulatedUsageSource | None = None,
         first_range: str = "",
     ) -> None:
-        """``helper`` is required if containers have real files. ``registrar`` is a separate client for
-        registering the Node, which may set labels that a kubelet may not. ``simulation`` provides scripts for
-        simulated pods.
+        """``helper`` creates the RuntimeHelper, and is required if containers have real files. ``registrar``
+        is the client that registers the Node; unlike a kubelet, it may set restricted labels. ``simulation``
+        provides the annotations that control simulated pods.
         """
         self.config = config
         self.runtime = runtime
@@ -72,13 +74,13 @@ class NodeState:
         self.registrar = registrar
         self.declared = declared
         self.first_range = first_range
-        """The pod CIDR for the Node's first registration, if known in advance. It is not used again, because
-        a deleted Node's CIDR may be given to another node.
+        """The pod CIDR to set when the Node is first registered, if known in advance. It is not used to
+        register the Node again after a deletion, because another node may have received the CIDR by then.
         """
         self._scripts = simulation
         self._last_script: tuple[Pod, Mapping[str, str]] | None = None
-        """The result of the last call to ``script``, with its pod. It is cached because each pod sync needs
-        it several times.
+        """Caches the last pod passed to ``script`` and its annotations, because each pod sync looks them up
+        several times.
         """
         self.runtime_version = f"{runtime.name}://{runtime.version}"
         self.node = NO_NODE

@@ -95,8 +95,8 @@ class PodDependencyWatcher:
         *,
         deletion: bool = False,
     ) -> None:
-        """Calls the ``changed`` callback once with the pod's UID, as soon as the object differs from
-        ``seen``. Deletion counts as a difference only if ``deletion`` is true.
+        """Watches an object, and calls ``changed`` once with the pod's UID when the object differs from the
+        version ``seen``. Deleting the object triggers the call only if ``deletion`` is true.
         """
         if not reference.name:  # an object with an empty name can never exist
             return

@@ -131,8 +131,8 @@ def container_removal_order(spec: PodSpec, status: PodStatus) -> list[ContainerS
 
 
 def _start_actions_for_new_sandbox(spec: PodSpec, status: PodStatus) -> tuple[StartContainerAction, ...]:
-    """Returns the containers to start in a new sandbox. Returns none if the pod already had containers,
-    because restarts are planned once the sandbox exists.
+    """Returns the actions that start a new pod's first containers. Returns an empty tuple if the pod has had
+    containers before. Those are restarted in a later step, once the new sandbox exists.
     """
     if status.containers:
         return ()
@@ -177,7 +177,7 @@ class _ActionPlanner(Struct):
                 self.start.append(StartContainerAction(container, "ephemeral"))
 
     def plan_init_containers(self, *, initialized: bool) -> bool:
-        """Plans the init containers in order, and returns whether the regular containers may run."""
+        """Adds the actions for the init containers in order, and returns whether the regular containers may run."""
         for container in self.spec.init_containers:
             sidecar = is_sidecar(container)
             if initialized and not sidecar:
@@ -191,7 +191,7 @@ class _ActionPlanner(Struct):
         return True
 
     def _plan_sidecar(self, container: Container, known: ContainerStatus | None) -> bool:
-        """Plans a sidecar, and returns whether the containers after it may start."""
+        """Adds the actions that a sidecar needs, and returns whether the containers after it may start."""
         if known is not None and known.state is ContainerState.RUNNING:
             return self._plan_kill_if_changed_or_failed(container, known).started
         if known is None or known.id not in self.under_way:
@@ -199,7 +199,7 @@ class _ActionPlanner(Struct):
         return False
 
     def _plan_init_container(self, container: Container, known: ContainerStatus | None) -> bool:
-        """Plans an ordinary init container, and returns whether it has succeeded."""
+        """Adds the actions that a non-sidecar init container needs, and returns whether it has succeeded."""
         if known is not None and known.state is ContainerState.EXITED:
             if known.exit_code == 0:
                 return True

@@ -161,7 +161,7 @@ def _convert_runtime_status(
     last = _last_termination_state(known, before, facts)
     if waiting is not None and state.terminated is not None and not facts.terminal:
         last, state = state, _waiting_state(waiting)
-    elif waiting is not None and state.waiting is not None:  # it was created, but could not be started
+    elif waiting is not None and state.waiting is not None:  # created, but failed to start
         state = _waiting_state(waiting)
     running = state.running is not None
     probes = facts.probes.get(known.id) if running else None

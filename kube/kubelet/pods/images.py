@@ -72,7 +72,7 @@ class ImagePuller:
                 return image.id, None
             if policy == "Never":
                 return None, self._report_err_image_never_pull(container, reference)
-        # Pulling inline avoids a status update that says "waiting".
+        # If the pull takes no time, await it here, so that the container is never reported as waiting for it.
         if self._node.helper.pulls_instantly(spec):
             await self._begin_pull(pod, container.name, spec, reference)
             return self._pulled[container.image], None

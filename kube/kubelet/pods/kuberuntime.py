@@ -25,12 +25,12 @@ from kube.kubelet.pods.prerequisites import VolumeChecker
 from kube.kubelet.pods.probe_manager import ProbeManager
 
 MAX_STEPS: Final = 64
-"""The maximum number of times that one pod sync computes and executes actions. It must exceed the number of
-containers that a pod starts sequentially.
+"""The maximum number of iterations of the loop in ``sync_pod``. It must exceed the number of containers that
+a pod starts one after another.
 """
 RESET_SECONDS: Final = 1.0
-"""The minimum interval between two RestartAllContainers actions. Upstream checks for exited containers once a
-second.
+"""The minimum seconds between two restarts of all of a pod's containers (RestartAllContainers). The value
+matches how often the upstream kubelet checks for exited containers.
 """
 DEADLINE_EXCEEDED: Final = "DeadlineExceeded"
 DEADLINE_MESSAGE: Final = "Pod was active on the node longer than the specified deadline"
@@ -64,8 +64,8 @@ class PodRuntime:
         self._sandbox_id: str | None = ""
         self._reset_due = 0.0
         self._has_changes = node.helper.has_volumes(pod.metadata.uid)
-        """Whether the pod's volumes may be out of date. Existing volumes start out this way, because their
-        ConfigMaps or Secrets may have changed while the kubelet was down.
+        """Whether the pod's volumes may be out of date. This is initially true if the volumes already exist,
+        because their ConfigMaps or Secrets may have changed while the kubelet was down.
         """
 
     @property

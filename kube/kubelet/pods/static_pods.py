@@ -126,8 +126,9 @@ class StaticPodManager:
     # Notifications from the kubelet
 
     def on_mirror_pod_event(self, mirror: Pod, *, gone: bool) -> None:
-        """Handles a change to a mirror pod, and deletes the mirror pod if it has no static pod. A simulated
-        copy of a real node has no manifests, so it keeps its mirror pods.
+        """Handles a change to a mirror pod. A mirror pod without a static pod is deleted, except on a
+        simulated node that was copied from a real cluster. Such a node has the mirror pods but not their
+        manifests.
         """
         running = self._running.get(_pod_key(mirror))
         if running is None:

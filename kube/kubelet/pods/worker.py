@@ -202,7 +202,7 @@ class PodWorker:
             # Keep the old phase until all containers have stopped. A terminal phase would let other pods use
             # this pod's resources too early.
             await self._write_status(replace(status, phase=old.phase, reason=old.reason, message=old.message))
-        if self._kill is not None:  # None if the stop failed, which schedules its own retry
+        if self._kill is not None:  # a failed stop clears ``_kill`` and retries by itself
             self._schedule_sync(due - self._node.clock.now())
 
     def _effective_grace_period(self) -> float:
@@ -288,7 +288,7 @@ class PodWorker:
             before = self.pod
             self._set_pod(written)
             if _needs_sync(written, before) or written.status.phase != status.phase:
-                self._dirty = True  # sync now, as ``update`` will skip this already known version
+                self._dirty = True  # ``update`` won't trigger a sync for this version
 
     # Notifications from the kubelet
 
@@ -401,7 +401,8 @@ class PodWorker:
     def _run_in_background(self, work: Coroutine[Any, Any, None], name: str) -> None:
         """Runs ``work`` in the background, and syncs the pod again when it finishes."""
         task = self._host.start(self._run_work_then_request_sync(work), name)
-        # Avoids a "never awaited" warning after an early cancel.
+        # Close the coroutine in case the task is cancelled before it starts. Otherwise, Python would warn
+        # that the coroutine was never awaited.
         task.add_done_callback(lambda _: work.close())
 
     async def _run_work_then_request_sync(self, work: Coroutine[Any, Any, None]) -> None:

@@ -1,1 +1,3 @@
-"""The ``RuntimeHelper`` subclasses for containers that have files: host programs and real containers."""
+"""The ``RuntimeHelper`` subclasses for containers that need real files on disk: real containers, and
+simulated containers that run a program on the host.
+"""

@@ -1,4 +1,4 @@
-"""The runtime helper for simulated containers, some of which run a host program."""
+"""The runtime helper for simulated nodes on which some containers run a real program on the host."""
 
 from kube.api.types.core_v1 import Container, Pod
 from kube.client.typed import TypedClient

@@ -30,9 +30,11 @@ class ClusterScript(Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     failures: tuple[NodeFailure, ...] = ()
     """The node failures to inject."""
     pods: tuple[PodRule, ...] = ()
-    """Rules that provide scripts for pods without their own script annotations."""
+    """Rules that define the simulated behaviour of pods, unless a pod's own annotations define it."""
     strict: bool = False
-    """Whether a container fails immediately if it has no script, no rule in ``pods`` and no program."""
+    """If true, a container fails immediately unless an annotation, a rule in ``pods`` or a host program
+    defines what it does.
+    """
     images: tuple[ImageScript, ...] = ()
     """Rules that make image pulls slow or make them fail."""
     autoscaler: AutoscalerOptions = AutoscalerOptions()

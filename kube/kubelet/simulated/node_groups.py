@@ -32,7 +32,7 @@ MAX_BOOT: Final = 900.0
 """The autoscaler deletes a machine that is not Ready after this many seconds (--max-node-provision-time)."""
 EXPANDERS: Final = ("least-waste", "least-nodes", "most-pods", "price", "priority", "random")
 _PODS: Final = "pods"
-"""The only node resource that pods don't request explicitly."""
+"""The name of the pod count resource. It is valid in a node's capacity, although containers can't request it."""
 _EFFECTS: Final = (NO_SCHEDULE, PREFER_NO_SCHEDULE, NO_EXECUTE)
 
 
@@ -68,9 +68,9 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     boot: AnyTime = 0.0
     """The time from the autoscaler's request until the Node is registered."""
     priority: int = 0
-    """The ``priority`` expander prefers the group with the highest value."""
+    """The group's priority. The autoscaler's ``priority`` expander scales up the group with the highest value."""
     adopt: Mapping[str, str] = EMPTY_MAP
-    """Existing nodes with these labels, such as nodes from a dump, also belong to the group."""
+    """Labels that select existing nodes to include in the group, such as nodes loaded from a cluster dump."""
 
     def __post_init__(self) -> None:
         self._validate_autoscaling_fields()

@@ -1,4 +1,5 @@
-"""Makes the pods that KWOK Stages manage look as if they ran in a container runtime.
+"""Provides logs, exec and resource usage for pods that KWOK Stages manage, although no container runtime runs
+them.
 
 A pod's state is read from its API status. Its annotations define its log output, command output and resource
 usage.
@@ -160,15 +161,17 @@ def _build_sandbox(pod: Pod) -> SimulatedPod:
 def _behaviour_or_none(
     pod: Pod, container: Container, status: ContainerStatus
 ) -> ContainerRunBehaviour | None:
-    """Returns the container's scripted behaviour, or None if an annotation is invalid."""
+    """Returns the simulated behaviour that the pod's annotations define for the container, or None if an
+    annotation is invalid.
+    """
     with suppress(RuntimeServiceError):
         return _container_behaviour(pod, container, status)
     return None
 
 
 def _container_behaviour(pod: Pod, container: Container, status: ContainerStatus) -> ContainerRunBehaviour:
-    """Returns the container's scripted behaviour, which is the same on every call. Raises RuntimeServiceError
-    if an annotation is invalid.
+    """Returns the simulated behaviour that the pod's annotations define for the container. Repeated calls
+    give the same result. Raises RuntimeServiceError if an annotation is invalid.
     """
     kind = "init" if container in pod.spec.init_containers else ""
     variables = tuple((each.name, each.value) for each in container.env)

@@ -1,4 +1,4 @@
-"""Assigns scripts to simulated pods by namespace, labels, image or owner. Does no I/O."""
+"""Rules that assign simulated behaviour to pods by namespace, labels, image or owner. Does no I/O."""
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
@@ -43,7 +43,7 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     owner: str = ""
     """``KIND/NAME``, such as ``Deployment/web`` or ``Job/*``."""
     image: str = ""
-    """Only the containers with this image get the script."""
+    """If set, ``script`` applies only to the containers whose image matches this pattern."""
     script: Script = Script()
     """The script for all containers of a pod."""
     containers: Mapping[str, Script] = EMPTY_MAP
@@ -78,16 +78,16 @@ class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
         return any(matches_wildcard(self.image, name) for name in image_name_variants(container.image))
 
     def applies_to_container(self, container: Container) -> bool:
-        """Returns whether the rule applies to this container of a matching pod. A rule with an empty script
-        still applies, and gives the container the default behaviour.
+        """Returns whether the rule applies to this container of a matching pod. A rule that defines no
+        behaviour still applies, and gives the container the default behaviour.
         """
         if self.containers and not self.script.set_values_as_strings:
             return container.name in self.containers
         return container.name in self.containers or not self.image or self._matches_image(container)
 
     def iter_container_script_values(self, pod: Pod) -> Iterator[tuple[str, str, str]]:
-        """Yields (key, container name, value) for each script entry. An empty container name means all
-        containers; these entries come last.
+        """Yields (annotation key, container name, value) for each setting of the rule. Settings for all
+        containers come last, with an empty container name.
         """
         containers = all_containers(pod.spec)
         for each in containers:
@@ -140,7 +140,7 @@ def build_script_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | Non
     for rule in rules:
         if rule.matches_pod(pod):
             for key, container, text in rule.iter_container_script_values(pod):
-                if key not in found:  # an earlier value for all containers takes precedence
+                if key not in found:  # skip keys that are already set for the whole pod
                     found.setdefault(f"{key}.{container}" if container else key, text)
     if seed is not None:
         found.setdefault(SEED, str(seed))

@@ -1,4 +1,6 @@
-"""Replaces the scripted usage of simulated containers with the usage that API objects declare. Does no I/O."""
+"""Overrides the resource usage that annotations define for simulated containers with values from other API
+objects. Does no I/O.
+"""
 
 from collections.abc import Callable, Mapping
 from typing import Final

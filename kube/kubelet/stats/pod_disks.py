@@ -75,8 +75,8 @@ class PodDiskStats:
         return replace(found, pods=tuple(completed))
 
     def _volume_paths(self, pod: Pod) -> Iterator[tuple[Volume, Path]]:
-        """Yields the pod's PVC volumes and ephemeral volumes that have a directory, each with its path. The
-        contents of in-memory volumes are visible only inside the node.
+        """Yields (volume, path) for each of the pod's volumes that has a directory. Non-PVC paths go through
+        the node's mount namespace, because in-memory volumes are visible only there.
         """
         containers, uid = self._containers, pod.metadata.uid
         for volume in pod.spec.volumes:

@@ -135,8 +135,8 @@ def _usage_to_stats_struct(kind: type[S], usage: CpuUsage | MemoryUsage | None) 
 
 
 def _select_values_for_struct(kind: type[Struct], measured: Struct) -> dict[str, Any]:
-    """Returns the measured values for which ``kind`` has a field. The other values appear only in the metrics
-    endpoints.
+    """Returns the fields of ``measured`` that also exist in the struct type ``kind``. The remaining fields
+    are reported only in the metrics endpoints.
     """
     return {name: value for name, value in asdict(measured).items() if name in kind.__struct_fields__}
 

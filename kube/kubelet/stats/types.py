@@ -131,7 +131,7 @@ class NodeStats(Struct, frozen=True, rename="camel", omit_defaults=True):
     node_name: str
     start_time: Time | None
     system_containers: tuple[ContainerStats, ...] = ()
-    """The stats of the kubelet process and of all pods combined."""
+    """Two entries: ``kubelet`` for the kubelet process, and ``pods`` for the total of all pods."""
     cpu: CPUStats | None = None
     memory: MemoryStats | None = None
     network: NetworkStats | None = None

@@ -29,7 +29,7 @@ _RATE_SECONDS: Final = 1.0
 
 _IDLE_CORES: Final = 10_000_000
 _IDLE_MEMORY: Final = MemoryUsage(0, 100 << 20, usage_bytes=100 << 20, rss_bytes=100 << 20)
-"""The usage of an idle simulated machine. metrics-server ignores nodes with zero usage."""
+"""The memory usage of an idle simulated node. It is not zero, because metrics-server ignores nodes with zero usage."""
 
 
 class NodeUsage(Struct, frozen=True):

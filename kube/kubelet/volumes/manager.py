@@ -59,8 +59,8 @@ class _PodVolumes:
         self.renew_at: dict[str, float] = {}
         """Maps each projected volume to the wall time of its next refresh, for example to renew a token."""
         self.on_disk: set[str] = set()
-        """The volumes with Secret data that are still on disk, because an earlier kube-actors release put
-        them there and running containers still mount them.
+        """The Secret and token volumes that an older kube-actors release wrote to disk instead of memory.
+        They stay on disk, because running containers still mount them.
         """
 
 
@@ -89,8 +89,8 @@ class VolumeManager(ABC):
 
     @abstractmethod
     async def _prepare_sub_path(self, volume: Path, part: str, place: Path, /) -> Path:
-        """Returns the path to mount for a subPath. ``place`` is a path in the pod's directory that is
-        reserved for this mount.
+        """Returns the path to mount for the subPath ``part`` of a volume. ``place`` is a reserved path in the
+        pod's directory that may be used as an intermediate mount point.
         """
 
     @abstractmethod
@@ -267,7 +267,7 @@ class VolumeManager(ABC):
             for (
                 reference,
                 found,
-            ) in seen:  # also notifies the pod if the object has already changed
+            ) in seen:  # an object that has already changed triggers a sync
                 objects.notify_pod_on_object_change(
                     reference, meta.namespace, found, meta.uid, deletion=reference.optional
                 )
@@ -380,8 +380,8 @@ class OnDiskVolumeManager(VolumeManager):
         return tuple(devices)
 
     def adopt_pod_volumes(self, facts: PodRuntimeInfo) -> None:
-        """Takes over a pod's volumes that an earlier process set up. The next ``refresh_projected_volumes``
-        call rewrites them.
+        """Registers the volumes that an earlier kubelet process set up for a pod. The next
+        ``refresh_projected_volumes`` call rewrites their files.
         """
         mounted = self._pods[facts.pod.metadata.uid] = _PodVolumes(facts)
         for volume in facts.pod.spec.volumes:

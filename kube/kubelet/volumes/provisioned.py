@@ -1,8 +1,8 @@
 """Stores the data of volumes that the ``local-path-provisioner`` controller creates.
 
-The PersistentVolumes have the same host paths as in a kind cluster. All nodes here share the host's file
-system, so those paths are mapped into the cluster's directory. A volume that an earlier release created at
-the unmapped path stays there.
+The PersistentVolumes name the same host paths as in a kind cluster. The data is actually stored in the
+cluster's directory, because all nodes share the host's file system. Volumes from older releases stay at the
+literal host path.
 """
 
 from collections.abc import Awaitable, Callable, Collection

@@ -31,9 +31,11 @@ for name in $2; do
     fi
 done
 """
-"""A shell script that changes into the subPath's parent directory and sets ``entry`` to the subPath's last
-component. Once the script is inside, a container can't redirect it by replacing that directory with a
-symlink. If the mount target ``place`` is set, missing directories are created with the volume's mode.
+"""A shell script that resolves a subPath. It changes into the subPath's directory and sets ``entry`` to the
+name to open there. Using the working directory prevents a container from redirecting the script with a
+symlink later.
+
+If the mount target ``place`` is set, missing directories are created with the volume's mode.
 """
 _BIND: Final = f"""{_FIND}
 is_mounted() {{ [ "$(stat -c %d:%i "./$entry")" = "$(stat -c %d:%i "$place" 2>&1)" ]; }}
@@ -45,9 +47,10 @@ if [ "$entry" = . ]; then mkdir "$place"; else : >"$place"; fi
 mount --no-canonicalize --bind "/proc/self/cwd/$entry" "$place"
 is_mounted
 """
-"""A script that bind-mounts the subPath. It replaces an earlier container's mount if the file has changed, as
-after a ConfigMap update. It never opens the subPath, which may be a socket or a pipe. The last line fails if
-the subPath became a symlink after the check.
+"""A script that bind-mounts the subPath without opening it, because it may be a socket or a pipe.
+
+An existing mount is replaced if the file has changed, as after a ConfigMap update. The script fails if a
+container swaps the subPath for a symlink in the meantime.
 """
 _READ: Final = f'{_FIND}[ -f "./$entry" ]; dd if="./$entry" iflag=nofollow,nonblock bs="$4" count=1'
 

@@ -1,4 +1,4 @@
-"""Applies virtual servers with nftables."""
+"""The kube-proxy mode that forwards Service traffic with nftables rules."""
 
 import asyncio
 import socket

@@ -1,4 +1,4 @@
-"""The table with the rules of all virtual servers of one IP family.
+"""The nftables table with the rules of all Service ports of one IP family.
 
 All Service traffic is dispatched from the ``services`` chain. The chain sees only a connection's first
 packet, because netfilter applies the same address translation to later packets.
@@ -85,8 +85,8 @@ class Ruleset:
     def _record_and_pick_verdict(
         self, element: Element, name: ServicePortName, verdict: str | None
     ) -> str | None:
-        """Records the verdict that this virtual server requests for an element (None withdraws it), and
-        returns the winning verdict.
+        """Records the verdict that the Service port ``name`` wants for an nftables map element. None removes
+        the port's verdict. Returns the verdict to apply, since several ports may claim the same element.
         """
         claims = self._requested_verdicts.setdefault(element, {})
         if verdict is not None:

@@ -1,8 +1,8 @@
-"""The rules of one virtual server.
+"""The nftables rules of one Service port.
 
 The chains are named ``KIND-NAMESPACE/SERVICE/PROTOCOL/PORT``. The ``service`` chain chooses among all
 endpoints, ``local`` among the node's endpoints, ``external`` applies the external traffic policy, and
-``firewall`` applies the source ranges. Elements in shared maps route the server's addresses to these chains.
+``firewall`` applies the source ranges. Elements in shared maps route the Service's addresses to these chains.
 """
 
 from collections.abc import Sequence
@@ -36,7 +36,9 @@ class ServiceRules(msgspec.Struct, frozen=True):
     sets: dict[str, NftablesSet] = {}
     """The sets that belong to this virtual server only."""
     elements: dict[Element, str] = {}
-    """Maps each element to its verdict, which is empty for set elements."""
+    """This Service port's elements in the shared nftables maps and sets. The value is the verdict for a map
+    element, and an empty string for a set element.
+    """
 
 
 class _ChainNames(NamedTuple):
@@ -126,7 +128,8 @@ def _build_external_chain_rules(
 ) -> tuple[str, ...]:
     if not server.port.external_local:
         return (MARK, f"goto {names.service}")
-    # Clients on this node may reach every endpoint, as if they had come through an external load balancer.
+    # externalTrafficPolicy: Local does not apply to this node or its pods, which may reach endpoints on any
+    # node.
     pods = (f"{settings.ip} saddr {settings.pod_cidr} goto {names.service}",) if settings.pod_cidr else ()
     return (
         *pods,

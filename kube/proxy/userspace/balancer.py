@@ -29,8 +29,8 @@ class Frontend(NamedTuple):
 
 
 def build_frontends(server: VirtualServer, node_port_ips: Iterable[str]) -> dict[ListenAddress, Frontend]:
-    """Returns the frontends of a virtual server. Addresses without endpoints are omitted, so the kernel
-    refuses connections to them.
+    """Maps each address to listen on for a Service port to the endpoints that serve it. Addresses without
+    endpoints are omitted, so the kernel refuses connections to them.
     """
     port = server.port
     inside = server.local if port.internal_local else server.cluster

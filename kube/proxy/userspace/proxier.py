@@ -1,4 +1,4 @@
-"""Applies virtual servers by listening on sockets in this process."""
+"""The kube-proxy mode that forwards Service traffic through sockets in this process."""
 
 import json
 import random
@@ -60,7 +60,7 @@ class UserspaceProxier:
                 # local route.
                 changed = {name: server.virtual for name, server in self._servers.items()} | changed
         cidrs, ips = self._node_ports
-        # Also look the addresses up again if none was found last time, because the node may have one now.
+        # Look up the node's IPs if the CIDRs have changed, or if the last lookup found no IP.
         if cidrs != settings.node_port_cidrs or not ips:
             self._node_ports = settings.node_port_cidrs, await self._node_port_ips(settings)
             if self._node_ports[1] != ips:
@@ -79,7 +79,8 @@ class UserspaceProxier:
                 if isinstance(listener, UdpListener) and virtual is not None:
                     listener.close_stale_flows(virtual.serving)
             new += ((server, each) for each in server.frontends if each not in server.listeners)
-        # Only now, because a listener closed above may have used the same address.
+        # Open the new listeners last, because they may need an address that a listener closed above was
+        # using.
         for server, listening in new:
             await self._listen(server, listening)
 

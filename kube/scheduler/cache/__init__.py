@@ -1,1 +1,1 @@
-"""The state of the nodes and of their pods, as numpy columns."""
+"""The scheduler's cache of nodes and their pods, stored in NumPy arrays with one entry per node."""

@@ -20,7 +20,9 @@ from kube.client.cache.lister import Lister
 _CACHE_SIZE: Final = 4096
 
 Key = tuple[str, bytes]
-"""Identifies a set of terms: the pod's namespace (if any term depends on it) and the encoded terms."""
+"""Identifies a pod's affinity terms as (namespace, serialized terms). The namespace is empty if no term
+depends on the pod's own namespace.
+"""
 
 
 class ParsedAffinityTerm(Struct, frozen=True):
@@ -95,7 +97,7 @@ class AssignedPodAffinityTerm(Struct, frozen=True, eq=False):
     """
 
     name: tuple[Key, int]
-    """Identifies the term as (``Key`` of its set of terms, index in that set)."""
+    """The term's unique ID: (``Key`` of the pod's terms, index of this term among them)."""
     term: ParsedAffinityTerm
     forbids: bool
     """Whether this is required anti-affinity."""

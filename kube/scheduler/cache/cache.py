@@ -23,8 +23,8 @@ from kube.scheduler.cache.pod_facts import (
 )
 
 _MAX_LOGGED_BYTES: Final = 64 << 10
-"""Removing a pod larger than this many bytes clears the change log. Otherwise the log would keep the pod in
-memory.
+"""The pod size in bytes above which removing a pod also clears the cache's change log. The log refers to
+removed pods, and would keep a large pod in memory.
 """
 
 
@@ -193,7 +193,9 @@ class Cache:
             del self._pods_without_node[assigned.node]
 
     def _rebuild_node_columns(self, without: str = "") -> None:
-        """Rebuilds the columns from the known nodes and pods after a failed update."""
+        """Rebuilds the per-node arrays from the cached nodes and pods after a failed update. The node named
+        ``without`` is left out.
+        """
         nodes = [node for node in self.columns.nodes if node is not None and node.metadata.name != without]
         self.columns.clear()
         self._pods_without_node.clear()

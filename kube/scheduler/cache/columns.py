@@ -43,7 +43,9 @@ _LOG_LIMIT: Final = 256
 cheaper than applying that many changes one by one.
 """
 EXACT_LIMIT: Final = 1 << 45
-"""Below this limit, computing scores with floats gives exactly the same results as with integers."""
+"""If all resource amounts are below this limit, scores can be computed with floats and still match integer
+arithmetic exactly.
+"""
 
 
 def array_min(numbers: Ints) -> int:
@@ -105,7 +107,7 @@ class NodeColumns:
         self.structure = structure + 1
         self.affinity.clear()
 
-    # For readers that cache results
+    # Change log, used to update cached results incrementally
 
     @property
     def log_position(self) -> int:
@@ -264,8 +266,8 @@ class NodeColumns:
         return self.resources.common[name]
 
     def amounts(self, requested: Iterable[str]) -> list[AmountsByNode]:
-        """Returns the arrays that determine each node's free amount of the requested resources. The result is
-        valid until ``structure`` changes.
+        """Returns the per-node arrays of allocatable and used amounts, including those of the ``requested``
+        resources. The arrays are valid until the ``structure`` counter changes.
         """
         found: list[AmountsByNode] = []
         for name in {*self.resources.common, *requested}:

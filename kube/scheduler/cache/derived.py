@@ -13,10 +13,10 @@ _MAX_INCREMENTAL_ROWS: Final = 16
 
 
 class FloatResourceColumns:
-    """The allocatable and the used amount of some resources.
+    """The nodes' allocatable and used resource amounts, as float arrays.
 
     ``whole`` holds the allocatable amounts, with 0 replaced by 1 to avoid division by zero. ``lacking`` is
-    true if any node needed that replacement.
+    true if any node has an allocatable amount of 0.
     """
 
     def __init__(self) -> None:
@@ -28,8 +28,8 @@ class FloatResourceColumns:
     def refresh_from_columns(
         self, columns: NodeColumns, sources: list[tuple[npt.NDArray[np.int64], npt.NDArray[np.int64]]]
     ) -> list[int] | None:
-        """Updates the floats from ``sources``, which holds (allocatable, used) columns. Returns the indexes
-        of the changed nodes, or None if all nodes were recomputed.
+        """Updates the float arrays from ``sources``, which has an (allocatable, used) pair of integer arrays
+        for each resource. Returns the indexes of the changed nodes, or None if all nodes were recomputed.
         """
         changes = (
             columns.changes_since_log_position(self._position)

@@ -16,7 +16,9 @@ Ints = npt.NDArray[np.int64]
 
 FIRST_RESOURCES: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _DENSE_FRACTION: Final = 1 / 16
-"""If more than this fraction of the nodes has a resource, an array takes less memory than a dictionary."""
+"""A resource is stored in an array once more than this fraction of the nodes has it. For rarer resources, a
+dictionary takes less memory.
+"""
 
 
 class AmountsByNode(Protocol):

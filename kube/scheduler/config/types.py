@@ -22,8 +22,8 @@ class PluginSet(Struct, frozen=True):
 
 
 class Plugins(Struct, frozen=True, rename="camel"):
-    """The plugins for each extension point. ``multi_point`` applies to all extension points of a plugin. No
-    plugin implements the placement points yet.
+    """The plugins for each extension point. ``multi_point`` enables a plugin at all of its extension points.
+    No plugin implements ``placement_generate`` or ``placement_score`` yet.
     """
 
     multi_point: PluginSet = PluginSet()

@@ -30,7 +30,7 @@ class AllocatedDevices:
         """The allocations stored in the API, by claim UID."""
         self._decided: dict[str, _InFlightAllocation] = {}
         self.changes: ChangeLog[DeviceId] = ChangeLog()
-        """The devices that were allocated or released."""
+        """A log of the devices that were allocated or released."""
 
     def on_claim_changed(self, old: ResourceClaim | None, new: ResourceClaim | None) -> None:
         claim = old if new is None else new

@@ -91,7 +91,9 @@ class _AllocationSearch:
         return self._choice.chosen if self._allocate_claim(0) else None
 
     def _check_device_limit(self, claim: int) -> None:
-        """Raises AllocationError if even the smallest alternatives need more devices than a claim can have."""
+        """Raises AllocationError if the claim would exceed MAX_DEVICES_PER_CLAIM even with the smallest
+        alternative of each request.
+        """
         total = 0
         for alternatives in self._requests[claim]:
             least = min(each.count or len(self._all_matching_devices(claim, each)) for each in alternatives)
@@ -210,7 +212,7 @@ class _AllocationSearch:
             if self._matches_selectors(claim, request, device) and has_enough_capacity(request, device)
         ]
 
-    # Conditions
+    # Checks on a single device
 
     def _enforce_search_step_limit(self) -> None:
         self._steps += 1

@@ -72,7 +72,7 @@ class NodeAllocationResults(Struct, eq=False):
     common: dict[int, SharedDeviceAllocationResult] = field(default_factory=dict)
     """The results shared by nodes that can access the same devices, keyed by ``NodeDeviceInventory.number``."""
     positions: tuple[int, int] = (0, 0)
-    """The change log positions up to which the results are valid."""
+    """The positions in the node change log and the device change log when these results were last updated."""
 
     @property
     def has_first_available_requests(self) -> bool:

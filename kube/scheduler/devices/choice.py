@@ -35,9 +35,9 @@ class PartialAllocation:
             list(map(DeviceClaimConstraint, claim.spec.devices.constraints)) for claim in claims
         ]
         self._free: dict[PoolId, Counters] = {}
-        """Each pool's shared counters, minus what other claims consume."""
+        """The shared counters of each device pool that were free before this allocation began."""
         self._counters: dict[PoolId, Counters] = {}
-        """Each pool's free counters, minus what the chosen devices consume."""
+        """The shared counters of each device pool that are still free after subtracting the devices chosen so far."""
         self.chosen: list[list[ChosenDevice]] = [[] for _ in claims]
 
     def constraints_for_request(self, claim: int, request: ResolvedRequest) -> list[DeviceClaimConstraint]:

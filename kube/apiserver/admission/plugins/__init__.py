@@ -1,1 +1,1 @@
-"""The built-in admission plugins, one module each, with upstream's names. ``chain`` has their order."""
+"""The built-in admission plugins, with upstream's names. The ``chain`` module defines the order in which they run."""

@@ -1,5 +1,5 @@
-"""Certificate plugins, which check the approve, sign and attest permissions and reject CSRs for cluster
-administrators.
+"""Admission plugins for certificates. They check a user's permission to approve, sign or attest for a signer,
+and reject CSRs for the group `system:masters`.
 
 Source of the semantics: plugin/pkg/admission/certificates, pkg/certauthorization; KEP-1513.
 """
@@ -83,8 +83,8 @@ class ClusterTrustBundleAttest(_SignerPermissionPlugin):
     resources = _BUNDLES
 
     async def validate(self, ctx: AdmissionContext) -> None:
-        """Allows any update that leaves the spec unchanged, so that storage migration can rewrite
-        ClusterTrustBundles.
+        """Requires the `attest` permission for the bundle's signer. An update that leaves the spec unchanged
+        is exempt, so that storage migration can rewrite ClusterTrustBundles.
         """
         new: ClusterTrustBundle = ctx.object
         old: ClusterTrustBundle | None = ctx.old_object

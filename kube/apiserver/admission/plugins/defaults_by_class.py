@@ -20,9 +20,10 @@ from kube.apiserver.admission.plugins.lookup import CREATE, CachedObjectReader, 
 
 
 class _DefaultClassPlugin:
-    """Sets the default StorageClass or IngressClass on an object that names no class. An object names its
-    class in the spec field ``attribute`` or in the legacy ``annotation``. ``marks`` are the annotations that
-    identify the default class.
+    """Sets the default StorageClass or IngressClass on an object that specifies no class.
+
+    Subclasses define where an object specifies its class: ``attribute`` is the spec field, and ``annotation``
+    is the legacy annotation. ``marks`` lists the annotations that make a class the default.
     """
 
     operations = CREATE

@@ -146,9 +146,10 @@ def _limit_violations(item: LimitRangeItem, requests: Quantities, limits: Quanti
 def _iter_min_max_violations(
     extreme: str, kind: str, name: str, bound: Quantity, **given: Quantities
 ) -> Iterator[str]:
-    """Yields at most one error for a LimitRange minimum or maximum. ``given`` holds the requests and the
-    limits, which are checked in argument order. Omitting the resource from the first argument is also an
-    error.
+    """Yields at most one error if a resource's request or limit violates a LimitRange minimum or maximum.
+
+    The keyword arguments are ``request`` and ``limit``, and are checked in the order passed. The first one is
+    mandatory: it is an error if it has no value for the resource.
     """
     what, sign = f"{extreme} {name} usage per {kind} is {bound}", 1 if extreme == "maximum" else -1
     for position, (word, values) in enumerate(given.items()):

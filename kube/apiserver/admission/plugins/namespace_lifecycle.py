@@ -14,7 +14,7 @@ from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Name, St
 
 IMMORTAL: Final = frozenset(("default", "kube-system", "kube-public"))
 _REVIEW: Final = ("authorization.k8s.io", "localsubjectaccessreviews")
-"""This resource is allowed even in a namespace that does not exist."""
+"""LocalSubjectAccessReviews are allowed even in a namespace that does not exist."""
 
 
 class NamespaceLifecycle:
@@ -28,7 +28,7 @@ class NamespaceLifecycle:
     def admit(self, ctx: AdmissionContext) -> Any:
         namespace, resource = ctx.namespace, ctx.resource
         found = self._namespaces.get_if_cached("", namespace) if namespace else None
-        if found is not None and found.status.phase != "Terminating":  # the common case
+        if found is not None and found.status.phase != "Terminating":  # fast path: the namespace is active
             return ctx.object
         if not namespace:
             if (

@@ -47,5 +47,6 @@ def _required_node_features(new: PodSpec, old: PodSpec) -> Iterator[str]:
         for before, after in zip(old.init_containers, new.init_containers, strict=False)
     ):
         yield "InPlacePodVerticalScalingInitContainers"
-    if not semantic_equal(new.volumes, old.volumes):  # validation allows only the size limits to change
+    # In a pod update, only a volume's size limit can differ. Validation rejects any other change to volumes.
+    if not semantic_equal(new.volumes, old.volumes):
         yield "InPlacePodVerticalScalingMemoryBackedVolumes"

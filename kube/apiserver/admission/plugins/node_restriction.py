@@ -1,5 +1,5 @@
-"""NodeRestriction: limits a kubelet to modifying its own Node, the pods bound to it, and objects named after
-it.
+"""NodeRestriction: a kubelet may modify only its own Node, the pods on that node, and objects that have the
+node's name, such as its Lease.
 
 The Node authorizer sees only a request's attributes, whereas this plugin also checks the objects' content.
 Source of the semantics: plugin/pkg/admission/noderestriction.
@@ -231,7 +231,9 @@ class NodeRestriction:
             raise forbidden_error(ctx, f"pod {quote(where)} {why}")
 
     async def _is_authorized_for_signer(self, ctx: AdmissionContext) -> bool:
-        """Returns whether the node may request certificates from this signer even if the pod does not mount them."""
+        """Returns whether the node has explicit permission to request pod certificates from the requested
+        signer. The pod then needs no volume for that signer.
+        """
         asked = Attributes(
             user=ctx.user,
             verb="request-serviceaccounts-podcertificate-signer",

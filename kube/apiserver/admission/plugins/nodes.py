@@ -25,8 +25,10 @@ NOT_READY: Final = Taint(key="node.kubernetes.io/not-ready", effect="NoSchedule"
 
 
 class TaintNodesByCondition:
-    """Adds the not-ready taint to new nodes. The node lifecycle controller removes it later. This process's
-    own nodes are exempt if they are already Ready, which halves the startup time with thousands of nodes.
+    """Adds the not-ready taint to new nodes. The node lifecycle controller removes the taint later.
+
+    Nodes that this process registers as already Ready get no taint. With thousands of nodes, that halves the
+    startup time.
     """
 
     name = "TaintNodesByCondition"

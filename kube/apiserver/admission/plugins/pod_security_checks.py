@@ -85,7 +85,7 @@ class PodUnderCheck(Struct, frozen=True):
     spec: PodSpec
     minor: int
     relaxes_user_namespaces: bool = False
-    """Whether the exemptions for user namespaces apply in versions before 1.35, too."""
+    """Whether pods in a user namespace are exempt from some checks even before version 1.35, where they always are."""
 
     def containers(self) -> Iterator[Container | EphemeralContainer]:
         yield from self.spec.init_containers

@@ -74,7 +74,8 @@ class ResourceQuotaAdmission:
             restricted = _quota_names_limiting_request(quota, ctx, extended)
             if not restricted:
                 continue
-            # If an update moves the object into the quota's scope, its full usage is charged.
+            # Charge only the increase in usage, unless the old object was outside the quota's scope and so
+            # was never charged.
             delta = growth if old is None or quota_scopes.matches_scopes(quota, old) else used
             _check_quota_constraints(ctx, quota, restricted)
             if any(delta.get(name) for name in restricted):
@@ -85,8 +86,10 @@ class ResourceQuotaAdmission:
                 ctx.undo.append(partial(self._refund_quota_usage, ctx, quota, delta, restricted))
 
     async def _get_extended_resources(self, ctx: AdmissionContext) -> ExtendedResourceInfo:
-        """Returns the extended resource name of each DeviceClass. If the ResourceClaim was created for a
-        pod's extended resources, the result also has that pod's quota usage.
+        """Returns the DeviceClass information needed to compute a ResourceClaim's quota usage.
+
+        The result holds each DeviceClass's extended resource name. If the claim was generated for a pod's
+        extended resources, it also holds that pod's quota usage.
         """
         claim, resources = ctx.object, extended_resources_by_class(await self._classes.list())
         if resources and (name := get_extended_claim_owner_pod_name(claim)):
@@ -115,7 +118,7 @@ class ResourceQuotaAdmission:
                 ctx, meta.namespace, meta.name, lambda held: _add_usage_to_quota(ctx, held, delta, restricted)
             )
         except ApiError as error:
-            if not is_not_found(error):  # the quota was deleted, so there is nothing to enforce
+            if not is_not_found(error):  # a deleted quota needs no update, so ignore NotFound
                 raise
 
 

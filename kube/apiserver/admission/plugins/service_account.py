@@ -72,8 +72,8 @@ class ServiceAccountAdmission:
         self._clock = clock
         self._chance = chance
         self._completed = memoize_recent_calls(self._apply_service_account)
-        """A memoized ``_apply_service_account``, so that pods from the same template share one spec object.
-        As a side effect, their token volumes have the same random name.
+        """Caches the completed pod specs, so that pods from the same template share one spec object. As a
+        side effect, the token volumes of these pods have the same random name.
         """
 
     async def admit(self, ctx: AdmissionContext) -> v1.Pod:

@@ -1,5 +1,5 @@
-"""Warns when a Helm test is created whose containers would only be simulated, and so would pass without
-testing anything.
+"""Warns if a Helm test pod may land on a simulated node. Such a node does not run the containers, so the test
+would pass without testing anything.
 
 Kubernetes has no such plugin.
 """
@@ -17,7 +17,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import CREATE, MAIN_RESOURCE_ONLY, CachedObjectReader, Stores
 
 Unscripted = Callable[[Pod], Sequence[str]]
-"""A function that returns the images of a pod that have no simulation script or host program."""
+"""Returns those of a pod's images for which the user has configured neither simulated behavior nor a local program."""
 
 _TEST_HOOKS: Final = frozenset(("test", "test-success"))
 
@@ -57,7 +57,7 @@ class SimulatedHelmTestWarner:
 
 
 def _pod_from_job(job: Any) -> Pod:
-    """Returns an approximation of the Job's pods, close enough for matching the simulation rules."""
+    """Builds a pod like those that the Job will create, to look up the simulated behavior configured for them."""
     meta, template = job.metadata, job.spec.template
     owners = (OwnerReference(kind="Job", name=meta.name),)
     own = replace(template.metadata, name=f"{meta.name}-", namespace=meta.namespace, owner_references=owners)

@@ -27,7 +27,7 @@ FINALIZERS: Final[Mapping[Name, str]] = {
     ("storage.k8s.io", "volumeattributesclasses"): "kubernetes.io/vac-protection",
     ("scheduling.k8s.io", "podgroups"): "scheduling.k8s.io/podgroup-protection",
 }
-"""Upstream adds the PodGroup finalizer in a separate plugin, PodGroupProtection."""
+"""Maps each resource to its protection finalizer. Upstream has a separate plugin for PodGroups, PodGroupProtection."""
 
 
 class StorageObjectInUseProtection:

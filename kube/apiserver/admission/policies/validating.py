@@ -96,8 +96,8 @@ class Dispatcher:
     def _record_metrics(
         self, invocation: PolicyInvocation, outcome: PolicyValidationOutcome, seconds: float
     ) -> None:
-        """Records metrics for failed checks only, as upstream does. Each failure is counted once per
-        validation action of the binding.
+        """Records metrics for failed validations only, as upstream does. A failure is counted once for each
+        of the binding's validationActions.
         """
         names = (invocation.hook.policy.metadata.name, invocation.binding.metadata.name)
         for denial in outcome.denials:

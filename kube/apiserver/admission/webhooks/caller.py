@@ -77,7 +77,7 @@ class WebhookCaller:
     async def _send_review(
         self, hook: ConfiguredWebhook, versioned: VersionedAdmissionRequest
     ) -> ReviewResult:
-        """Raises ReviewError, OutgoingRequestError."""
+        """Sends an AdmissionReview and returns the webhook's response. Raises ReviewError or OutgoingRequestError."""
         webhook = hook.webhook
         version = reviews.negotiate_version(webhook.admission_review_versions)
         uid = self._rng.uid()

@@ -66,7 +66,9 @@ class HookCache:
         self._hooks: tuple[ConfiguredWebhook, ...] = ()
 
     def get_hooks(self, configurations: Sequence[Configuration]) -> tuple[ConfiguredWebhook, ...]:
-        """Returns the webhooks of all configurations. Callers must pass a new list whenever a configuration changes."""
+        """Returns the webhooks of all configurations. The result is cached until the caller passes a
+        different list object.
+        """
         if configurations is not self._configurations:
             parsed = {}
             for each in configurations:

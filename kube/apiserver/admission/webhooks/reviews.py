@@ -105,7 +105,7 @@ def _validate_v1_response(meta: TypeMeta, response: AdmissionResponse, uid: str,
 
 
 def _decode_patch(data: bytes) -> list[JsonTree]:
-    """Raises ReviewError."""
+    """Parses the JSON patch in a webhook's response. Raises ReviewError if it is malformed."""
     if not data:
         return []
     try:

@@ -63,7 +63,7 @@ class ConnectionHandler:
         user: UserInfo,
         features: EnabledFeatureGates,
     ) -> Answer:
-        """Raises ApiError."""
+        """Serves a log, exec, attach, portforward or proxy request. Raises ApiError."""
         # A WebSocket opens with GET, but a command can change anything.
         needs_create = "AuthorizePodWebsocketUpgradeCreatePermission" in features
         call = Request(

@@ -29,8 +29,8 @@ _READ: Final = 32 * 1024
 
 
 class PortForwardSession:
-    """One client's port-forward session. ``pod`` names the pod in error messages. ``ports`` is only needed
-    for WebSocket clients that do not tunnel SPDY.
+    """One client's port-forward session. ``pod`` is the name shown in error messages. ``ports`` is used only
+    by plain WebSocket clients, since SPDY clients name the port in each channel.
     """
 
     def __init__(self, connect: Connect, pod: str, ports: Sequence[int], protocol: str) -> None:
@@ -75,7 +75,8 @@ class PortForwardSession:
             kind, port = headers.get("streamtype"), headers.get("port", "")
             if kind not in ("data", "error") or not port.isdecimal() or not 0 < int(port) < 65536:
                 return False
-            # Old clients send no request ID, and open the error channel first.
+            # Old clients send no request ID. They open the error channel just before the data channel, so use
+            # the error channel's number as the key.
             key = headers.get("requestid") or str(channel.number - 2 * (kind == "data"))
             other = halves.pop(key, None)
             if other is None:

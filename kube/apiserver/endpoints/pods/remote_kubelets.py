@@ -56,8 +56,8 @@ Dial = Callable[[str, int], Awaitable[socket | None]]
 
 class RemoteKubelets:
     def __init__(self, nodes: ObjectLookup, trust: Callable[[], TlsConfig], dial: Dial | None = None) -> None:
-        """``trust`` returns the API server's current kubelet client certificate. ``dial`` connects to nodes
-        that have their own network, and returns None for other nodes.
+        """``trust`` returns the TLS settings for connecting to kubelets, with the current client certificate.
+        ``dial`` opens a connection to a node in a separate network, and returns None for any other node.
         """
         self._dial_inside = dial
         self._nodes = nodes
@@ -139,7 +139,7 @@ class RemoteKubelets:
             raise failed(f"https://{at}{path}", format_connection_error(error, at)) from None
 
     async def _kubelet_url(self, node: str) -> str:
-        """Raises ApiError."""
+        """Returns the base URL of the node's kubelet. Raises ApiError."""
         return f"https://{_format_address(await self._kubelet_address(node))}"
 
     async def _dial(self, host: str, port: int, *, insecure: bool = False) -> Streams:

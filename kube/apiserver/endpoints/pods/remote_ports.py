@@ -58,7 +58,7 @@ class RemotePodPortTunnels:
         return await asyncio.open_connection(sock=near)
 
     async def _tunnel_socket_over_spdy(self, url: str, port: int, far: socket) -> None:
-        """Raises RuntimeServiceError."""
+        """Forwards the socket's traffic to a pod's port through the kubelet. Raises RuntimeServiceError."""
         reader, writer = await asyncio.open_connection(sock=far)
         try:
             async with open_spdy_channels(url, PORTS, dial=self._dial) as channels:

@@ -39,7 +39,7 @@ Command = PodExecOptions | PodAttachOptions
 
 
 class RemoteTerminal:
-    """Implements ``kube.cri.streaming.Terminal`` on top of a remote client's channels."""
+    """The stdin, stdout and stderr of a remote exec or attach client. Implements ``kube.cri.streaming.Terminal``."""
 
     def __init__(self, channels: Mapping[str, Channel], *, is_tty: bool) -> None:
         self.is_tty = is_tty

@@ -34,8 +34,8 @@ list would block other requests.
 """
 
 Offload = Callable[..., Awaitable[Any]]
-"""The type of ``kube.base.offload.offload``. It is injected because the registry may not import
-modules that need an event loop.
+"""A function that runs a slow computation in a thread (``kube.base.offload.offload``). It is passed in
+because the registry must not import modules that need an event loop.
 """
 
 

@@ -82,7 +82,8 @@ class EscalationGuard:
         except ApiError as error:
             if error.code != 404:
                 raise
-            # As upstream, the error for a missing role names the binding's resource type.
+            # The role is missing, but upstream's error says "rolebindings" or "clusterrolebindings", so do
+            # the same.
             raise not_found(GroupResource(GROUP, ctx.resource.plural), name) from None
         self._require_rules_held(ctx, binding.metadata.name, role.rules)
 
@@ -218,7 +219,7 @@ class EscalationCheckStrategy(Strategy):
 
 
 def _only_changes_gc_fields(new: Any, old: Any) -> bool:
-    """Whether an update changes only the fields that garbage collection writes."""
+    """Returns whether an update changes only ownerReferences and finalizers, as the garbage collector does."""
 
     def without_gc_fields(obj: Any) -> Any:
         meta: ObjectMeta = obj.metadata

@@ -21,7 +21,7 @@ AnySelector = FieldSelectorAttributes | LabelSelectorAttributes
 AnyRequirement = FieldSelectorRequirement | LabelSelectorRequirement
 
 _COST_PER_VALUE: Final = 50
-"""The cost of processing one selector value, in `kube.base.cost` units."""
+"""The estimated CPU cost of one selector value, charged to the event loop's work budget."""
 
 _OPERATORS: Final = {
     "In": labels.IN,
@@ -57,7 +57,8 @@ def _validate_selector(selector: AnySelector, field: Field) -> None:
 
 def selectors_to_strings(asked: ResourceAttributes) -> tuple[str, str, str]:
     """Returns a review's field selector and label selector as strings, and a message about any ignored parts.
-    Ignoring a requirement is safe, because it only broadens the access being checked.
+
+    Ignoring a requirement is safe: the review then asks for access to more objects, not fewer.
     """
     of_fields, first = _selector_to_string(
         "fieldSelector", asked.field_selector, fields.parse_field_selector, _format_field_requirements

@@ -40,8 +40,8 @@ from kube.apiserver.registry.store import Store
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
 EXTENDED_SECONDS: Final = 365 * 86400
-"""The lifetime of the service account tokens that admission adds to pods. It exceeds the requested lifetime,
-so that clients that never reload their token keep working.
+"""The actual lifetime of the tokens in pods' default service account volumes. It is far longer than
+requested, so that clients that never reload their token keep working.
 """
 
 _BOUND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}

@@ -41,7 +41,7 @@ class ResourceClaimStrategy(Strategy):
         self.authorizer = authorizer
 
     async def allocate_ips_and_ports(self, ctx: Context, new: Any, old: Any, _: Undo) -> Any:
-        if old is None:  # the spec is immutable, so updates need no check
+        if old is None:  # Check admin access only on create, because the spec is immutable.
             claim: ResourceClaim | ResourceClaimTemplate = new
             spec = claim.spec.spec if isinstance(claim, ResourceClaimTemplate) else claim.spec
             exact = (each.exactly for each in spec.devices.requests)

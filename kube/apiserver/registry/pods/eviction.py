@@ -129,7 +129,8 @@ class EvictionRest(CreateOnlyRestHandler):
     ) -> meta_v1.DeleteOptions:
         asked = options.preconditions
         if asked is not None and asked.uid is not None and asked.uid != pod.metadata.uid:
-            return options  # skip the condition, because the deletion will fail on the UID precondition
+            # The deletion will fail on its UID precondition, so don't add the DisruptionTarget condition.
+            return options
         wanted = _precondition_resource_version(options)
 
         def add_condition(old: Pod) -> Pod:

@@ -23,8 +23,8 @@ _SCHEMES: Final = ("", "http", "https")
 
 
 class ProxyTarget(msgspec.Struct, frozen=True):
-    """A proxy destination: a pod's port, or the kubelet of ``node``. ``host`` and ``port`` are its in-cluster
-    address.
+    """The destination of a proxy request: either a pod's port, or the kubelet of ``node``. ``host`` and
+    ``port`` give the destination's address inside the cluster.
     """
 
     scheme: str = "http"

@@ -151,8 +151,8 @@ def _preserve_observed_generations(
 
 
 def _reset_metadata_for_status(new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
-    """Discards the metadata changes of a status update, except for the fields below (upstream's
-    ResetObjectMetaForStatus).
+    """Returns the old metadata with only the name, UID, resourceVersion and managedFields taken from the
+    update (upstream's ResetObjectMetaForStatus).
     """
     return replace(
         old,
@@ -177,7 +177,9 @@ class ResizeStrategy(StatusStrategy):
     subresource: ClassVar[str] = "resize"
 
     def prepare_for_update(self, ctx: Context, new: Pod, old: Pod) -> Pod:
-        """Keeps only resource changes. Changes to the container list are left in, so that validation rejects them."""
+        """Discards all changes except the resize. If containers were added or removed, discards nothing, so
+        that validation rejects the update.
+        """
         spec = _apply_resize(new.spec, old.spec)
         if spec is None:
             return _bump_generation_if_changed(new, old)

@@ -49,7 +49,7 @@ class LogRest:
 
 
 class StreamRest:
-    """``exec``, ``attach`` and ``portforward``."""
+    """Finds the node and container for an ``exec``, ``attach`` or ``portforward`` request."""
 
     def __init__(self, pods: Store) -> None:
         self._pods = pods

@@ -23,7 +23,7 @@ _UP_TO_DATE: Final = ListOptions(selection=Selection(namespace="-", name="-"))
 therefore every watch, has reached the store's latest revision.
 """
 _FIRST_EXAMPLE: Final = 32769
-"""A dry run allocates no node ports. As upstream, it returns placeholder ports that start at this number."""
+"""The first of the placeholder node ports that a dry run returns, as in upstream. A dry run allocates no real ports."""
 
 
 class ServiceIPAndPortRanges(msgspec.Struct, frozen=True):
@@ -35,8 +35,8 @@ class ServiceIPAndPortRanges(msgspec.Struct, frozen=True):
 
 
 def _static_allocation_band_size(size: int) -> int:
-    """Returns how many of the lowest node ports are assigned automatically only when the rest are taken. This
-    is 1/32 of the range, between 16 and 128 ports (KEP-3668).
+    """Returns how many ports at the bottom of the node port range are set aside for explicit requests
+    (KEP-3668). They are assigned automatically only when all others are taken.
     """
     return 0 if size < 32 else min(max(16, size // 32), 128)
 
@@ -121,7 +121,7 @@ class AllocationTransaction:
         self._ports: list[int] = []
 
     async def allocate_ip(self, ip: str) -> None:
-        """Raises AllocationError, ApiError."""
+        """Allocates the requested cluster IP. Raises AllocationError or ApiError."""
         if self._ctx.dry_run:
             await self._allocator.ips.dry_run_allocate(ip)
             return
@@ -129,7 +129,7 @@ class AllocationTransaction:
         self._ips.append(ip)
 
     async def allocate_next_ip(self, family: str) -> str:
-        """Raises AllocationError, ApiError."""
+        """Allocates and returns a free cluster IP of this family. Raises AllocationError or ApiError."""
         if self._ctx.dry_run:
             return self._allocator.ips.placeholder_ip(family)
         ip = await self._allocator.ips.allocate_next(self._ctx, self._service, family)
@@ -137,7 +137,7 @@ class AllocationTransaction:
         return ip
 
     def allocate_port(self, port: int) -> None:
-        """Raises AllocationError."""
+        """Allocates the requested node port. Raises AllocationError."""
         ports, now = self._allocator.ports, self._ctx.now
         if self._ctx.dry_run:
             if port in self._ports or not ports.is_free(port, now):
@@ -149,7 +149,7 @@ class AllocationTransaction:
         self._ports.append(port)
 
     def allocate_next_port(self) -> int:
-        """Raises AllocationError."""
+        """Allocates and returns a free node port. Raises AllocationError."""
         if self._ctx.dry_run:
             port = max(self._ports) + 1 if self._ports else _FIRST_EXAMPLE
         else:

@@ -74,8 +74,8 @@ def _is_unchanged_prefer_dual(spec: ServiceSpec, old: ServiceSpec) -> bool:
 def _drop_secondary_ip_family_changes(
     spec: ServiceSpec, old: ServiceSpec | None, policy: str, errors: list[FieldError]
 ) -> dict[str, Any]:
-    """Returns the field changes that drop the second IP and IP family when a Service switches to SingleStack.
-    Fields that the client changed are left alone.
+    """Returns the spec changes that remove the second cluster IP and IP family when a Service switches to
+    SingleStack. A field that the client changed itself is left alone.
     """
     changes: dict[str, Any] = {}
     ips, families = spec.cluster_ips, spec.ip_families

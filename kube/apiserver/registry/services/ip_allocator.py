@@ -30,7 +30,7 @@ _Spans = dict[str, list[NumberRange]]
 
 
 class InvalidAddressError(AllocationError):
-    """The IPAddress would be invalid, because its Service has no name."""
+    """An IPAddress cannot be created, because the Service that it must refer to has no name."""
 
     def __init__(self, ip: str) -> None:
         super().__init__(
@@ -39,11 +39,11 @@ class InvalidAddressError(AllocationError):
 
 
 class IPAllocator:
-    """Allocates cluster IPs. ``default`` holds the comma-separated CIDRs of the default ServiceCIDR,
-    `kubernetes`. They are passed in because some clusters do not store that object.
+    """Allocates cluster IPs.
 
-    ``prepare`` waits until every stored Service has its IPAddresses. They can be missing, because earlier
-    releases did not create them.
+    ``default`` holds the comma-separated CIDRs of the default ServiceCIDR, which some clusters do not store
+    as an object. ``prepare`` waits until every stored Service has its IPAddress objects, which earlier
+    releases did not create.
     """
 
     def __init__(
@@ -103,7 +103,7 @@ class IPAllocator:
         return self._default[family].partition("/")[0]
 
     async def _wait_until_ready(self) -> None:
-        """Raises ApiError."""
+        """Waits until all Services have their IPAddresses and the IPAddress cache has synced. Raises ApiError."""
         if self._prepare is not None:
             await self._prepare()
         await self._addresses.storage.start()
@@ -162,8 +162,8 @@ def _ranges_contain(spans: _Spans, ip: str) -> bool:
 
 
 def cidr_to_range(cidr: str) -> NumberRange:
-    """Returns a CIDR's usable addresses. The lowest 1/16 of them (between 16 and 256) form the static band.
-    That band is assigned automatically only when the rest is full (KEP-3070).
+    """Returns a CIDR's usable addresses. The lowest 1/16 of them (16 to 256 addresses) are set aside for
+    explicit requests, and are assigned automatically only when all others are taken (KEP-3070).
     """
     network = ip_network(cidr)
     first, last = int(network.network_address) + 1, int(network.broadcast_address) - (network.version == 4)

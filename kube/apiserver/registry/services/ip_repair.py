@@ -48,7 +48,9 @@ def diagnose_service_ip(
 
 
 def diagnose_ip_address(address: IPAddress, parent: Service | None) -> RepairAction | None:
-    """Checks an allocator-managed IPAddress that is past its grace period. Returns None if it is consistent."""
+    """Returns how to repair an IPAddress that its Service does not use, or None if nothing is wrong. Pass
+    only addresses that the allocator created and whose grace period has ended.
+    """
     if ip_addresses.service_owns_address(parent, address):
         return None
     name, of = address.metadata.name, address.spec.parent_ref or ParentReference()

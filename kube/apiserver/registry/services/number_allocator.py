@@ -15,8 +15,8 @@ class AllocationError(Exception):
 
 
 class NumberRange(NamedTuple):
-    """The numbers from ``first`` to ``last``, inclusive. The first ``static`` of them are meant for explicit
-    requests, and are assigned automatically only as a last resort.
+    """The numbers from ``first`` to ``last``, inclusive. ``static`` is how many of the lowest numbers are set
+    aside for explicit requests. Those are assigned automatically only as a last resort.
     """
 
     first: int
@@ -24,8 +24,8 @@ class NumberRange(NamedTuple):
     static: int
 
     def iter_candidates(self, chance: SeededRandom) -> Iterator[int]:
-        """Yields all numbers in allocation order: first the upper part of the range, then the lowest
-        ``static`` numbers. Each part starts at a random offset.
+        """Yields all numbers in the order in which to try them. Those set aside for explicit requests come
+        last. Each of the two groups starts at a random offset.
         """
         dynamic = self.first + self.static
         for first, size in ((dynamic, self.last + 1 - dynamic), (self.first, self.static)):

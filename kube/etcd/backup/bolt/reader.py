@@ -24,9 +24,7 @@ _META_PLACES: Final = tuple(1 << power for power in range(9, 25))
 invalid.
 """
 _ROOT_PARENT: Final = 1
-"""A placeholder for the root bucket's parent page. It can't be mistaken for a real parent, because page 1 is
-a meta page.
-"""
+"""The dummy parent page ID of the root bucket. Page 1 is a meta page, so it is never a real parent."""
 _MISPLACED: Final = "an element is outside of its page, or overlaps another element"
 
 
@@ -96,9 +94,9 @@ class BoltDatabase:
         return Bucket(self, root, offset, inline, offset)
 
     def read_node(self, page: int, parent: int) -> tuple[memoryview, int, int, int]:
-        """Returns a node's bytes, page type, element count and file offset.
+        """Reads the B+tree node at ``page``. Returns its bytes, page type, element count and file offset.
 
-        ``parent`` is the file offset to report if ``page`` is out of range. Raises CorruptFileError.
+        Raises CorruptFileError. If ``page`` is out of range, the error reports the file offset ``parent``.
         """
         page_bytes, pages = self.meta.page_bytes, self.meta.pages
         if not 2 <= page < pages:

@@ -23,8 +23,8 @@ _MAX_ENDED_STREAMS: Final = 512
 _MAX_FRAME: Final = 65_536
 """The largest frame to send, if the peer accepts that size."""
 _MAX_OVERHEAD_FRAMES: Final = 1_000
-"""The base limit on stream resets and other overhead frames from a peer. The limit grows by one with each
-completed response.
+"""The initial limit on stream resets and similar frames that a peer could use to flood the server. Each
+completed response raises the limit by one.
 """
 _PING_STRIKES: Final = 2
 _MAX_QUEUED_BYTES: Final = 8_388_608

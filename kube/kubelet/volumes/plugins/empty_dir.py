@@ -12,7 +12,7 @@ async def set_up(volume: Volume, context: VolumeSetupContext) -> MountSource:
     assert source is not None
     if source.medium not in ("", "Memory"):
         raise ValueError(f'unknown storage medium "{source.medium}": this node has only "" and "Memory"')
-    if not folder.exists():  # after a restart, keep the modes that containers have set
+    if not folder.exists():  # don't reset the permissions of an existing directory
         folder.mkdir(parents=True)
         folder.chmod(0o777)
         set_volume_ownership(folder, None if source.medium else group)
