@@ -41,7 +41,7 @@ class _RequeueDelayExpired(Struct, frozen=True):
 LOG_INTERVAL_SECONDS: Final = 1.0
 """The minimum number of seconds between two log lines about one key."""
 
-STALE_RETRIES: Final = 5
+MAX_STALE_CACHE_RETRIES: Final = 5
 """How many times in a row a user-defined controller may fail with Conflict or NotFound before this counts as
 a real error. Until then, a stale cache is assumed to be the cause.
 """
@@ -220,7 +220,7 @@ class Controller(Actor[Message]):
     def _log_failure(self, key: str, error: BaseException, seconds: float) -> None:
         """Logs a reconcile failure, at most once per backoff period of the key."""
         now = self.context.clock.monotonic()
-        may_be_stale = self._is_built_in or self._queue.num_requeues(key) <= STALE_RETRIES
+        may_be_stale = self._is_built_in or self._queue.num_requeues(key) <= MAX_STALE_CACHE_RETRIES
         if (may_be_stale and _is_from_stale_cache(key, error)) or now < self._log_muted_until.get(key, now):
             return
         self._log_muted_until[key] = now + max(seconds, LOG_INTERVAL_SECONDS)

@@ -13,7 +13,7 @@ from kube.actors.runtime.errors import ActorStoppedError
 from kube.actors.runtime.ref import Ref
 from kube.apimachinery.errors import ApiError
 from kube.base.chance import SeededRandom
-from kube.base.clock import SystemClock, get_non_jumping_clock, unwrap_stall_guard
+from kube.base.clock import SystemClock, get_non_jumping_clock, get_underlying_clock
 from kube.base.logging import get_logger
 from kube.client.event_broadcaster import EventBroadcaster
 from kube.client.interface import Transport
@@ -26,8 +26,8 @@ log = get_logger(__name__)
 
 EVENT_SOURCES: Final = {"scheduler": "default-scheduler"}
 """Maps a component to the source name of its Events, if that differs from its Lease name."""
-FLUSH_SECONDS: Final = 0.25
-MAX_PART_NAME_LENGTH: Final = 40
+FLUSH_TIMEOUT_SECONDS: Final = 0.25
+MAX_SUBSET_NAME_LENGTH: Final = 40
 
 
 class LeaderElectionSettings(Struct, frozen=True, kw_only=True):
@@ -53,7 +53,7 @@ def controller_subset_name(chosen: Collection[str], known: Collection[str]) -> s
     if len(chosen) == len(known):
         return ""
     names = "-".join(sorted(chosen))
-    return names if len(names) <= MAX_PART_NAME_LENGTH else f"{crc32(names.encode()):08x}"
+    return names if len(names) <= MAX_SUBSET_NAME_LENGTH else f"{crc32(names.encode()):08x}"
 
 
 def new_identity(chance: SeededRandom) -> str:
@@ -91,7 +91,7 @@ class LeaderElectedRunner(Actor[None]):
     async def on_start(self) -> None:
         context, candidacy = self.context, self._candidacy
         clock = get_non_jumping_clock(
-            unwrap_stall_guard(context.clock)
+            get_underlying_clock(context.clock)
         )  # Lease times must follow the host's clock, which other processes also use
         client = TypedClient(self._transport)
         # Measure Lease expiry with the stopwatch, which also counts time in which the process was suspended.
@@ -123,13 +123,13 @@ class LeaderElectedRunner(Actor[None]):
             "leader_election_master_status",
             "Whether this process leads (1) or is a candidate (0), by the name of the lease.",
             ("name",),
-        ).add_callback_child(lambda: float(self._elector.holds_valid_lease), lease)
+        ).add_callback_series(lambda: float(self._elector.holds_valid_lease), lease)
         context.tasks.start(self._run_election_loop(), name="stand")
         await self._started
 
     async def on_stop(self) -> None:
         try:
-            async with asyncio.timeout(FLUSH_SECONDS):
+            async with asyncio.timeout(FLUSH_TIMEOUT_SECONDS):
                 await self._broadcaster.flush()
         except TimeoutError:
             pass

@@ -81,13 +81,13 @@ class Controller:
         If ``lease`` names a Lease in the client's namespace, the controller runs only while this process
         holds that Lease.
         """
-        async with _new_system(client) as system:
+        async with _create_actor_system(client) as system:
             await self._start(system, client, lease)
             yield
 
     async def run(self, client: Client, *, lease: str = "") -> None:
         """Run the controller until the task is cancelled. See ``running`` for the arguments."""
-        async with _new_system(client) as system:
+        async with _create_actor_system(client) as system:
             await self._start(system, client, lease)
             await system.wait()
 
@@ -148,7 +148,7 @@ class Controller:
             await system.start(lambda: create_manager(reported), name="manager")
 
 
-def _new_system(client: Client) -> ActorSystem:
+def _create_actor_system(client: Client) -> ActorSystem:
     """Creates an actor system with a fixed seed and the loop's stopwatch, so that runs on virtual time are
     deterministic.
     """

@@ -240,8 +240,8 @@ class InformerFactory:
     def _start_informer(self, resource: Resource) -> Informer[Any]:
         informer: Informer[Any] = Informer(self._context, self._transport, ListWatchScope(resource))
         labels = self._metric_labels(resource)
-        self._queued.add_callback_child(lambda: informer.queued_messages, *labels)
-        self._versions.add_callback_child(
+        self._queued.add_callback_series(lambda: informer.queued_messages, *labels)
+        self._versions.add_callback_series(
             lambda: int(informer.lister.resource_version or 0) % 10**15, *labels
         )
         detector = self._detector

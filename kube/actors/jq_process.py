@@ -18,7 +18,7 @@ from kube.base.offload import run_in_thread
 
 TIMEOUT: Final = 5.0
 """The timeout in seconds for evaluating all expressions on one object."""
-_PROGRAM: Final = """
+_SUBPROCESS_SOURCE: Final = """
 import functools, json, signal, sys
 import jq
 compiled = functools.lru_cache(64)(jq.compile)
@@ -33,7 +33,7 @@ for line in sys.stdin:
 """The subprocess's source code. It sets an alarm, so that an endless expression can't keep it running after
 the parent process is killed.
 """
-_OPTIONS: Final = ("-P", "-X", "utf8")
+_INTERPRETER_OPTIONS: Final = ("-P", "-X", "utf8")
 """Interpreter options: don't import modules from the working directory, and use UTF-8 for I/O."""
 
 
@@ -71,7 +71,7 @@ class JqProcess:
 
 def _start_subprocess() -> Popen[bytes]:
     return Popen(  # noqa: S603  # our own interpreter and program
-        (sys.executable, *_OPTIONS, "-c", _PROGRAM),
+        (sys.executable, *_INTERPRETER_OPTIONS, "-c", _SUBPROCESS_SOURCE),
         stdin=PIPE,
         stdout=PIPE,
         start_new_session=True,  # shield the subprocess from Ctrl-C

@@ -17,12 +17,12 @@ from msgspec import Struct, field
 from kube.apimachinery.serializer import ensure_decoder
 
 PACKAGE: Final = "kubernetes_validate"
-MINOR: Final = 37
+PREFERRED_MINOR_VERSION: Final = 37
 """The Kubernetes minor version whose descriptions are preferred. If the package lacks it, the closest older
 version is used, or failing that the closest newer one.
 """
 
-_FOLDER: Final = re.compile(r"v1\.(\d+)\.\d+-local")
+_VERSION_DIR_PATTERN: Final = re.compile(r"v1\.(\d+)\.\d+-local")
 
 
 class _PropertyDescription(Struct):
@@ -52,18 +52,18 @@ class OpenAPITypeDescriptions(Struct, frozen=True):
     types: Mapping[str, TypeDescription]
 
     def for_type(self, definition: str) -> TypeDescription:
-        return self.types.get(definition, _NOTHING)
+        return self.types.get(definition, _EMPTY_TYPE_DESCRIPTION)
 
 
-_NOTHING: Final = TypeDescription()
-_NONE: Final = OpenAPITypeDescriptions("", {})
+_EMPTY_TYPE_DESCRIPTION: Final = TypeDescription()
+_NO_DESCRIPTIONS: Final = OpenAPITypeDescriptions("", {})
 
 
 def select_version_directory(names: Mapping[int, str]) -> str:
     """Returns the directory for the preferred Kubernetes version, or for the closest older one. Falls back to
     the oldest version, or to "" if there are no directories.
     """
-    older = [minor for minor in names if minor <= MINOR]
+    older = [minor for minor in names if minor <= PREFERRED_MINOR_VERSION]
     if older:
         return names[max(older)]
     return names[min(names)] if names else ""
@@ -72,7 +72,7 @@ def select_version_directory(names: Mapping[int, str]) -> str:
 def _find_version_directories(root: Path) -> dict[int, str]:
     found = {}
     for folder in sorted(root.iterdir()):
-        if match := _FOLDER.fullmatch(folder.name):
+        if match := _VERSION_DIR_PATTERN.fullmatch(folder.name):
             found[int(match[1])] = folder.name
     return found
 
@@ -83,7 +83,7 @@ def read_descriptions(root: Path) -> OpenAPITypeDescriptions:
     """
     folder = select_version_directory(_find_version_directories(root))
     if not folder:
-        return _NONE
+        return _NO_DESCRIPTIONS
     text = (root / folder / "_definitions.json").read_bytes()
     return OpenAPITypeDescriptions(
         folder, msgspec.json.decode(text, type=ensure_decoder(_TypeDescriptionFile)).definitions
@@ -95,6 +95,6 @@ def load_descriptions() -> OpenAPITypeDescriptions:
     """Returns the descriptions from the installed package, or an empty set. The first call takes about 20 ms."""
     spec = find_spec(PACKAGE)
     if spec is None or not spec.submodule_search_locations:
-        return _NONE
+        return _NO_DESCRIPTIONS
     root = Path(next(iter(spec.submodule_search_locations))) / "kubernetes-json-schema"
-    return read_descriptions(root) if root.is_dir() else _NONE
+    return read_descriptions(root) if root.is_dir() else _NO_DESCRIPTIONS

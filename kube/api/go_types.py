@@ -11,10 +11,10 @@ from kube.api.patch_schema import go_package_and_type_name
 from kube.api.schema import SCALARS, Field, fields_of, parse_go_type, protobuf_fields
 from kube.apimachinery.json.walk import TypeMismatch
 
-_NAME: Final = re.compile(r"(?:(\w+)\.)?([A-Za-z]\w*)")
-_ALIAS: Final = re.compile(r"[a-z]+(?=v\d)")
+_TYPE_NAME_PATTERN: Final = re.compile(r"(?:(\w+)\.)?([A-Za-z]\w*)")
+_IMPORT_ALIAS_PREFIX_PATTERN: Final = re.compile(r"[a-z]+(?=v\d)")
 """Matches the prefix of a Go import alias, such as ``meta`` in ``metav1``."""
-_ELEMENT: Final = re.compile(r"(?:.*=)?(?:\[\]|map\[[^\]]*\])(.*)")
+_ELEMENT_TYPE_PATTERN: Final = re.compile(r"(?:.*=)?(?:\[\]|map\[[^\]]*\])(.*)")
 
 
 def format_type_mismatch(mismatch: TypeMismatch) -> str:
@@ -54,7 +54,7 @@ def format_expected_go_type(mismatch: TypeMismatch) -> str:
         return mismatch.wanted
     declared = field.go_type.removeprefix("*")
     for _ in outer[len(inner) :]:
-        found = _ELEMENT.fullmatch(declared)
+        found = _ELEMENT_TYPE_PATTERN.fullmatch(declared)
         if found is None:  # the element type of a named list type is unknown
             return mismatch.wanted
         declared = found[1]
@@ -64,6 +64,6 @@ def format_expected_go_type(mismatch: TypeMismatch) -> str:
         home, short = found.groups()
         if home is None:
             return short if short in SCALARS or short == "map" else f"{version}.{short}"
-        return f"{_ALIAS.sub('', home)}.{short}"
+        return f"{_IMPORT_ALIAS_PREFIX_PATTERN.sub('', home)}.{short}"
 
-    return _NAME.sub(qualify_type_name, declared.partition("=")[0])
+    return _TYPE_NAME_PATTERN.sub(qualify_type_name, declared.partition("=")[0])

@@ -40,13 +40,13 @@ _SCALARS: Final[Mapping[str, SchemaNode]] = {
     "interface": DEDUCED,
     "Raw": UNTYPED,
 }
-_FREE_FORM: Final = ("FieldsV1", "JSON")
+_FREE_FORM_JSON_TYPES: Final = ("FieldsV1", "JSON")
 """The raw JSON types whose objects are merged key by key."""
 
-_SCHEMA_OR: Final = "JSONSchemaPropsOr"
+_UNION_TYPE_PREFIX: Final = "JSONSchemaPropsOr"
 """The name prefix of union types such as JSONSchemaPropsOrBool. Their OpenAPI definitions allow any value."""
 
-_ZEROS: Final[Mapping[str, Any]] = {"string": "", "bool": False, "int32": 0, "int64": 0}
+_GO_ZERO_VALUES: Final[Mapping[str, Any]] = {"string": "", "bool": False, "int32": 0, "int64": 0}
 
 
 def get_builtin_merge_schema(package: str, name: str) -> SchemaNode:
@@ -91,10 +91,10 @@ def _schema_for_go_type(
 
 def _schema_for_named_type(field: Field, kind: GoType, *, is_outermost: bool) -> SchemaNode:
     if not kind.is_struct:
-        if kind.name == "Raw" and field.go_type.rpartition(".")[2].strip("*[]") in _FREE_FORM:
+        if kind.name == "Raw" and field.go_type.rpartition(".")[2].strip("*[]") in _FREE_FORM_JSON_TYPES:
             return DEDUCED
         return _SCALARS[kind.name]
-    if kind.name.startswith(_SCHEMA_OR):
+    if kind.name.startswith(_UNION_TYPE_PREFIX):
         return DEDUCED
     atomic = f"{kind.package}.{kind.name}" in ATOMIC
     if is_outermost and field.map_type:
@@ -111,4 +111,4 @@ def _list_map_keys(field: Field, kind: GoType) -> tuple[tuple[str, Any], ...]:
 def _list_map_key_default(field: Field) -> Any:
     if field.default:
         return msgspec.json.decode(field.default)
-    return _ZEROS.get(field.type.name) if field.presence == "scalar-always" else None
+    return _GO_ZERO_VALUES.get(field.type.name) if field.presence == "scalar-always" else None

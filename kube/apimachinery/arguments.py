@@ -22,9 +22,9 @@ Conversions = Mapping[str, Callable[[Any], Any]]
 TypeError or ValueError.
 """
 
-_LISTS: Final = (Sequence, Collection, tuple)
+_LIST_LIKE_TYPES: Final = (Sequence, Collection, tuple)
 _ACCEPTED_SUPERTYPES: Final[Mapping[Any, type]] = {bool: int, int: Integral, float: Real, Path: os.PathLike}
-_NAMES: Final[Mapping[Any, str]] = {
+_TYPE_DESCRIPTIONS: Final[Mapping[Any, str]] = {
     Callable: "a function",
     Mapping: "a dict",
     Path: "a path",
@@ -93,7 +93,8 @@ def _wrap_with_type_checks(
 ) -> Callable[..., Any]:
     parameters = inspect.signature(method).parameters
     usual = {
-        name: {get_origin(form) or form for form in _union_members(each.annotation)} - {*_LISTS, Mapping}
+        name: {get_origin(form) or form for form in _union_members(each.annotation)}
+        - {*_LIST_LIKE_TYPES, Mapping}
         for name, each in parameters.items()
         if each.annotation is not each.empty
         and all(map(_is_isinstance_checkable, _union_members(each.annotation)))
@@ -141,7 +142,7 @@ def _type_error_message(path: str, value: Any, form: Any) -> str:
     if inner:
         return inner[0] if all(inner) else ""
     kinds = (get_origin(each) or each for each in forms if each is not NoneType)
-    wanted = dict.fromkeys(_NAMES.get(kind, kind.__name__) for kind in kinds)
+    wanted = dict.fromkeys(_TYPE_DESCRIPTIONS.get(kind, kind.__name__) for kind in kinds)
     return f"{path}: pass {' or '.join(wanted)}, not {type(value).__name__}"
 
 
@@ -161,7 +162,7 @@ def _item_type_error_message(path: str, value: Any, form: Any) -> str:
 
 
 def _is_instance(value: Any, kind: type) -> bool:
-    if kind in _LISTS:  # A string is not a list, unless it has at most one character, like "*".
+    if kind in _LIST_LIKE_TYPES:  # A string is not a list, unless it has at most one character, like "*".
         return isinstance(value, Collection) and not (isinstance(value, str | bytes) and len(value) > 1)
     return isinstance(value, _ACCEPTED_SUPERTYPES.get(kind, kind))
 

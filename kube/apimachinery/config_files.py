@@ -27,12 +27,12 @@ Decode = Callable[[type, Any], Any]
 
 _MESSAGE_AND_PATH: Final = re.compile(r"(.*?)(?: - at `(?:key` in `)?\$(.*)`)?", re.DOTALL)
 """Splits a msgspec error into the message and the path of the value."""
-_STEP: Final = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
-_MISSING: Final = re.compile(r"Object missing required field `(.*)`")
+_PATH_SEGMENT_RE: Final = re.compile(r"([^.\[\]]+)|\[(\d+)\]")
+_MISSING_FIELD_ERROR_RE: Final = re.compile(r"Object missing required field `(.*)`")
 _WRONG_TYPE: Final = re.compile(r"Expected `(\w+)[^`]*`, got `(\w+)[^`]*`")
-_LIMIT: Final = re.compile(r"Expected `(\w+)` (?:of length )?([<>])= (\d+)")
-_NO_CHOICE: Final = "Invalid enum value "
-_LINE: Final = re.compile(r"yaml: (?:unmarshal errors:\s+)?line (\d+): ")
+_LIMIT_ERROR_RE: Final = re.compile(r"Expected `(\w+)` (?:of length )?([<>])= (\d+)")
+_INVALID_ENUM_ERROR_PREFIX: Final = "Invalid enum value "
+_YAML_ERROR_LINE_RE: Final = re.compile(r"yaml: (?:unmarshal errors:\s+)?line (\d+): ")
 _TYPE_DESCRIPTIONS: Final = {
     "int": "an integer",
     "float": "a number",
@@ -140,7 +140,7 @@ class ConfigFile:
                 raise YamlError(repeated[0])
             return msgspec.json.decode(found)
         except (YamlError, msgspec.DecodeError) as error:
-            place = _LINE.match(str(error))
+            place = _YAML_ERROR_LINE_RE.match(str(error))
             line, why = (int(place[1]), str(error)[place.end() :]) if place else (0, str(error))
             why = why.partition("\n")[0]
             raise ConfigFileError(
@@ -210,7 +210,7 @@ def format_with_location(source: str, line: int, field: str, why: str) -> str:
 
 def parse_path(text: str) -> Path:
     """Parses a field path such as ``nodes[0].count``."""
-    return tuple(int(index) if index else key for key, index in _STEP.findall(text))
+    return tuple(int(index) if index else key for key, index in _PATH_SEGMENT_RE.findall(text))
 
 
 def build_error_at_field_path(data: bytes, source: str, steps: Path, why: str) -> ConfigFileError:
@@ -237,17 +237,17 @@ def _locate_and_describe_error(
                 return (*steps, key, *rest), why
     if isinstance(cause := error.__cause__, FieldError):
         return (*steps, *cause.path), cause.why
-    if missing := _MISSING.fullmatch(why):
+    if missing := _MISSING_FIELD_ERROR_RE.fullmatch(why):
         return steps, f"{missing[1]} is missing"
     if wrong := _WRONG_TYPE.fullmatch(why):
         wanted, given = (_TYPE_DESCRIPTIONS.get(each, each) for each in wrong.groups())
         remedy = ": write it in quotes" if wrong[1] == "str" and wrong[2] in ("int", "float", "bool") else ""
         return steps, f"{wanted} is expected, not {given}{remedy}"
-    if limit := _LIMIT.fullmatch(why):
+    if limit := _LIMIT_ERROR_RE.fullmatch(why):
         entries = " entries" if limit[1] == "array" else ""
         bound = f"{limit[3]} or more" if limit[2] == ">" else f"at most {limit[3]}"
         return steps, f"{_TYPE_DESCRIPTIONS[limit[1]]} of {bound}{entries} is expected"
-    if why.startswith(_NO_CHOICE):
+    if why.startswith(_INVALID_ENUM_ERROR_PREFIX):
         return (
             steps,
             f"there is no such value: {suggest_name(str(tree), get_args(_unwrap_type_annotation(form)), 'values')}",

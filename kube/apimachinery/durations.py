@@ -22,7 +22,7 @@ _UNITS: Final = {
     for spelling in spellings.split()
 }
 NUMBER: Final = re.compile(r"[0-9]+(?:\.[0-9]*)?|\.[0-9]+")
-TERM: Final = re.compile(rf"({NUMBER.pattern})\s*([a-z\u00b5\u03bc]+)\s*")
+NUMBER_AND_UNIT_RE: Final = re.compile(rf"({NUMBER.pattern})\s*([a-z\u00b5\u03bc]+)\s*")
 """A number and its unit."""
 
 
@@ -32,7 +32,7 @@ def parse_seconds(text: str) -> float:
     if NUMBER.fullmatch(text):
         return float(text)
     total, position = 0.0, 0
-    while (term := TERM.match(text, position)) and term[2] in _UNITS:
+    while (term := NUMBER_AND_UNIT_RE.match(text, position)) and term[2] in _UNITS:
         total += float(term[1]) * _UNITS[term[2]]
         position = term.end()
     if not text or position < len(text):

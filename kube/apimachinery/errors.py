@@ -44,7 +44,7 @@ CAUSE_UNEXPECTED_RESPONSE: Final = "UnexpectedServerResponse"
 CAUSE_RESOURCE_VERSION_TOO_LARGE: Final = "ResourceVersionTooLarge"
 CAUSE_NAMESPACE_TERMINATING: Final = "NamespaceTerminating"
 
-_CODES: Final = {
+_HTTP_CODE_BY_REASON: Final = {
     UNAUTHORIZED: 401,
     FORBIDDEN: 403,
     NOT_FOUND: 404,
@@ -61,7 +61,9 @@ _CODES: Final = {
     INTERNAL_ERROR: 500,
     SERVICE_UNAVAILABLE: 503,
 }
-_KNOWN_REASONS: Final = frozenset((*_CODES, ALREADY_EXISTS, EXPIRED, SERVER_TIMEOUT, STORE_READ_ERROR))
+_KNOWN_REASONS: Final = frozenset(
+    (*_HTTP_CODE_BY_REASON, ALREADY_EXISTS, EXPIRED, SERVER_TIMEOUT, STORE_READ_ERROR)
+)
 _COST_PER_ERROR: Final = 50
 """The cost of formatting one field error, in `kube.base.cost` units."""
 
@@ -79,7 +81,7 @@ class ApiError(PicklableError):
     def __new__(cls, code: Any = 0, reason: Any = "", *_: Any, **__: Any) -> Self:
         if cls is not ApiError:
             return super().__new__(cls)
-        chosen: type[Self] = _CLASSES.get(reason if reason in _KNOWN_REASONS else code, cls)
+        chosen: type[Self] = _ERROR_SUBCLASSES.get(reason if reason in _KNOWN_REASONS else code, cls)
         return super().__new__(chosen)
 
     def __init__(self, code: int, reason: str, message: str, details: StatusDetails | None = None) -> None:
@@ -135,7 +137,7 @@ class ForbiddenError(ApiError):
     """403: the user is not authorized, or an admission plugin rejected the request."""
 
 
-_CLASSES: Final[dict[str | int, Any]] = {
+_ERROR_SUBCLASSES: Final[dict[str | int, Any]] = {
     ALREADY_EXISTS: AlreadyExistsError,
     **dict.fromkeys((NOT_FOUND, 404), NotFoundError),
     **dict.fromkeys((CONFLICT, 409), ConflictError),
@@ -302,7 +304,7 @@ def not_acceptable(accepted: Iterable[str]) -> ApiError:
     return ApiError(406, NOT_ACCEPTABLE, message)
 
 
-_GENERIC: Final = {
+_GENERIC_ERRORS_BY_CODE: Final = {
     400: (BAD_REQUEST, "the server rejected our request for an unknown reason"),
     401: (UNAUTHORIZED, "the server has asked for the client to provide credentials"),
     404: (NOT_FOUND, "the server could not find the requested resource"),
@@ -353,7 +355,7 @@ def generic_server_response(
 
 def reason_for_code(code: int) -> str:
     """Returns the usual reason for an HTTP status, or an empty string."""
-    return {number: reason for reason, number in _CODES.items()}.get(code, "")
+    return {number: reason for reason, number in _HTTP_CODE_BY_REASON.items()}.get(code, "")
 
 
 def method_not_allowed() -> ApiError:
@@ -363,7 +365,7 @@ def method_not_allowed() -> ApiError:
 
 def _default_reason_and_message(code: int, verb: str, server_message: str) -> tuple[str, str]:
     if code == 409 and verb == "POST":
-        return ALREADY_EXISTS, _GENERIC[409][1]
+        return ALREADY_EXISTS, _GENERIC_ERRORS_BY_CODE[409][1]
     if code == 406 and server_message in ("", "unknown"):
         return (
             NOT_ACCEPTABLE,
@@ -371,8 +373,8 @@ def _default_reason_and_message(code: int, verb: str, server_message: str) -> tu
         )
     if code in _CODES_WITH_SERVER_MESSAGE:
         return _CODES_WITH_SERVER_MESSAGE[code], server_message
-    if code in _GENERIC:
-        return _GENERIC[code]
+    if code in _GENERIC_ERRORS_BY_CODE:
+        return _GENERIC_ERRORS_BY_CODE[code]
     if code >= 500:
         return (
             INTERNAL_ERROR,
@@ -385,7 +387,9 @@ def _has_reason(error: BaseException | None, reason: str) -> bool:
     """Compares the reason, or the HTTP status if the reason is unknown."""
     if not isinstance(error, ApiError):
         return False
-    return error.reason == reason or (error.reason not in _KNOWN_REASONS and error.code == _CODES[reason])
+    return error.reason == reason or (
+        error.reason not in _KNOWN_REASONS and error.code == _HTTP_CODE_BY_REASON[reason]
+    )
 
 
 def is_not_found(error: BaseException | None) -> bool:

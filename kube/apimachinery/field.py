@@ -67,7 +67,7 @@ class FieldErrorType(Enum):
     TYPE_INVALID = "FieldValueTypeInvalid"
 
 
-_LABELS: Final = {
+_ERROR_TYPE_DESCRIPTIONS: Final = {
     FieldErrorType.NOT_FOUND: "Not found",
     FieldErrorType.REQUIRED: "Required value",
     FieldErrorType.DUPLICATE: "Duplicate value",
@@ -79,7 +79,7 @@ _LABELS: Final = {
     FieldErrorType.INTERNAL: "Internal error",
     FieldErrorType.TYPE_INVALID: "Invalid value",
 }
-_WITHOUT_VALUE: Final = frozenset(
+_ERROR_TYPES_WITHOUT_VALUE: Final = frozenset(
     {
         FieldErrorType.REQUIRED,
         FieldErrorType.FORBIDDEN,
@@ -105,7 +105,7 @@ class GoNamedString(str):
     __slots__ = ()
 
 
-MAX_PRINTED: Final = 10_000
+MAX_PRINTED_VALUE_LENGTH: Final = 10_000
 """The maximum length of a value in an error message. Longer values are truncated, or the messages could be
 many times as large as the request.
 """
@@ -124,8 +124,8 @@ class FieldError(msgspec.Struct, frozen=True):
     @property
     def body(self) -> str:
         """The message without the field: `Invalid value: "x": must be ...`."""
-        text = _LABELS[self.type]
-        if self.type not in _WITHOUT_VALUE and self.bad_value is not OMITTED:
+        text = _ERROR_TYPE_DESCRIPTIONS[self.type]
+        if self.type not in _ERROR_TYPES_WITHOUT_VALUE and self.bad_value is not OMITTED:
             text = f"{text}: {_format_value(self.bad_value)}"
         return f"{text}: {self.detail}" if self.detail else text
 
@@ -153,7 +153,11 @@ def _json_encode_hook(value: Any) -> Any:
 
 
 def _truncate(text: str) -> str:
-    return text if len(text) <= MAX_PRINTED else f"{text[:_TRUNCATED_LENGTH]}... ({len(text)} characters)"
+    return (
+        text
+        if len(text) <= MAX_PRINTED_VALUE_LENGTH
+        else f"{text[:_TRUNCATED_LENGTH]}... ({len(text)} characters)"
+    )
 
 
 def required(path: Path, detail: str = "") -> FieldError:

@@ -77,12 +77,12 @@ def parse_field_selector(text: str) -> Selector:
 
 _TERM: Final = re.compile(r"(?:[^,\\]|\\.|\\\Z)+", re.DOTALL)
 _OPERATOR: Final = re.compile("!=|==|=")
-_ESCAPED: Final = str.maketrans({"\\": "\\\\", ",": "\\,", "=": "\\="})
+_ESCAPE_TABLE: Final = str.maketrans({"\\": "\\\\", ",": "\\,", "=": "\\="})
 
 
 def escape_value(value: str) -> str:
     """Escapes backslashes, commas and equals signs for use in a selector."""
-    return value.translate(_ESCAPED)
+    return value.translate(_ESCAPE_TABLE)
 
 
 def equality_selector(field: str, value: str) -> str:

@@ -20,10 +20,10 @@ _HEX: Final = "[0-9a-fA-F]"
 _BYTE: Final = r"\s*(?:0|[1-9]\d?|1\d\d|2[0-4]\d|25[0-5])\s*"
 _SHORT_NAME: Final = "[a-z0-9](?:[-a-z0-9]*[a-z0-9])?"
 _LETTER: Final = r"[\w!#$%&'*+/=?^`{|}~-]|[^\x00-\x7f]"
-_ATOM: Final = f"(?:{_LETTER})+"
-_DOTTED: Final = rf"{_ATOM}(?:\.{_ATOM})*"
+_EMAIL_ATOM: Final = f"(?:{_LETTER})+"
+_EMAIL_DOT_ATOM: Final = rf"{_EMAIL_ATOM}(?:\.{_EMAIL_ATOM})*"
 _QUOTED: Final = r'"(?:[^"\\\x00-\x08\x0a-\x1f\x7f]|\\[\x20-\x7e])*"'
-_ADDRESS: Final = rf"[ \t]*(?:{_DOTTED}|{_QUOTED})@(?:{_DOTTED}|\[([0-9a-fA-F.:]+)\])[ \t]*"
+_ADDRESS: Final = rf"[ \t]*(?:{_EMAIL_DOT_ATOM}|{_QUOTED})@(?:{_EMAIL_DOT_ATOM}|\[([0-9a-fA-F.:]+)\])[ \t]*"
 _EMAIL: Final = re.compile(rf"{_ADDRESS}|(?:{_LETTER}|[ \t.]|{_QUOTED})*<{_ADDRESS}>[ \t]*", re.ASCII)
 
 _ISBN10: Final = re.compile(r"[0-9]{9}[0-9X]")
@@ -40,7 +40,9 @@ _MAC: Final = re.compile(
     rf"{_HEX}{{2}}(?:(?P<mark>[:-]){_HEX}{{2}}(?:(?P=mark){_HEX}{{2}})*)|{_HEX}{{4}}(?:\.{_HEX}{{4}})+|{_HEX}+"
 )
 _DATE: Final = re.compile("([0-9]{4})(-[0-9]{2}-[0-9]{2})")
-_CLOCK: Final = re.compile(r"([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})")
+_TIME_OF_DAY_RE: Final = re.compile(
+    r"([0-9]{2}):([0-9]{2}):([0-9]{2})(?:.[0-9]+)?(?:z|[+-][0-9]{2}:[0-9]{2})"
+)
 
 
 def _make_regex_validator(pattern: str) -> Callable[[str], bool]:
@@ -140,7 +142,7 @@ def is_date(text: str) -> bool:
 
 def _is_date_time(text: str) -> bool:
     day, mark, rest = text.lower().partition("t")
-    clock = _CLOCK.fullmatch(rest.split("t", 1)[0])
+    clock = _TIME_OF_DAY_RE.fullmatch(rest.split("t", 1)[0])
     return (
         bool(mark)
         and clock is not None
@@ -168,7 +170,7 @@ _UNIT_PREFIXES: Final = {
     "day": "d",
     "week": "w",
 }
-_TERM: Final = re.compile("(?<![0-9])([0-9]++)[\t\n\f\r ]*([A-Za-z\u00b5]+)")
+_NUMBER_AND_UNIT_RE: Final = re.compile("(?<![0-9])([0-9]++)[\t\n\f\r ]*([A-Za-z\u00b5]+)")
 
 
 def parse_duration(text: str) -> int:
@@ -178,7 +180,9 @@ def parse_duration(text: str) -> int:
     except TimeError:
         pass
     known = [
-        (int(count), unit) for count, name in _TERM.findall(text) if (unit := _unit_nanoseconds(name.lower()))
+        (int(count), unit)
+        for count, name in _NUMBER_AND_UNIT_RE.findall(text)
+        if (unit := _unit_nanoseconds(name.lower()))
     ]
     if not known:
         raise ValueError(f"unable to parse {text} as duration")
@@ -190,8 +194,8 @@ def _unit_nanoseconds(name: str) -> int:
     return _UNITS.get(prefix, 0)
 
 
-_LONG_NAME: Final = _make_regex_validator(rf"{_SHORT_NAME}(?:\.{_SHORT_NAME})*")
-_SHORT_NAME_ONLY: Final = _make_regex_validator(_SHORT_NAME)
+_LONG_NAME_VALIDATOR: Final = _make_regex_validator(rf"{_SHORT_NAME}(?:\.{_SHORT_NAME})*")
+_SHORT_NAME_VALIDATOR: Final = _make_regex_validator(_SHORT_NAME)
 _SSN: Final = _make_regex_validator("[0-9]{3}[- ]?[0-9]{2}[- ]?[0-9]{4}")
 
 FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
@@ -212,8 +216,8 @@ FORMATS: Final[Mapping[str, Callable[[str], bool]]] = {
     "isbn": lambda text: _is_isbn10(text) or _is_isbn13(text),
     "isbn10": _is_isbn10,
     "isbn13": _is_isbn13,
-    "k8slongname": lambda text: len(text) <= 253 and _LONG_NAME(text),
-    "k8sshortname": lambda text: len(text) <= 63 and _SHORT_NAME_ONLY(text),
+    "k8slongname": lambda text: len(text) <= 253 and _LONG_NAME_VALIDATOR(text),
+    "k8sshortname": lambda text: len(text) <= 63 and _SHORT_NAME_VALIDATOR(text),
     "mac": _is_mac,
     "password": lambda _: True,
     "rgbcolor": _make_regex_validator(rf"rgb\({_BYTE},{_BYTE},{_BYTE}\)"),

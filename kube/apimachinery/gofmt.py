@@ -11,7 +11,7 @@ _ESCAPES: Final = str.maketrans(
     {chr(code): f"\\x{code:02x}" for code in (*range(0x20), 0x7F)}
     | {char: f"\\{letter}" for char, letter in zip('\a\b\f\n\r\t\v\\"', 'abfnrtv\\"', strict=True)}
 )
-_UNUSUAL: Final = re.compile(r'["\\\x00-\x1f\x7f]+|[^\x00-\x7f]+')
+_MAY_NEED_ESCAPING_RE: Final = re.compile(r'["\\\x00-\x1f\x7f]+|[^\x00-\x7f]+')
 
 
 def escape_json_like_go(text: str) -> str:
@@ -25,7 +25,7 @@ def quote(text: str) -> str:
     """Quotes a string like Go's `strconv.Quote` (`%q`)."""
     if text.isascii() and text.isprintable() and '"' not in text and "\\" not in text:
         return f'"{text}"'
-    return f'"{_UNUSUAL.sub(_escape_regex_match, text)}"'
+    return f'"{_MAY_NEED_ESCAPING_RE.sub(_escape_regex_match, text)}"'
 
 
 def quote_all(values: Iterable[str]) -> str:

@@ -27,11 +27,17 @@ DOES_NOT_EXIST: Final = "!"
 GREATER_THAN: Final = "gt"
 LESS_THAN: Final = "lt"
 
-_BINARY: Final = (IN, NOT_IN, EQUALS, DOUBLE_EQUALS, NOT_EQUALS, GREATER_THAN, LESS_THAN)
-_OPERATORS: Final = (*_BINARY, EXISTS, DOES_NOT_EXIST)
+_BINARY_OPERATORS: Final = (IN, NOT_IN, EQUALS, DOUBLE_EQUALS, NOT_EQUALS, GREATER_THAN, LESS_THAN)
+_OPERATORS: Final = (*_BINARY_OPERATORS, EXISTS, DOES_NOT_EXIST)
 _ONE_OF: Final = frozenset((IN, EQUALS, DOUBLE_EQUALS))
 _NONE_OF: Final = frozenset((NOT_IN, NOT_EQUALS))
-_PRINTED: Final = {EQUALS: "=", DOUBLE_EQUALS: "==", NOT_EQUALS: "!=", GREATER_THAN: ">", LESS_THAN: "<"}
+_SYMBOL_BY_OPERATOR: Final = {
+    EQUALS: "=",
+    DOUBLE_EQUALS: "==",
+    NOT_EQUALS: "!=",
+    GREATER_THAN: ">",
+    LESS_THAN: "<",
+}
 
 Labels = Mapping[str, str]
 
@@ -69,8 +75,8 @@ class Requirement(msgspec.Struct, frozen=True):
         if self.operator == DOES_NOT_EXIST:
             return f"!{self.key}"
         values = ",".join(sorted(self.values))
-        if self.operator in _PRINTED:
-            return f"{self.key}{_PRINTED[self.operator]}{values}"
+        if self.operator in _SYMBOL_BY_OPERATOR:
+            return f"{self.key}{_SYMBOL_BY_OPERATOR[self.operator]}{values}"
         return f"{self.key} {self.operator} ({values})"
 
 
@@ -215,7 +221,7 @@ def selector_from_set(labels: Labels) -> Selector:
     )
 
 
-_FROM_API: Final = {"In": IN, "NotIn": NOT_IN, "Exists": EXISTS, "DoesNotExist": DOES_NOT_EXIST}
+_OPERATOR_BY_API_NAME: Final = {"In": IN, "NotIn": NOT_IN, "Exists": EXISTS, "DoesNotExist": DOES_NOT_EXIST}
 
 
 def from_label_selector(selector: LabelSelector | None) -> Selector:
@@ -224,7 +230,7 @@ def from_label_selector(selector: LabelSelector | None) -> Selector:
         return NOTHING
     terms = [new_requirement(key, EQUALS, (value,)) for key, value in selector.match_labels.items()]
     for expression in selector.match_expressions:
-        operator = _FROM_API.get(expression.operator)
+        operator = _OPERATOR_BY_API_NAME.get(expression.operator)
         if operator is None:
             raise SelectorError(f'"{expression.operator}" is not a valid label selector operator')
         terms.append(new_requirement(expression.key, operator, expression.values))
@@ -248,9 +254,9 @@ def matches_without_validation(selector: LabelSelector | Labels | None, labels: 
     if not isinstance(selector, LabelSelector):
         return selector is not None and selector.items() <= labels.items()
     return selector.match_labels.items() <= labels.items() and all(
-        Requirement(each.key, _FROM_API[each.operator], each.values).matches(labels)
+        Requirement(each.key, _OPERATOR_BY_API_NAME[each.operator], each.values).matches(labels)
         for each in selector.match_expressions
-        if each.operator in _FROM_API
+        if each.operator in _OPERATOR_BY_API_NAME
     )
 
 
@@ -276,8 +282,8 @@ def parse_label_selector(text: str) -> Selector:
 
 
 _KEYWORDS: Final = (IN, NOT_IN)
-_NO_IDENTIFIERS: Final = frozenset({*_KEYWORDS, "==", "!=", "=", "!", ">", "<", "(", ")", ","})
-_FROM_SYMBOL: Final = {
+_RESERVED_TOKENS: Final = frozenset({*_KEYWORDS, "==", "!=", "=", "!", ">", "<", "(", ")", ","})
+_OPERATOR_BY_SYMBOL: Final = {
     "in": IN,
     "notin": NOT_IN,
     "=": EQUALS,
@@ -296,7 +302,7 @@ Token = tuple[str, str]
 
 def _tokenize(text: str) -> list[Token]:
     words: list[str] = _TOKEN.findall(text)
-    return [(word if word in _NO_IDENTIFIERS else _IDENTIFIER, word) for word in words] + [(_END, "")]
+    return [(word if word in _RESERVED_TOKENS else _IDENTIFIER, word) for word in words] + [(_END, "")]
 
 
 class _Parser:
@@ -357,9 +363,9 @@ class _Parser:
     def _parse_operator(self) -> str:
         kind, text = self._tokens[self._position]
         self._consume()
-        if kind not in _FROM_SYMBOL:
-            raise SelectorError(f"found '{text}', expected: {', '.join(_BINARY)}")
-        return _FROM_SYMBOL[kind]
+        if kind not in _OPERATOR_BY_SYMBOL:
+            raise SelectorError(f"found '{text}', expected: {', '.join(_BINARY_OPERATORS)}")
+        return _OPERATOR_BY_SYMBOL[kind]
 
     def _parse_exact_value(self) -> list[str]:
         if self._peek()[0] in (_END, ","):

@@ -16,8 +16,8 @@ from kube.apimachinery.gofmt import quote
 from kube.base.cache import memoize
 
 Address = IPv4Address | IPv6Address
-_GROUPS: Final = 8
-_BITS: Final = re.compile("[0-9]|[1-9][0-9]*")
+_IPV6_GROUP_COUNT: Final = 8
+_PREFIX_LENGTH_RE: Final = re.compile("[0-9]|[1-9][0-9]*")
 
 
 class AddressError(ValueError):
@@ -71,7 +71,7 @@ def parse_prefix(text: str) -> Prefix:
         raise _prefix_error(text, str(error)) from None
     if "%" in address:
         raise _prefix_error(text, "IPv6 zones cannot be present in a prefix")
-    if not _BITS.fullmatch(bits) or len(bits) > 18:
+    if not _PREFIX_LENGTH_RE.fullmatch(bits) or len(bits) > 18:
         raise _prefix_error(text, f"bad bits after slash: {quote(bits)}")
     if int(bits) > parsed.max_prefixlen:
         raise _prefix_error(text, "prefix length out of range")
@@ -113,7 +113,7 @@ def _diagnose_ipv4(text: str) -> _IPParseFailure:
             return _IPParseFailure("IPv4 address too long")
         else:
             fields, digits = fields + 1, ""
-    return _IPParseFailure("IPv4 address too short") if fields < 3 else _NO_PROBLEM
+    return _IPParseFailure("IPv4 address too short") if fields < 3 else _NO_PARSE_FAILURE
 
 
 def _diagnose_ipv6(text: str) -> _IPParseFailure:
@@ -122,14 +122,14 @@ def _diagnose_ipv6(text: str) -> _IPParseFailure:
         return _IPParseFailure("zone must be a non-empty string")
     groups, ellipsis = 0, rest.startswith("::")
     rest = rest[2:] if ellipsis else rest
-    while groups < _GROUPS:
+    while groups < _IPV6_GROUP_COUNT:
         digits = len(rest) - len(rest.lstrip(hexdigits))
         if digits > 4:
             return _IPParseFailure("each group must have 4 or less digits", rest)
         if not digits:
             return _IPParseFailure("each colon-separated field must have at least one digit", rest)
         if rest[digits : digits + 1] == ".":
-            if (fault := _diagnose_embedded_ipv4(rest, groups, ellipsis)) is not _NO_PROBLEM:
+            if (fault := _diagnose_embedded_ipv4(rest, groups, ellipsis)) is not _NO_PARSE_FAILURE:
                 return fault
             groups, rest = groups + 2, ""
             break
@@ -149,21 +149,21 @@ def _diagnose_ipv6(text: str) -> _IPParseFailure:
                 break
     if rest:
         return _IPParseFailure("trailing garbage after address", rest)
-    if groups < _GROUPS:
+    if groups < _IPV6_GROUP_COUNT:
         return _IPParseFailure("address string too short")
     return _IPParseFailure("the :: must expand to at least one field of zeros")
 
 
 def _diagnose_embedded_ipv4(rest: str, groups: int, ellipsis: bool) -> _IPParseFailure:
     """Returns the problem with `rest`, the IPv4 address embedded at the end of an IPv6 address."""
-    if not ellipsis and groups != _GROUPS - 2:
+    if not ellipsis and groups != _IPV6_GROUP_COUNT - 2:
         return _IPParseFailure("embedded IPv4 address must replace the final 2 fields of the address", rest)
-    if groups + 2 > _GROUPS:
+    if groups + 2 > _IPV6_GROUP_COUNT:
         return _IPParseFailure("too many hex fields to fit an embedded IPv4 at the end of the address", rest)
     return _diagnose_ipv4(rest)
 
 
-_NO_PROBLEM: Final = _IPParseFailure("")
+_NO_PARSE_FAILURE: Final = _IPParseFailure("")
 _DIAGNOSERS: Final[dict[str, Callable[[str], _IPParseFailure]]] = {
     ".": _diagnose_ipv4,
     ":": _diagnose_ipv6,

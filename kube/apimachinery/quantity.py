@@ -21,15 +21,17 @@ NANO: Final = 10**9
 """Nano-units in one unit."""
 
 _MAX_INT64: Final = 2**63 - 1
-_SPLIT: Final = r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$"
-_SCAN: Final = re.compile(r"([+-]?)([0-9]*)(?:\.([0-9]*))?([eEinumkKMGTP]*[-+]?[0-9]*)", re.ASCII)
+_PATTERN_SHOWN_IN_ERRORS: Final = r"^([+-]?[0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)$"
+_QUANTITY_PARTS_RE: Final = re.compile(
+    r"([+-]?)([0-9]*)(?:\.([0-9]*))?([eEinumkKMGTP]*[-+]?[0-9]*)", re.ASCII
+)
 _EXPONENT: Final = re.compile(r"[eE]([+-]?[0-9]{1,9})", re.ASCII)
 _LARGEST_EXPONENT: Final = 999
 """The largest supported exponent. Upstream accepts any 32-bit exponent, but amounts are exact integers here,
 so a huge exponent would use too much memory.
 """
 
-_CACHED: Final = 16384
+_CACHE_SIZE: Final = 16384
 
 
 class QuantityError(ValueError):
@@ -69,17 +71,17 @@ class Quantity(str, metaclass=PlainStrMeta):
         if type(value) is str:
             return cast("Self", canonicalize_quantity(value))
         if isinstance(value, bool) or not isinstance(value, int | float | str):
-            raise QuantityError(_FORMAT_WRONG)
+            raise QuantityError(_BAD_FORMAT_MESSAGE)
         text = format(Decimal(repr(value)), "f") if isinstance(value, float) else str(value)
         return cast("Self", canonicalize_quantity(text))
 
 
-_FORMAT_WRONG: Final = f"quantities must match the regular expression '{_SPLIT}'"
-_NUMERIC: Final = "unable to parse numeric part of quantity"
-_SUFFIX: Final = "unable to parse quantity's suffix"
+_BAD_FORMAT_MESSAGE: Final = f"quantities must match the regular expression '{_PATTERN_SHOWN_IN_ERRORS}'"
+_BAD_NUMBER_MESSAGE: Final = "unable to parse numeric part of quantity"
+_BAD_SUFFIX_MESSAGE: Final = "unable to parse quantity's suffix"
 
 
-@memoize(_CACHED)
+@memoize(_CACHE_SIZE)
 def canonicalize_quantity(text: str) -> str:
     """Returns the canonical form of a quantity, as `resource.Quantity.String()` prints it."""
     written = text.strip()
@@ -90,7 +92,7 @@ def canonicalize_quantity(text: str) -> str:
 
 def _keeps_original_spelling(text: str) -> bool:
     """Returns whether upstream keeps the quantity as written, including its sign and leading zeros."""
-    _, whole, fraction, suffix = cast("re.Match[str]", _SCAN.fullmatch(text)).groups(default="")
+    _, whole, fraction, suffix = cast("re.Match[str]", _QUANTITY_PARTS_RE.fullmatch(text)).groups(default="")
     digits = (whole.lstrip("0") or "0") + fraction
     if suffix in _BINARY:
         return not fraction and len(digits) <= _MAX_BINARY_DIGITS.get(suffix, 0) and int(digits) % 8 != 0
@@ -104,7 +106,7 @@ def _keeps_original_spelling(text: str) -> bool:
     )
 
 
-@memoize(_CACHED)
+@memoize(_CACHE_SIZE)
 def parse_quantity(text: str) -> int:
     """Returns the exact amount in nano-units."""
     return _parse_nano_and_format(text)[0]
@@ -114,7 +116,7 @@ def as_scaled_int64(text: str) -> tuple[int, int] | None:
     """Returns the quantity as `(number, scale)`, meaning `number * 10**scale`. Returns None for a quantity
     that upstream stores as an arbitrary-precision decimal instead of an int64.
     """
-    _, whole, fraction, suffix = cast("re.Match[str]", _SCAN.fullmatch(text)).groups(default="")
+    _, whole, fraction, suffix = cast("re.Match[str]", _QUANTITY_PARTS_RE.fullmatch(text)).groups(default="")
     whole = whole.lstrip("0") or "0"
     if (binary := _BINARY.get(suffix)) is not None:
         exponent, digits = 0, 14 - binary * 3 // 10 if not fraction else 0
@@ -127,20 +129,20 @@ def as_scaled_int64(text: str) -> tuple[int, int] | None:
     return (-number if text[0] == "-" else number), scale
 
 
-@memoize(_CACHED)
+@memoize(_CACHE_SIZE)
 def quantity_format(text: str) -> QuantityFormat:
     return _parse_nano_and_format(text)[1]
 
 
 def _parse_nano_and_format(text: str) -> tuple[int, QuantityFormat]:
-    match = _SCAN.fullmatch(text)
+    match = _QUANTITY_PARTS_RE.fullmatch(text)
     if match is None or not text:
-        raise QuantityError(_FORMAT_WRONG)
+        raise QuantityError(_BAD_FORMAT_MESSAGE)
     sign, whole, fraction, suffix = match.groups(default="")
     try:
         mantissa = int(whole + fraction or "0")
     except ValueError:  # more digits than the interpreter converts
-        raise QuantityError(_NUMERIC) from None
+        raise QuantityError(_BAD_NUMBER_MESSAGE) from None
     if (binary := _BINARY.get(suffix)) is not None:
         style = QuantityFormat.BINARY_SI
         nano = min(_to_nano(mantissa << binary, -len(fraction)), _MAX_INT64 * NANO)
@@ -157,7 +159,7 @@ def _decimal_exponent(suffix: str) -> tuple[QuantityFormat, int]:
         return QuantityFormat.DECIMAL_SI, _DECIMAL[suffix]
     match = _EXPONENT.fullmatch(suffix)
     if match is None or (exponent := int(match[1])) > _LARGEST_EXPONENT:
-        raise QuantityError(_SUFFIX)
+        raise QuantityError(_BAD_SUFFIX_MESSAGE)
     return QuantityFormat.DECIMAL_EXPONENT, exponent
 
 

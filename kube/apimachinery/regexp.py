@@ -30,20 +30,20 @@ _MAX_LENGTH: Final = 250_000
 """The largest pattern that is passed to RE2, measured as its length plus its repeat counts. The limit is
 needed because RE2 expands repetitions before it checks its own memory limit.
 """
-_COUNT: Final = re.compile(r"([0-9]{1,4}),?\}")
-_UNCLOSED: Final = "missing closing )"
-_MAX_JOINED: Final = 2_000
+_REPEAT_COUNT_RE: Final = re.compile(r"([0-9]{1,4}),?\}")
+_UNCLOSED_GROUP_MESSAGE: Final = "missing closing )"
+_MAX_OPTIONAL_REPETITIONS: Final = 2_000
 """The limit on optional repetitions in a pattern: `?` counts as 1 and `{0,9}` as 9. Above it, the pattern is
 rewritten, because RE2 would take quadratic time to compile it.
 """
-_OPTIONAL: Final = re.compile(r"\?|,([0-9]{1,4})\}")
+_OPTIONAL_REPETITION_RE: Final = re.compile(r"\?|,([0-9]{1,4})\}")
 _NAMED_GROUP: Final = re.compile(r"\(\?P?<\w+>", re.ASCII)
 _GO_ERROR_MESSAGES: Final[Mapping[str, str]] = {
     "bad repetition operator": "invalid nested repetition operator",
     "invalid named capture group": "invalid named capture",
     "invalid perl operator": "invalid or unsupported Perl syntax",
     "invalid repetition size": "invalid repeat count",
-    "missing )": _UNCLOSED,
+    "missing )": _UNCLOSED_GROUP_MESSAGE,
     "missing ]": "missing closing ]",
     "no argument for repetition operator": "missing argument to repetition operator",
     "trailing \\": "trailing backslash at end of expression",
@@ -138,22 +138,24 @@ def _check_pattern_syntax(parts: list[tuple[str, str]]) -> None:
         try:
             _compile_re2_program(f"(?:{pattern}")
         except RegexpError as error:
-            if error.problem != _UNCLOSED:
+            if error.problem != _UNCLOSED_GROUP_MESSAGE:
                 raise
     depths = [0, *accumulate((part[0] == "(") - (part[-1] == ")" and part[0] in "()") for part, _ in parts)]
     if min(depths) or depths[-1]:
-        raise RegexpError("unexpected )" if min(depths) else _UNCLOSED, "".join(part for part, _ in parts))
+        raise RegexpError(
+            "unexpected )" if min(depths) else _UNCLOSED_GROUP_MESSAGE, "".join(part for part, _ in parts)
+        )
 
 
-_IN_USE: Final[WeakValueDictionary[str, Regexp]] = WeakValueDictionary()
+_LIVE_REGEXP_CACHE: Final[WeakValueDictionary[str, Regexp]] = WeakValueDictionary()
 
 
 @memoize(512, 512 * _MEMORY_LIMITS[0] + (1 << 20), lambda compiled: compiled.max_bytes)
 def compile_regexp(text: str) -> Regexp:
     """Compiles a pattern, reusing the result as long as it is referenced anywhere. Raises RegexpError."""
-    found = _IN_USE.get(text)
+    found = _LIVE_REGEXP_CACHE.get(text)
     if found is None:
-        found = _IN_USE[text] = _compile(text)
+        found = _LIVE_REGEXP_CACHE[text] = _compile(text)
     return found
 
 
@@ -164,7 +166,7 @@ def _compile(text: str) -> Regexp:
         charge_loop_work_budget(30 * len(text))
         pattern = "".join(_restrict_to_go_syntax(part) for part, _ in tokenize_pattern(text))
     try:
-        if len(text) + sum(map(int, _COUNT.findall(text))) <= _MAX_LENGTH:
+        if len(text) + sum(map(int, _REPEAT_COUNT_RE.findall(text))) <= _MAX_LENGTH:
             with suppress(TooLargeError):
                 return _compile_with_re2(pattern)
         charge_loop_work_budget(LOOP_BUDGET)
@@ -180,7 +182,7 @@ def _compile_with_re2(text: str) -> Regexp:
     if "\\p" in text or "\\P" in text:
         charge_loop_work_budget(LOOP_BUDGET)
         pattern, alphabet = reduce_pattern_alphabet(pattern, _compile_re2_program)
-    if sum(int(count or 1) for count in _OPTIONAL.findall(text)) > _MAX_JOINED:
+    if sum(int(count or 1) for count in _OPTIONAL_REPETITION_RE.findall(text)) > _MAX_OPTIONAL_REPETITIONS:
         charge_loop_work_budget(LOOP_BUDGET)
         pattern = _separate_adjacent_repetitions(pattern)
     return Regexp(_compile_re2_program(pattern), alphabet)

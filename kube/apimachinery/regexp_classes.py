@@ -20,23 +20,23 @@ MAX_CLASSES: Final = 32
 """The maximum number of distinct character classes and non-ASCII characters in a pattern that uses a Unicode
 class. It is limited because each one requires a scan of all code points.
 """
-_MAX_WRITTEN: Final = 2 << 20
+_MAX_REWRITTEN_PATTERN_LENGTH: Final = 2 << 20
 
 _Bounds = tuple[int, ...]
 """A set of code points, as a sorted sequence of alternating range starts and exclusive ends."""
 _Compile = Callable[[str], Any]
 
-_END: Final = 0x110000
+_CODE_POINT_LIMIT: Final = 0x110000
 _SURROGATES: Final = range(0xD800, 0xE000)
-_NAMED: Final = r"\\[pP](?:\{[^}]*+\}?|.)"
+_UNICODE_CLASS_PATTERN: Final = r"\\[pP](?:\{[^}]*+\}?|.)"
 _ESCAPE: Final = r"\\(?:x\{[^}]*+\}?|x..|[0-7]{1,3}|.|\Z)"
 REPETITION: Final = re.compile(r"[*+?]|\{(0|[1-9][0-9]{0,7})(,(0|[1-9][0-9]{0,7})?)?\}")
 _TOKEN: Final = re.compile(
-    rf"\\Q(?P<quoted>.*?)(?:\\E|\Z)|\(\?(?P<flags>[imsU-]*+)[:)]|\(\?P?<[^>]*+>?|{_NAMED}|{_ESCAPE}"
+    rf"\\Q(?P<quoted>.*?)(?:\\E|\Z)|\(\?(?P<flags>[imsU-]*+)[:)]|\(\?P?<[^>]*+>?|{_UNICODE_CLASS_PATTERN}|{_ESCAPE}"
     rf"|\[\^?+\]?+(?:\[:\^?[a-z]++:\]|{_ESCAPE}|[^\]])*+\]?|{REPETITION.pattern}|.",
     re.DOTALL,
 )
-_PART: Final = re.compile(rf"(?P<named>{_NAMED})|{_ESCAPE}", re.DOTALL)
+_UNICODE_CLASS_OR_ESCAPE_RE: Final = re.compile(rf"(?P<named>{_UNICODE_CLASS_PATTERN})|{_ESCAPE}", re.DOTALL)
 _NON_ASCII: Final = re.compile(r"[^\0-\x7f]")
 _UNICODE_SENSITIVE_TOKEN: Final = re.compile(r"[^\0-\x7f]|\\[pPx0-7]")
 """Matches the regex tokens that may treat some non-ASCII characters differently from others. The only other
@@ -55,7 +55,7 @@ _ALIASES: Final = dict(
     symbol=S titlecaseletter=Lt unassigned=Cn uppercaseletter=Lu signwriting=SignWriting
     """.split()  # noqa: SIM905  # a table
 )
-_NOT_IN_RE2: Final = {
+_RE2_CLASS_REPLACEMENTS: Final = {
     "Ascii": r"[\x00-\x7f]",
     "Assigned": r"[\pL\pM\pN\pP\pS\pZ\pC]",
     "C": r"[^\pL\pM\pN\pP\pS\pZ]",  # RE2's own \pC omits unassigned code points
@@ -78,7 +78,7 @@ class UnicodeClassPartition:
         for number, bounds in enumerate((*classes, *_FOLD_TO_ASCII)):
             for bound in bounds:
                 changes[bound] = changes.get(bound, 0) ^ (1 << number)
-        self._starts = sorted(changes.keys() - {_END})
+        self._starts = sorted(changes.keys() - {_CODE_POINT_LIMIT})
         self._stand_ins: list[str] = []
         firsts: dict[int, int] = {}
         inside = 0
@@ -140,7 +140,7 @@ def reduce_pattern_alphabet(pattern: str, compile_class: _Compile) -> tuple[str,
     }
     alphabet = UnicodeClassPartition(tuple(classes.values()))
     written = {key: alphabet.format_character_class(bounds) for key, bounds in classes.items()}
-    if sum(len(written[key]) * count for key, count in counts.items()) > _MAX_WRITTEN:
+    if sum(len(written[key]) * count for key, count in counts.items()) > _MAX_REWRITTEN_PATTERN_LENGTH:
         raise TooLargeError
     return "".join(written.get(key, key[0]) for key in tokenize_pattern(pattern)), alphabet
 
@@ -164,20 +164,20 @@ def translate_class_names(token: str, flags: str, compile_class: _Compile) -> st
         if (name, is_negated) in seen:
             return r"\P{Any}"
         seen.add((name, is_negated))
-        if name not in _NOT_IN_RE2:
+        if name not in _RE2_CLASS_REPLACEMENTS:
             known = rf"\{'P' if is_negated else 'p'}{{{name}}}"
             try:
                 compile_class(known)
             except ValueError:
                 return written  # keep an invalid name as is, so that the error quotes it
             return known
-        ranges = _format_ranges(_matching_code_points(_NOT_IN_RE2[name], compile_class))
+        ranges = _format_ranges(_matching_code_points(_RE2_CLASS_REPLACEMENTS[name], compile_class))
         ranges = _format_ranges(_matching_code_points(f"{flags}[{'^' * is_negated}{ranges}]", compile_class))
         # Surround the ranges with \P{Any}, which matches nothing, so that an adjacent dash can't extend a
         # range.
         return rf"\P{{Any}}{ranges}\P{{Any}}"
 
-    replaced = _PART.sub(replace, token)
+    replaced = _UNICODE_CLASS_OR_ESCAPE_RE.sub(replace, token)
     return flags + (f"[{replaced}]" if seen and token[0] != "[" else replaced)
 
 
@@ -192,7 +192,7 @@ def _matching_code_points(pattern: str, compile_class: _Compile) -> _Bounds:
     compile_class(pattern)
     runs = compile_class(f"(?:{pattern})+")
     bounds: list[int] = []
-    for block in map(_code_point_range_to_utf8, _BLOCKS):
+    for block in map(_code_point_range_to_utf8, _CODE_POINT_RANGES):
         for run in runs.finditer(block):
             start, stop = run.span()
             first = block[start : start + 4].decode(errors="ignore")[0]
@@ -204,13 +204,13 @@ def _matching_code_points(pattern: str, compile_class: _Compile) -> _Bounds:
     return tuple(bounds)
 
 
-_BLOCKS: Final = (
+_CODE_POINT_RANGES: Final = (
     (0, _SURROGATES.start),
     (_SURROGATES.stop, 0x10000),
-    *((start, start + 0x10000) for start in range(0x10000, _END, 0x10000)),
+    *((start, start + 0x10000) for start in range(0x10000, _CODE_POINT_LIMIT, 0x10000)),
 )
 
 
-@memoize(len(_BLOCKS))
+@memoize(len(_CODE_POINT_RANGES))
 def _code_point_range_to_utf8(block: tuple[int, int]) -> bytes:
     return array("I", range(*block)).tobytes().decode(f"utf-32-{byteorder[0]}e").encode()

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from kube.apimachinery.regexp_classes import REPETITION, TooLargeError
 
-_COUNTS: Final = {"*": (0, -1), "+": (1, -1), "?": (0, 1)}
+_QUANTIFIER_BOUNDS: Final = {"*": (0, -1), "+": (1, -1), "?": (0, 1)}
 _MAX_SIZE: Final = (128 << 20) // 40
 _MAX_DEPTH: Final = 1000
 """The maximum nesting depth of a pattern, the same as in Go's regexp package."""
@@ -54,7 +54,7 @@ def compile_tokens(tokens: Iterable[tuple[str, str]]) -> Program:
             loop: Any = program[last + 1]
             program[last + 1] = loop._replace(is_greedy=not loop.is_greedy)
         elif counts:
-            least, most = _COUNTS.get(part) or (
+            least, most = _QUANTIFIER_BOUNDS.get(part) or (
                 int(counts[1]),
                 int(counts[3] or -1 if counts[2] else counts[1]),
             )

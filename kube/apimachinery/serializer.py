@@ -18,7 +18,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.json import exact_decoder
 from kube.apimachinery.json import text as jsontext
-from kube.apimachinery.json.scalar_shapes import KEPT_ZERO
+from kube.apimachinery.json.scalar_shapes import EXPLICIT_ZERO_TIME_MARKER
 from kube.apimachinery.json.text import JsonSyntaxError, JsonTree
 from kube.apimachinery.json.walk import BadValueError, DecodeContext, TypeMismatch
 from kube.apimachinery.quantity import Quantity
@@ -105,7 +105,7 @@ def is_json_equal(new: Any, old: Any) -> bool:
     return new is old or (new == old and encode(new) == encode(old))
 
 
-_FAILURES: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
+_DECODE_EXCEPTIONS: Final = (msgspec.MsgspecError, UnicodeDecodeError, RecursionError)
 
 
 def decode(kind: type[T], data: bytes) -> T:
@@ -116,7 +116,7 @@ def decode(kind: type[T], data: bytes) -> T:
     """
     try:
         found: T = _DECODERS[kind].decode(data)
-    except _FAILURES:
+    except _DECODE_EXCEPTIONS:
         found = _decode_like_go(kind, data, DecodeContext(cuts_numbers=True)).object
     return found
 
@@ -134,7 +134,7 @@ def decode_strict(
     """
     try:
         found: T = _DECODERS[kind].decode(data)
-    except _FAILURES:
+    except _DECODE_EXCEPTIONS:
         decoded = _decode_like_go(kind, data, DecodeContext(converts=converts))
         return DecodeResult(decoded.object) if mode == IGNORE else decoded
     # The fast decoder misses duplicate fields and invalid data in raw JSON values, so check for them
@@ -164,7 +164,9 @@ def _decode_like_go(kind: type, data: bytes, walk: DecodeContext) -> DecodeResul
 def _normalized_body_decoder(kind: type) -> msgspec.json.Decoder[Any]:
     return msgspec.json.Decoder(
         ensure_decoder(kind),
-        dec_hook=lambda scalar, value: ZERO_TIME if value == KEPT_ZERO else dec_hook(scalar, value),
+        dec_hook=lambda scalar, value: (
+            ZERO_TIME if value == EXPLICIT_ZERO_TIME_MARKER else dec_hook(scalar, value)
+        ),
     )
 
 
@@ -199,7 +201,7 @@ def peek_type_meta(data: bytes) -> TypeMeta:
     """Returns the apiVersion and kind of a body without decoding the rest. Raises DecodeError."""
     try:
         found = _TYPE_META.decode(data)
-    except _FAILURES:
+    except _DECODE_EXCEPTIONS:
         try:
             return TypeMeta(*exact_decoder.peek_type_meta(data))
         except (JsonSyntaxError, BadValueError) as error:
@@ -217,14 +219,18 @@ def undecodable_body_error(kind: str, version: str, as_kind: str, why: object) -
     return errors.bad_request(f"{kind} in version {quote(version)} cannot be handled as a {as_kind}: {why}")
 
 
-_SUMMARY: Final = 30
+_BODY_PREVIEW_BYTES: Final = 30
 """The number of bytes of an unrecognized body that messages show."""
 
 
 def unrecognized_body_error(as_kind: str, why: object, data: bytes) -> ApiError:
     """Returns the 400 error for a body of an unknown kind."""
-    head = data[:_SUMMARY].decode("utf-8", "replace") if data.startswith(b"{") else data[:_SUMMARY].hex()
-    summary = f"{head or '<empty>'}{' ...' if len(data) > _SUMMARY else ''}"
+    head = (
+        data[:_BODY_PREVIEW_BYTES].decode("utf-8", "replace")
+        if data.startswith(b"{")
+        else data[:_BODY_PREVIEW_BYTES].hex()
+    )
+    summary = f"{head or '<empty>'}{' ...' if len(data) > _BODY_PREVIEW_BYTES else ''}"
     return errors.bad_request(
         f"the object provided is unrecognized (must be of type {as_kind}): {why} ({summary})"
     )

@@ -20,16 +20,16 @@ _CANONICAL: Final = re.compile(
     r"[0-9]{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1[0-9]|2[0-8])T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z",
     re.ASCII,
 )
-_PARTS: Final = re.compile(
+_TIMESTAMP_PARTS_RE: Final = re.compile(
     r"([0-9]{4})-([0-9]{2})-([0-9]{2})T([0-9]{1,2}):([0-9]{2}):([0-9]{2})(?:[.,]([0-9]+))?(Z|[+-][0-9]{2}:[0-9]{2})",
     re.ASCII,
 )
-_CACHED: Final = 512
+_CACHE_SIZE: Final = 512
 _MAX_CLOCK_SKEW: Final = 600.0
 """The assumed maximum clock skew between the machines of a cluster, in seconds."""
 _EPOCH: Final = datetime(1970, 1, 1)  # noqa: DTZ001  # naive UTC, so that isoformat() omits the offset
-_FIRST: Final = -62_135_596_800
-_LAST: Final = 253_402_300_799
+_MIN_UNIX_SECONDS: Final = -62_135_596_800
+_MAX_UNIX_SECONDS: Final = 253_402_300_799
 """The Unix timestamp of the last second of the year 9999."""
 
 
@@ -99,13 +99,13 @@ def canonical_micro_time(text: str) -> str:
     return f"{moment.isoformat(timespec='microseconds')}Z"
 
 
-@memoize(_CACHED)
+@memoize(_CACHE_SIZE)
 def decode_time(text: str) -> str:
     """Returns the canonical form of a Time field. Raises TimeError if it is invalid or the zero time."""
     return _require_time_is_set(canonical_time(text))
 
 
-@memoize(_CACHED)
+@memoize(_CACHE_SIZE)
 def decode_micro_time(text: str) -> str:
     """Returns the canonical form of a MicroTime field. Raises TimeError if it is invalid or the zero time."""
     return _require_time_is_set(canonical_micro_time(text))
@@ -123,7 +123,7 @@ def is_zero_time(moment: str) -> bool:
 
 
 def _parse_timestamp(text: str, layout: str) -> datetime:
-    match = _PARTS.fullmatch(text)
+    match = _TIMESTAMP_PARTS_RE.fullmatch(text)
     if match is None or (layout is _RFC3339_MICRO and len(match[7] or "") != 6):
         raise _build_time_parse_error(text, layout)
     year, month, day, hour, minute, second, fraction, zone = match.groups()
@@ -147,11 +147,16 @@ def _parse_zone_offset(zone: str) -> timedelta:
     return -span if zone[0] == "-" else span
 
 
-_RANGES: Final = (("month", 2, 1, 12), ("hour", 4, 0, 23), ("minute", 5, 0, 59), ("second", 6, 0, 59))
+_TIME_FIELD_RANGES: Final = (
+    ("month", 2, 1, 12),
+    ("hour", 4, 0, 23),
+    ("minute", 5, 0, 59),
+    ("second", 6, 0, 59),
+)
 
 
 def _out_of_range_error(text: str, match: re.Match[str]) -> TimeError:
-    for name, group, low, high in _RANGES:
+    for name, group, low, high in _TIME_FIELD_RANGES:
         if not low <= int(match[group]) <= high:
             return TimeError(f"parsing time {quote(text)}: {name} out of range")
     zone = match[8]
@@ -161,7 +166,7 @@ def _out_of_range_error(text: str, match: re.Match[str]) -> TimeError:
     return TimeError(f"parsing time {quote(text)}: day out of range")
 
 
-_ELEMENT: Final = re.compile(r"2006|01|02|15|04|05|\.000000|Z07:00|[-T:]")
+_LAYOUT_ELEMENT_RE: Final = re.compile(r"2006|01|02|15|04|05|\.000000|Z07:00|[-T:]")
 _ELEMENT_PATTERN: Final = {
     "2006": re.compile(r"[0-9]{4}", re.ASCII),
     ".000000": re.compile(r"\.[0-9]{6}(?![0-9])", re.ASCII),
@@ -174,7 +179,7 @@ _ANY_FRACTION: Final = re.compile(r"\.[0-9]+", re.ASCII)
 def _build_time_parse_error(text: str, layout: str) -> TimeError:
     """Returns Go's parse error, which names the first layout element that the input does not match."""
     rest = text
-    for element in _ELEMENT.findall(layout):
+    for element in _LAYOUT_ELEMENT_RE.findall(layout):
         if element.isdigit() and element != "2006":
             pattern = _TWO_DIGITS
         else:
@@ -202,9 +207,9 @@ def elapsed_seconds(since: float, now: float) -> float:
     return inf if since > now + _MAX_CLOCK_SKEW else now - since
 
 
-@memoize(_CACHED)
+@memoize(_CACHE_SIZE)
 def _from_whole_seconds(seconds: int) -> Time:
-    moment = _EPOCH + timedelta(seconds=min(max(seconds, _FIRST), _LAST))
+    moment = _EPOCH + timedelta(seconds=min(max(seconds, _MIN_UNIX_SECONDS), _MAX_UNIX_SECONDS))
     return cast("Time", f"{moment.isoformat()}Z")
 
 
@@ -223,7 +228,7 @@ def micro_from_seconds(seconds: float) -> MicroTime:
     return f"{_from_whole_seconds(whole)[:-1]}.{str(micros + 1_000_000)[1:]}Z"  # type: ignore[return-value]  # cast() is slow
 
 
-_UNIT: Final = {
+_NANOSECONDS_PER_UNIT: Final = {
     "ns": 1,
     "us": 10**3,
     "\u00b5s": 10**3,
@@ -233,7 +238,7 @@ _UNIT: Final = {
     "m": 60 * 10**9,
     "h": 3600 * 10**9,
 }
-_TERM: Final = re.compile(r"([0-9]*)(\.[0-9]*)?([^0-9.]*)", re.ASCII)
+_NUMBER_AND_UNIT_RE: Final = re.compile(r"([0-9]*)(\.[0-9]*)?([^0-9.]*)", re.ASCII)
 _MAX_INT64: Final = 2**63 - 1
 
 
@@ -246,18 +251,20 @@ def duration_nanoseconds(text: str) -> int:
         raise TimeError(f"time: invalid duration {quote(text)}")
     total = position = 0
     while position < len(body):
-        match = cast("re.Match[str]", _TERM.match(body, position))
+        match = cast("re.Match[str]", _NUMBER_AND_UNIT_RE.match(body, position))
         whole, fraction, unit = match[1], (match[2] or "")[1:], match[3]
         if not whole and not fraction:
             raise TimeError(f"time: invalid duration {quote(text)}")
         if not unit:
             raise TimeError(f"time: missing unit in duration {quote(text)}")
-        if unit not in _UNIT:
+        if unit not in _NANOSECONDS_PER_UNIT:
             raise TimeError(f"time: unknown unit {quote(unit)} in duration {quote(text)}")
         if len(whole) > 19:
             raise TimeError(f"time: invalid duration {quote(text)}")
         fraction = fraction[:18]
-        total += int(whole or "0") * _UNIT[unit] + int(fraction or "0") * _UNIT[unit] // 10 ** len(fraction)
+        total += int(whole or "0") * _NANOSECONDS_PER_UNIT[unit] + int(
+            fraction or "0"
+        ) * _NANOSECONDS_PER_UNIT[unit] // 10 ** len(fraction)
         position = match.end()
     if total > _MAX_INT64 + (text[0] == "-"):
         raise TimeError(f"time: invalid duration {quote(text)}")
@@ -272,7 +279,7 @@ def duration_from_seconds(seconds: float) -> Duration:
     return cast("Duration", format_duration(round(seconds * 1e9)))
 
 
-@memoize(_CACHED)
+@memoize(_CACHE_SIZE)
 def canonical_duration(text: str) -> str:
     return format_duration(duration_nanoseconds(text))
 

@@ -12,19 +12,19 @@ from urllib.parse import unquote
 from kube.apimachinery.gofmt import quote as quoted
 from kube.apimachinery.netip import AddressError, parse_address
 
-_LETTERS: Final = r"a-zA-Z0-9_.~\-"
-_PATH: Final = re.compile(f"[^{_LETTERS}$&+,/:;=@]")
-_FRAGMENT: Final = re.compile(f"[^{_LETTERS}!$&()*+,/:;=?@]")
-_USER: Final = re.compile(f"[^{_LETTERS}$&+,;=]")
-_HOST: Final = re.compile(rf"""[^{_LETTERS}!"$&'()*+,:;<=>\[\]]""")
+_UNRESERVED_CHARS: Final = r"a-zA-Z0-9_.~\-"
+_PATH: Final = re.compile(f"[^{_UNRESERVED_CHARS}$&+,/:;=@]")
+_FRAGMENT: Final = re.compile(f"[^{_UNRESERVED_CHARS}!$&()*+,/:;=?@]")
+_USER: Final = re.compile(f"[^{_UNRESERVED_CHARS}$&+,;=]")
+_HOST: Final = re.compile(rf"""[^{_UNRESERVED_CHARS}!"$&'()*+,:;<=>\[\]]""")
 """Matches the characters that must be escaped in a URL's host."""
 
-_KEPT: Final = re.compile(r"[!$&'()*+,;=:@\[\]%]")
+_KEPT_AS_WRITTEN_RE: Final = re.compile(r"[!$&'()*+,;=:@\[\]%]")
 """Characters that stay escaped or unescaped in a path or fragment, exactly as they were written."""
 
 _CONTROL: Final = re.compile("[\x00-\x1f\x7f]")
 _SCHEME: Final = re.compile(r"([a-zA-Z][a-zA-Z0-9+.-]*)?:")
-_USERINFO: Final = re.compile(f"[{_LETTERS}:!$&'()*+,;=%@]*")
+_USERINFO: Final = re.compile(f"[{_UNRESERVED_CHARS}:!$&'()*+,;=%@]*")
 _PORT: Final = re.compile("(:[0-9]*)?")
 _ESCAPE: Final = re.compile("%(?:[0-9a-fA-F]{2})?")
 _MAX_PARAMETERS: Final = 10_000
@@ -250,6 +250,6 @@ def _percent_encode(match: re.Match[str]) -> str:
 
 def _escape_if_needed(text: str, forbidden: re.Pattern[str]) -> str:
     """Returns the string unchanged if it is validly escaped, and otherwise re-escapes it in the standard way."""
-    if not forbidden.search(_KEPT.sub("", text)):
+    if not forbidden.search(_KEPT_AS_WRITTEN_RE.sub("", text)):
         return text
     return _escape(_percent_decode(text), forbidden)

@@ -13,7 +13,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.field import aggregate_error_messages
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Stores
 from kube.apiserver.authentication.bootstrap_tokens import BootstrapTokenAuthenticator
-from kube.apiserver.authentication.configuration import ANYONE, AuthenticationConfiguration
+from kube.apiserver.authentication.configuration import ALLOW_ANONYMOUS, AuthenticationConfiguration
 from kube.apiserver.authentication.interface import MASTERS, Authenticator, TokenAuthenticator
 from kube.apiserver.authentication.jwt import SigningKey
 from kube.apiserver.authentication.legacy_tokens import LegacyTokenAuthenticator
@@ -110,7 +110,7 @@ class AuthnAuthzStack:
             *self._external_authenticators(authentication),
             audiences=self.issuer.audiences,
         )
-        anonymous = authentication.configuration.anonymous or ANYONE
+        anonymous = authentication.configuration.anonymous or ALLOW_ANONYMOUS
         certificates: Authenticator = CertificateAuthenticator(
             get_non_jumping_clock(clock), metrics, features
         )

@@ -30,7 +30,7 @@ from kube.client.interface import Patch, Request, WatchHandle
 if TYPE_CHECKING:
     from kube.apiserver.audit.events import Auditor, AuditRecord
 
-_ADDRESS: Final = "127.0.0.1"
+_IN_PROCESS_SOURCE_IP: Final = "127.0.0.1"
 
 
 class AuditedBackend:
@@ -83,7 +83,7 @@ class AuditedBackend:
             METHODS[request.verb],
             quote(path, errors="backslashreplace") + (f"?{query}" if query else ""),
             CIMultiDict({"User-Agent": agent}),
-            remote=_ADDRESS,
+            remote=_IN_PROCESS_SOURCE_IP,
         )
         info = request_info(sent.method, sent.path, sent.query)
         record = self._auditor.log_request_received(

@@ -39,7 +39,7 @@ from kube.apiserver.bootstrap.kubernetes_service import ApiServerAddress
 from kube.apiserver.bootstrap.master_leases import MasterLeases
 from kube.apiserver.bootstrap.objects import Add, DefaultObjectBootstrapper
 from kube.apiserver.bootstrap.service_addresses import IPAddressRepairController
-from kube.apiserver.bootstrap.system_objects import NO_SERVER, SystemObjectReconciler
+from kube.apiserver.bootstrap.system_objects import PLACEHOLDER_SERVER_ADDRESS, SystemObjectReconciler
 from kube.apiserver.coordination.session import REVOKE_TIMEOUT_SECONDS, KeepAliveLeaseSession
 from kube.apiserver.endpoints.access_metrics import AuthnAuthzMetrics
 from kube.apiserver.endpoints.body import BodyReader
@@ -553,7 +553,7 @@ class ApiServerInstance:
             self._bootstrap,
             self._clock,
             service_ip=self._service_ip,
-            address=address or NO_SERVER,
+            address=address or PLACEHOLDER_SERVER_ADDRESS,
             leases=self._leases,
             authorities=(self._client_authorities.decode(), proxies),
         )

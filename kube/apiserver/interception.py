@@ -15,7 +15,7 @@ from kube.apiserver.further_permissions import CHECKED_GROUPS, extra_rbac_rules_
 from kube.apiserver.http.deadlines import RequestDeadline
 from kube.apiserver.http.messages import Answer, ConnectionDroppedError, HttpUpgrade, UpgradableConnection
 from kube.apiserver.registry.rest import ObjectResult, Result
-from kube.apiserver.request_log import IN_PROCESS, WRITES, LoggedRequest, RequestLog
+from kube.apiserver.request_log import IN_PROCESS_AGENT, WRITES, LoggedRequest, RequestLog
 from kube.apiserver.storage.interface import EventSink, ListResult, StoredEvent
 from kube.client.interface import Request, WatchHandle
 
@@ -30,7 +30,7 @@ Routes = dict[tuple[str, str], Route]
 
 _MAX_LOGGED_LENGTH: Final = 253
 """Client-supplied strings in the request log are truncated to the length of the longest valid name."""
-_STORING: Final = ("create", "update", "patch")
+_VERBS_THAT_STORE_OBJECTS: Final = ("create", "update", "patch")
 
 
 class InterceptedCall:
@@ -195,7 +195,7 @@ class InterceptedBackend:
     def __init__(self, backend: Any, interceptor: ApiRequestInterceptor, *, is_outside: bool = True) -> None:
         self._backend = backend
         self._interceptor = interceptor
-        self._agent = IN_PROCESS if is_outside else None
+        self._agent = IN_PROCESS_AGENT if is_outside else None
 
     async def call(
         self, request: Request, user: UserInfo, warnings: list[str], manager: str = "", **more: Any
@@ -227,7 +227,11 @@ class InterceptedBackend:
 
     def _record_extra_rbac_rules(self, call: InterceptedCall) -> None:
         request, result = call.request, call.result
-        if call.agent is not None and request.verb in _STORING and isinstance(result, ObjectResult):
+        if (
+            call.agent is not None
+            and request.verb in _VERBS_THAT_STORE_OBJECTS
+            and isinstance(result, ObjectResult)
+        ):
             for rule in extra_rbac_rules_for_write(result.object, request.subresource):
                 self._interceptor.requests.add_rule(
                     call.user, call.agent, result.object.metadata.namespace, rule

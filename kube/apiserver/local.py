@@ -25,7 +25,7 @@ from kube.apiserver.storage.interface import StoredEvent
 from kube.base.cost import IS_LENGTHY
 from kube.client.interface import ObjectList, Request, WatchHandle, WatchSink
 
-_PROGRAMS: Final = {
+_BINARY_NAME_BY_USER: Final = {
     APISERVER: "kube-apiserver",
     CONTROLLER_MANAGER: "kube-controller-manager",
     PROXY: "kube-proxy",
@@ -38,7 +38,7 @@ def field_manager_for_user(user: UserInfo) -> str:
     """Returns the field manager for a user's in-process writes, which have no User-Agent header to take it
     from.
     """
-    return "kubelet" if NODES in user.groups else _PROGRAMS.get(user.username, "kube-actors")
+    return "kubelet" if NODES in user.groups else _BINARY_NAME_BY_USER.get(user.username, "kube-actors")
 
 
 @cache

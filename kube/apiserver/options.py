@@ -13,7 +13,7 @@ from kube.apimachinery.time import format_duration
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
 from kube.apiserver.http.address import NetworkListener
-from kube.apiserver.storage.lease_manager import MAX_EXPIRING
+from kube.apiserver.storage.lease_manager import MAX_OBJECTS_WITH_TTL
 from kube.apiserver.tuning import Tuning
 
 if TYPE_CHECKING:
@@ -62,7 +62,7 @@ class ServerOptions(Struct, frozen=True, kw_only=True):
     """
     watches_first: bool = False
     """Whether each response waits until all pending watch events have been sent."""
-    max_events: int = MAX_EXPIRING
+    max_events: int = MAX_OBJECTS_WITH_TTL
     """The maximum number of stored Events. Beyond it, the oldest are deleted before their one-hour TTL expires."""
     documents: Mapping[str, bytes] = field(default_factory=dict)
     """Static JSON documents by path, served to users who are authorized for that path."""

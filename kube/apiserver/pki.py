@@ -32,7 +32,7 @@ SERVER_NAMES: Final = (
 )
 SERVER_ADDRESSES: Final = ("127.0.0.1", "::1")
 
-CLUSTER: Final = "kubernetes"
+CLUSTER_CA_NAME: Final = "kubernetes"
 FRONT_PROXY: Final = "front-proxy-ca"
 """The common names of the cluster's two CAs: the main CA for users and servers, and the front-proxy CA."""
 
@@ -40,13 +40,13 @@ MASTERS: Final = "system:masters"
 NODES: Final = "system:nodes"
 
 _backend = default_backend()  # load now, so that the first signature does not block the event loop
-IS_REPRODUCIBLE: Final = _backend.ecdsa_deterministic_supported()
+HAS_DETERMINISTIC_ECDSA: Final = _backend.ecdsa_deterministic_supported()
 """Whether deterministic ECDSA (RFC 6979) is available, which makes certificates and tokens reproducible from a seed."""
 
 _PrivateKey = ec.EllipticCurvePrivateKey | rsa.RSAPrivateKey
 
 _CURVE: Final = ec.SECP256R1()
-_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
+_CURVE_ORDER: Final = 0xFFFFFFFF00000000FFFFFFFFFFFFFFFFBCE6FAADA7179E84F3B9CAC2FC632551
 _UNLIMITED_VALIDITY: Final = (
     datetime(1970, 1, 1, tzinfo=UTC),
     datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC),
@@ -54,26 +54,26 @@ _UNLIMITED_VALIDITY: Final = (
 """The CA never expires (RFC 5280, 4.1.2.5), because there is no way to replace the copies of its certificate
 in kubeconfigs, pods and nodes.
 """
-_RENEWAL: Final = 0.8
+_RENEWAL_LIFETIME_FRACTION: Final = 0.8
 """The fraction of a certificate's lifetime after which it is renewed."""
 _LIFETIME: Final = timedelta(days=365)
 _BACKDATE: Final = timedelta(days=1)
 """Certificates are backdated to tolerate clock skew on clients and on other control planes that share the CA."""
-_REQUEST_BACKDATE: Final = timedelta(minutes=5)
-_SHORT: Final = timedelta(hours=8)
+_CSR_BACKDATE: Final = timedelta(minutes=5)
+_SHORT_LIFETIME_THRESHOLD: Final = timedelta(hours=8)
 """A certificate for a CSR is short-lived if its lifetime is below this. As in upstream, backdating does not
 move the expiry of such a certificate.
 """
 
-_FLAGS: Final = (
+_KEY_USAGE_FLAGS: Final = (
     *("digital_signature", "content_commitment", "key_encipherment", "data_encipherment", "key_agreement"),
     *("key_cert_sign", "crl_sign", "encipher_only", "decipher_only"),
 )
-_USAGES: Final = {"signing": "digital_signature", "cert sign": "key_cert_sign"} | {
-    flag.replace("_", " "): flag for flag in _FLAGS if flag != "key_cert_sign"
+_KEY_USAGE_BY_NAME: Final = {"signing": "digital_signature", "cert sign": "key_cert_sign"} | {
+    flag.replace("_", " "): flag for flag in _KEY_USAGE_FLAGS if flag != "key_cert_sign"
 }
 """Maps key usage names in the certificates API to X.509 KeyUsage flags."""
-_PURPOSES: Final = {
+_EXTENDED_KEY_USAGE_BY_NAME: Final = {
     "any": ExtendedKeyUsageOID.ANY_EXTENDED_KEY_USAGE,
     "server auth": ExtendedKeyUsageOID.SERVER_AUTH,
     "client auth": ExtendedKeyUsageOID.CLIENT_AUTH,
@@ -111,7 +111,7 @@ class KeyPair(Struct, frozen=True):
 def needs_renewal(certificate: bytes, now: float) -> bool:
     """Returns whether a PEM certificate is close to expiry, expired, or not yet valid."""
     found = certificates.read(pem.certificates_to_der(certificate)[0])
-    return not 0 <= now - found.not_before < _RENEWAL * (found.not_after - found.not_before)
+    return not 0 <= now - found.not_before < _RENEWAL_LIFETIME_FRACTION * (found.not_after - found.not_before)
 
 
 class AutoRenewingKeyPair:
@@ -145,7 +145,9 @@ class CertificateAuthority:
         self.pair = pair
 
     @classmethod
-    def create(cls, now: float, chance: SeededRandom, common_name: str = CLUSTER) -> "CertificateAuthority":  # noqa: ARG003  # `now` is unused, but existing callers pass it
+    def create(
+        cls, now: float, chance: SeededRandom, common_name: str = CLUSTER_CA_NAME
+    ) -> "CertificateAuthority":  # noqa: ARG003  # `now` is unused, but existing callers pass it
         """Creates a new CA that never expires."""
         name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
         return cls(_create_self_signed(name, _generate_private_key(chance), chance), chance)
@@ -189,8 +191,8 @@ class CertificateAuthority:
         unknown usage.
         """
         made, lifetime = datetime.fromtimestamp(int(now), UTC), timedelta(seconds=seconds)
-        backdate = _REQUEST_BACKDATE
-        end = made + (lifetime if lifetime < _SHORT else lifetime - backdate)
+        backdate = _CSR_BACKDATE
+        end = made + (lifetime if lifetime < _SHORT_LIFETIME_THRESHOLD else lifetime - backdate)
         flags, purposes = _parse_usages(usages)
         content = request.content
         builder = (
@@ -252,7 +254,7 @@ def generate_token_signing_key(chance: SeededRandom) -> bytes:
 
 def _generate_private_key(chance: SeededRandom) -> ec.EllipticCurvePrivateKey:
     """Generates a P-256 key per FIPS 186-5, A.2.1. Drawing 64 extra random bits makes the modulo bias negligible."""
-    return ec.derive_private_key(int.from_bytes(chance.token(40), "big") % (_ORDER - 1) + 1, _CURVE)
+    return ec.derive_private_key(int.from_bytes(chance.token(40), "big") % (_CURVE_ORDER - 1) + 1, _CURVE)
 
 
 def _create_self_signed(name: x509.Name, key: _PrivateKey, chance: SeededRandom) -> KeyPair:
@@ -283,7 +285,7 @@ def _sign_certificate(
     frozen the time at that moment, the remembered class is a subclass, so this function tries each subclass
     too.
     """
-    deterministic = True if IS_REPRODUCIBLE and isinstance(key, ec.EllipticCurvePrivateKey) else None
+    deterministic = True if HAS_DETERMINISTIC_ECDSA and isinstance(key, ec.EllipticCurvePrivateKey) else None
     kinds: tuple[Any, ...] = (datetime, *datetime.__subclasses__())
     errors = []
     for kind in kinds:
@@ -311,8 +313,8 @@ def _build_x509_key_usage(*names: str) -> x509.KeyUsage:
     """Builds a KeyUsage with the named flags. `encipher_only` and `decipher_only` are ignored unless
     `key_agreement` is also named, because `cryptography` would reject them.
     """
-    known = _FLAGS if "key_agreement" in names else _FLAGS[:-2]
-    return x509.KeyUsage(**{name: name in names and name in known for name in _FLAGS})
+    known = _KEY_USAGE_FLAGS if "key_agreement" in names else _KEY_USAGE_FLAGS[:-2]
+    return x509.KeyUsage(**{name: name in names and name in known for name in _KEY_USAGE_FLAGS})
 
 
 def _parse_usages(usages: Iterable[str]) -> tuple[x509.KeyUsage | None, list[x509.ObjectIdentifier]]:
@@ -320,10 +322,16 @@ def _parse_usages(usages: Iterable[str]) -> tuple[x509.KeyUsage | None, list[x50
     if no flag is set, because an empty extension is invalid. Raises ValueError.
     """
     known = tuple(usages)
-    if unknown := [usage for usage in known if usage not in _USAGES and usage not in _PURPOSES]:
+    if unknown := [
+        usage
+        for usage in known
+        if usage not in _KEY_USAGE_BY_NAME and usage not in _EXTENDED_KEY_USAGE_BY_NAME
+    ]:
         raise ValueError(f"unrecognized usage values: {unknown}")
-    flags = [_USAGES[usage] for usage in known if usage in _USAGES]
-    purposes = {_PURPOSES[usage]: None for usage in known if usage in _PURPOSES}
+    flags = [_KEY_USAGE_BY_NAME[usage] for usage in known if usage in _KEY_USAGE_BY_NAME]
+    purposes = {
+        _EXTENDED_KEY_USAGE_BY_NAME[usage]: None for usage in known if usage in _EXTENDED_KEY_USAGE_BY_NAME
+    }
     return _build_x509_key_usage(*flags) if flags else None, sorted(
         purposes, key=lambda purpose: purpose.dotted_string
     )

@@ -6,7 +6,7 @@ from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 
 _LABELS: Final = ("status", "apiserver_id_hash")
-_NO_ID: Final = ""
+_EMPTY_APISERVER_ID_HASH: Final = ""
 """The apiserver_id_hash label. As in upstream, it is empty for an API server without an identity."""
 
 
@@ -23,6 +23,6 @@ class ReloadMetrics:
         self._clock = clock
 
     def record_reload(self, *, failed: bool) -> None:
-        labels = "failure" if failed else "success", _NO_ID
+        labels = "failure" if failed else "success", _EMPTY_APISERVER_ID_HASH
         self._count.get_or_create_series(*labels).inc()
         self._last.get_or_create_series(*labels).set(self._clock.now())

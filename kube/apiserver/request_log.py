@@ -8,12 +8,12 @@ from msgspec import Struct, to_builtins
 
 from kube.api.types.rbac_v1 import PolicyRule
 
-LIMIT: Final = 10_000
+MAX_LOG_ENTRIES: Final = 10_000
 WRITES: Final = ("create", "update", "patch", "delete", "deletecollection")
-IN_PROCESS: Final = "cluster.client"
+IN_PROCESS_AGENT: Final = "cluster.client"
 """The agent name recorded for requests from ``Cluster.client``."""
-_SEVERAL: Final = ""
-_STREAMS: Final = ("pods/exec", "pods/attach", "pods/portforward")
+_MULTIPLE_NAMESPACES: Final = ""
+_STREAMING_SUBRESOURCES: Final = ("pods/exec", "pods/attach", "pods/portforward")
 """These subresources need both `get` and `create` permission, because a client may connect by WebSocket (GET)
 or SPDY (POST). Since Kubernetes 1.35, even WebSocket alone needs both.
 """
@@ -66,7 +66,7 @@ class RequestLog:
     def __init__(self) -> None:
         self.dropped = 0
         """The number of older requests that have been dropped from the log."""
-        self._requests: deque[LoggedRequest] = deque(maxlen=LIMIT)
+        self._requests: deque[LoggedRequest] = deque(maxlen=MAX_LOG_ENTRIES)
         self._needs: dict[tuple[str, str, str, str, str], str] = {}
         """Maps each needed permission (user, agent, group, resource, verb) to its namespace, or to "" if it
         was needed cluster-wide or in several namespaces.
@@ -96,7 +96,7 @@ class RequestLog:
 
     def add(self, request: LoggedRequest) -> None:
         """Records a request and the RBAC permissions that it needs."""
-        self.dropped += len(self._requests) == LIMIT
+        self.dropped += len(self._requests) == MAX_LOG_ENTRIES
         self._requests.append(request)
         self._record_required_permission(request, request.verb)
         if request.status == 201 and request.verb != "create":  # an apply or update created the object
@@ -104,7 +104,7 @@ class RequestLog:
         # Clients list before they watch if a server lacks streaming lists, so grant `list` too.
         elif request.verb == "watch":
             self._record_required_permission(request, "list")
-        elif request.resource in _STREAMS:
+        elif request.resource in _STREAMING_SUBRESOURCES:
             self._record_required_permission(request, "get")
             self._record_required_permission(request, "create")
 
@@ -112,16 +112,16 @@ class RequestLog:
         """Adds a rule to the roles that ``role()`` generates. If the namespace is empty, the rule goes in the
         ClusterRole.
         """
-        if len(self._rules) < LIMIT:
+        if len(self._rules) < MAX_LOG_ENTRIES:
             self._rules[user, agent, namespace, rule] = None
 
     def _record_required_permission(self, request: LoggedRequest, verb: str) -> None:
         key = (request.user, request.agent, request.group, request.resource, verb)
         known = self._needs.get(key)
-        if known is None and len(self._needs) < LIMIT:
+        if known is None and len(self._needs) < MAX_LOG_ENTRIES:
             self._needs[key] = request.namespace
         elif known and known != request.namespace:
-            self._needs[key] = _SEVERAL
+            self._needs[key] = _MULTIPLE_NAMESPACES
 
     def clear(self) -> None:
         """Discards all logged requests, and the permissions that were collected from them for ``role()``."""
@@ -149,7 +149,7 @@ class RequestLog:
         from kube.apimachinery.yaml import writer  # noqa: PLC0415  # PyYAML takes 20 ms to import
 
         known, rules = self._needs.copy(), tuple(self._rules)
-        if LIMIT in (len(known), len(rules)):
+        if MAX_LOG_ENTRIES in (len(known), len(rules)):
             raise ValueError(
                 "too many distinct users and resources were logged: clear the request log more often"
             )
@@ -160,11 +160,11 @@ class RequestLog:
             raise ValueError(
                 f"there is no request to build a role from; the users and agents so far: {names}"
             )
-        chosen = {each for each in chosen if each[1] != IN_PROCESS} or chosen
+        chosen = {each for each in chosen if each[1] != IN_PROCESS_AGENT} or chosen
         places: dict[tuple[str, ...], str] = {}
         for key, space in known.items():
             if key[:2] in chosen:
-                places[key[2:]] = space if places.get(key[2:], space) == space else _SEVERAL
+                places[key[2:]] = space if places.get(key[2:], space) == space else _MULTIPLE_NAMESPACES
         others = dict.fromkeys(key[2:] for key in rules if key[:2] in chosen)
         return "---\n".join(
             writer.write(

@@ -34,13 +34,13 @@ from kube.cri.interface import RuntimeServiceError
 if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
-WINDOW: Final = 10.0
+CPU_WINDOW_SECONDS: Final = 10.0
 """The CPU measurement window to report, in seconds. Kubelets don't report the window that they use."""
 KUBELET_TIMEOUT_SECONDS: Final = 5.0
 """The timeout for a request to a kubelet in another process."""
 _MAX_REMOTE_REQUESTS: Final = 100
 """The maximum number of concurrent requests to kubelets in other processes. Each request uses a connection."""
-_PATH: Final = "/stats/summary"
+_STATS_SUMMARY_PATH: Final = "/stats/summary"
 _BILLION: Final = 10**9
 
 
@@ -99,7 +99,7 @@ def to_measurement(consumer: _UsageStats) -> ResourceUsageSample | None:
     cpu, memory = consumer.cpu, consumer.memory
     if cpu is None or memory is None or memory.working_set_bytes is None:
         return None
-    cores, window = cpu.usage_nano_cores, WINDOW
+    cores, window = cpu.usage_nano_cores, CPU_WINDOW_SECONDS
     if cores is None:
         age = 0.0 if consumer.start_time is None else to_seconds(cpu.time) - to_seconds(consumer.start_time)
         if cpu.usage_core_nano_seconds is None or age <= 0:
@@ -134,7 +134,9 @@ class SummaryFetcher:
                 others.append(name)
                 continue
             try:
-                page = await kubelet.get_endpoint_content(_PATH, {"only_cpu_and_memory": ("true",)})
+                page = await kubelet.get_endpoint_content(
+                    _STATS_SUMMARY_PATH, {"only_cpu_and_memory": ("true",)}
+                )
             except (RuntimeServiceError, ApiError):
                 continue
             found[name] = None if page is None else _DECODER.decode(page[1])
@@ -143,11 +145,11 @@ class SummaryFetcher:
         return {name: summary for name, summary in found.items() if summary is not None}
 
     async def _fetch_remote_summary(self, node: str) -> KubeletStatsSummary | None:
-        request = HttpRequest("GET", f"{_PATH}?only_cpu_and_memory=true", CIMultiDict())
+        request = HttpRequest("GET", f"{_STATS_SUMMARY_PATH}?only_cpu_and_memory=true", CIMultiDict())
         request.mark_body_complete()
         try:
             async with self._request_slots, asyncio.timeout(KUBELET_TIMEOUT_SECONDS):
-                answer = await self._remote().proxy_request(request, node, _PATH)
+                answer = await self._remote().proxy_request(request, node, _STATS_SUMMARY_PATH)
                 if not isinstance(answer, HttpResponse) or answer.status != 200:
                     return None
                 body = answer.body

@@ -18,9 +18,9 @@ from kube.client.http.codec import METHODS
 from kube.client.interface import Request
 from kube.store.kv import OptimisticResult, RangeResult, Store
 
-_SERVICE: Final = "apiserver"
-_STORE: Final = "etcd"
-_TRUSTED: Final = {MASTERS, MONITORING}
+_APISERVER_SERVICE_NAME: Final = "apiserver"
+_STORE_SERVICE_NAME: Final = "etcd"
+_TRUSTED_GROUPS: Final = {MASTERS, MONITORING}
 """Only members of these groups can control whether their requests are traced."""
 
 T = TypeVar("T")
@@ -32,9 +32,9 @@ async def trace_request(tracer: Tracer, inner: Inner, exchange: RequestState) ->
     attributes = {"http.request.method": request.method, "http.target": request.target}
     if agent := request.header("User-Agent"):
         attributes["user_agent.original"] = agent
-    trusted = not _TRUSTED.isdisjoint(exchange.user.groups)
+    trusted = not _TRUSTED_GROUPS.isdisjoint(exchange.user.groups)
     with tracer.trace_external_request(
-        _SERVICE, name, attributes, headers=request.headers, trusted=trusted
+        _APISERVER_SERVICE_NAME, name, attributes, headers=request.headers, trusted=trusted
     ) as found:
         answer = await inner(exchange)
         found["http.response.status_code"] = answer.status
@@ -67,7 +67,7 @@ class TracedBackend:
         attributes = {
             "http.target": request.resource.path(request.namespace, request.name, request.subresource)
         }
-        with self._tracer.span(_SERVICE, f"{METHODS[request.verb]} {path}", attributes):
+        with self._tracer.span(_APISERVER_SERVICE_NAME, f"{METHODS[request.verb]} {path}", attributes):
             return await self._backend.call(request, user, warnings, manager)
 
 
@@ -93,7 +93,9 @@ class _TracedStore:
         return self._trace_request("Txn", key, self._store.optimistic_delete(key, mod_revision))
 
     async def _trace_request(self, method: str, key: bytes, request: Awaitable[T]) -> T:
-        with self._tracer.span(_STORE, f"etcdserverpb.KV/{method}", {"key": key.decode(errors="replace")}):
+        with self._tracer.span(
+            _STORE_SERVICE_NAME, f"etcdserverpb.KV/{method}", {"key": key.decode(errors="replace")}
+        ):
             return await request
 
 

@@ -24,15 +24,15 @@ TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"
 DELETION_CANDIDATE: Final = "DeletionCandidateOfClusterAutoscaler"
 UNREMOVABLE: Final = "autoscaler.kube-actors.dev/unremovable"
 """The annotation that explains why an underutilized node is not removed. Cluster-autoscaler only logs the reason."""
-_EFFECTS: Final = {TO_BE_DELETED: NO_SCHEDULE, DELETION_CANDIDATE: PREFER_NO_SCHEDULE}
+_EFFECT_BY_TAINT: Final = {TO_BE_DELETED: NO_SCHEDULE, DELETION_CANDIDATE: PREFER_NO_SCHEDULE}
 
-_STEP: Final = 5.0
+_DRAIN_CHECK_INTERVAL: Final = 5.0
 """The seconds between tainting a node and draining it (--node-delete-delay-after-taint). A draining node is
 also checked at this interval.
 """
 _MAX_EVICTION_TIME: Final = 120.0
 _MAX_GRACEFUL_TERMINATION: Final = 600
-_HEADROOM: Final = 30.0
+_POD_EVICTION_HEADROOM_SECONDS: Final = 30.0
 
 
 class NodeDeletion(Struct, frozen=True):
@@ -52,12 +52,14 @@ class NodeDeletionActuator:
     async def set_taint(self, node: Node, taint: str, unremovable: str = "") -> bool:
         """Sets the node's autoscaler taint to ``taint`` ("" removes it). Returns whether the node was updated."""
         spec, metadata = node.spec, node.metadata
-        own = [each.key for each in spec.taints if each.key in _EFFECTS]
+        own = [each.key for each in spec.taints if each.key in _EFFECT_BY_TAINT]
         if own == ([taint] if taint else []) and metadata.annotations.get(UNREMOVABLE, "") == unremovable:
             return False
-        taints = [each for each in spec.taints if each.key not in _EFFECTS]
+        taints = [each for each in spec.taints if each.key not in _EFFECT_BY_TAINT]
         if taint:
-            taints.append(Taint(key=taint, value=str(int(self._environment.now())), effect=_EFFECTS[taint]))
+            taints.append(
+                Taint(key=taint, value=str(int(self._environment.now())), effect=_EFFECT_BY_TAINT[taint])
+            )
         is_cordoned = taint == TO_BE_DELETED or (spec.unschedulable and TO_BE_DELETED not in own)
         annotations = {key: value for key, value in metadata.annotations.items() if key != UNREMOVABLE}
         if unremovable:
@@ -76,7 +78,7 @@ class NodeDeletionActuator:
             self._environment.recorder.event(
                 node, NORMAL, "ScaleDown", "marked the node as toBeDeleted/unschedulable"
             )
-            self._environment.enqueue_after(node.metadata.name, _STEP)
+            self._environment.enqueue_after(node.metadata.name, _DRAIN_CHECK_INTERVAL)
 
     async def continue_deletion(self, name: str) -> Result:
         node, deletion = self._nodes.get("", name), self.deletions.get(name)
@@ -90,8 +92,10 @@ class NodeDeletionActuator:
             return Result()
         refusals = await self._evict_pods(pod for pod in awaited if not pod.metadata.deletion_timestamp)
         passed = self._environment.monotonic() - deletion.since
-        if passed < (_MAX_EVICTION_TIME if refusals else _MAX_GRACEFUL_TERMINATION + _HEADROOM):
-            return Result(_STEP)
+        if passed < (
+            _MAX_EVICTION_TIME if refusals else _MAX_GRACEFUL_TERMINATION + _POD_EVICTION_HEADROOM_SECONDS
+        ):
+            return Result(_DRAIN_CHECK_INTERVAL)
         why = refusals[0] if refusals else "pods remain after their grace period"
         self._environment.recorder.event(node, WARNING, "ScaleDownFailed", f"failed to drain the node: {why}")
         self.last_failure = self._environment.monotonic()

@@ -22,21 +22,26 @@ from kube.base.logging import get_logger
 from kube.client.events import NORMAL
 from kube.controllers.framework.interface import Environment, Result, Watch
 from kube.controllers.nodelifecycle.pods import INDEX
-from kube.kubelet.simulated.node_groups import MAX_BOOT, AutoscalerOptions, NodeGroup, find_node_group
+from kube.kubelet.simulated.node_groups import (
+    MAX_NODE_PROVISION_SECONDS,
+    AutoscalerOptions,
+    NodeGroup,
+    find_node_group,
+)
 
-SCAN: Final = "/scan"
+SCAN_QUEUE_KEY: Final = "/scan"
 """The work queue key that triggers a scan. All other keys are names of nodes that are being deleted."""
 SCAN_INTERVAL: Final = 10.0
-_NEW_POD_BUFFER: Final = 2.0
+_NEW_POD_GRACE_SECONDS: Final = 2.0
 """If all unschedulable pods are younger than this, more are likely to follow, so scale-up waits for the next scan."""
-_UNREADY_TIME: Final = 1200.0
+_SCALE_DOWN_UNREADY_SECONDS: Final = 1200.0
 _DELAY_AFTER_FAILURE: Final = 180.0
 _MAX_DELETIONS: Final = 10
-_MAX_MARKS_PER_SCAN: Final = 10
+_MAX_TAINT_UPDATES_PER_SCAN: Final = 10
 _OK_UNREADY_COUNT: Final = 3
 _MAX_UNREADY_SHARE: Final = 0.45
 
-_READ_IN_SIMULATIONS: Final = (
+_KINDS_USED_IN_SIMULATION: Final = (
     *(apps_v1.DaemonSet, PodDisruptionBudget, core_v1.Namespace),
     *(core_v1.PersistentVolume, core_v1.PersistentVolumeClaim, storage_v1.StorageClass),
     *(storage_v1.CSIDriver, storage_v1.CSINode, storage_v1.CSIStorageCapacity, storage_v1.VolumeAttachment),
@@ -80,7 +85,7 @@ class ClusterAutoscaler:
         self._is_healthy = True
 
     def watches(self) -> Sequence[Watch[Any]]:
-        others = (Watch[Any](kind, self._schedule_scan) for kind in _READ_IN_SIMULATIONS)
+        others = (Watch[Any](kind, self._schedule_scan) for kind in _KINDS_USED_IN_SIMULATION)
         return (Watch(Node, self._on_node_changed), Watch(Pod, self._schedule_scan, INDEX), *others)
 
     def _on_node_changed(self, old: Node | None, new: Node | None) -> Iterable[str]:
@@ -94,11 +99,11 @@ class ClusterAutoscaler:
         self._has_changed = True
         if not self._is_scanning:
             self._is_scanning = True
-            self._environment.enqueue_after(SCAN, SCAN_INTERVAL)
+            self._environment.enqueue_after(SCAN_QUEUE_KEY, SCAN_INTERVAL)
         return ()
 
     async def reconcile(self, key: str) -> Result:
-        if key != SCAN:
+        if key != SCAN_QUEUE_KEY:
             return await self._actuator.continue_deletion(key)
         self._has_changed = False
         is_waiting = await self._run_autoscaling_pass()
@@ -117,7 +122,7 @@ class ClusterAutoscaler:
         """Returns whether pods are waiting for a node."""
         snapshot, upcoming = self._snapshot, self._provider.upcoming
         for name, each in tuple(upcoming.items()):
-            if self._environment.monotonic() - each.since > MAX_BOOT:
+            if self._environment.monotonic() - each.since > MAX_NODE_PROVISION_SECONDS:
                 await self._actuator.delete_node(name)
         starting = {name: each.node for name, each in upcoming.items()}
         await snapshot.update()
@@ -158,7 +163,7 @@ class ClusterAutoscaler:
         """Scales up at most one node group, and returns whether it did."""
         now, recorder = self._environment.now(), self._environment.recorder
         pods = [pod for pod in pods if not scale_up.is_scale_up_delayed(pod, now)]
-        if all(scale_up.pod_age(pod, now) < _NEW_POD_BUFFER for pod in pods):
+        if all(scale_up.pod_age(pod, now) < _NEW_POD_GRACE_SECONDS for pod in pods):
             return False
         full = [group for group in self._groups if len(members[group.name]) >= (group.max or 0)]
         options = [
@@ -216,7 +221,9 @@ class ClusterAutoscaler:
         )
         for name, since in planner.unneeded.items() if self._environment.monotonic() >= cool_down_end else ():
             node, group = nodes[name]
-            is_due = now - since >= (self._options.unneeded_time if is_node_ready(node) else _UNREADY_TIME)
+            is_due = now - since >= (
+                self._options.unneeded_time if is_node_ready(node) else _SCALE_DOWN_UNREADY_SECONDS
+            )
             is_drain = bool(pods_to_move(self._snapshot.pods_on(name)))
             is_busy = len(actuator.deletions) >= _MAX_DELETIONS or (
                 is_drain and any(each.is_drain for each in actuator.deletions.values())
@@ -226,7 +233,7 @@ class ClusterAutoscaler:
                 await actuator.start_node_deletion(node, is_drain=is_drain)
         writes = 0
         for name, (node, _) in nodes.items():
-            if name not in actuator.deletions and writes < _MAX_MARKS_PER_SCAN:
+            if name not in actuator.deletions and writes < _MAX_TAINT_UPDATES_PER_SCAN:
                 taint = DELETION_CANDIDATE if name in planner.unneeded else ""
                 writes += await actuator.set_taint(node, taint, planner.unremovable.get(name, ("",))[0])
 

@@ -20,14 +20,14 @@ from kube.client.cache.lister import Lister
 _PREFIX: Final = "cluster-autoscaler.kubernetes.io"
 SAFE_TO_EVICT: Final = f"{_PREFIX}/safe-to-evict"
 SCALE_DOWN_DISABLED: Final = f"{_PREFIX}/scale-down-disabled"
-_SAFE_VOLUMES: Final = f"{_PREFIX}/safe-to-evict-local-volumes"
-_REPLICATED: Final = frozenset({"ReplicationController", "Job", "ReplicaSet", "StatefulSet"})
+_SAFE_VOLUMES_ANNOTATION: Final = f"{_PREFIX}/safe-to-evict-local-volumes"
+_REPLICATING_OWNER_KINDS: Final = frozenset({"ReplicationController", "Job", "ReplicaSet", "StatefulSet"})
 
 RECHECK_TIMEOUT: Final = 300.0
 """The seconds before an unremovable node is checked again (--unremovable-node-recheck-timeout)."""
 SYSTEM_POD_TIMEOUT: Final = 3600.0
 """A kube-system pod without a PodDisruptionBudget blocks the removal of its node until the pod is this old."""
-_NEW_PER_SCAN: Final = 20
+_MAX_NEW_UNNEEDED_PER_SCAN: Final = 20
 """The maximum number of nodes that can become unneeded in one scan."""
 
 
@@ -61,13 +61,13 @@ def find_eviction_blocker(pod: Pod, budgets: Mapping[str, int], now: float) -> s
     annotations, owner = pod.metadata.annotations, controller_of(pod.metadata)
     if annotations.get(SAFE_TO_EVICT) == "true":
         return ""
-    if owner is None or owner.kind not in _REPLICATED:
+    if owner is None or owner.kind not in _REPLICATING_OWNER_KINDS:
         return "is not replicated"
     if pod.metadata.namespace == "kube-system" and not budgets and pod_age(pod, now) <= SYSTEM_POD_TIMEOUT:
         return "is in kube-system and has no PodDisruptionBudget"
     if annotations.get(SAFE_TO_EVICT) == "false":
         return f"has the annotation {SAFE_TO_EVICT}=false"
-    safe = annotations.get(_SAFE_VOLUMES, "").split(",")
+    safe = annotations.get(_SAFE_VOLUMES_ANNOTATION, "").split(",")
     for volume in pod.spec.volumes:
         is_on_disk = volume.empty_dir is not None and volume.empty_dir.medium != "Memory"
         if (is_on_disk or volume.host_path is not None) and volume.name not in safe:
@@ -117,7 +117,7 @@ class ScaleDownPlanner:
             for name in underused:
                 if name in known and now < known[name][1]:
                     self.unremovable[name] = known[name]
-                elif len(unneeded) < len(before) + _NEW_PER_SCAN:
+                elif len(unneeded) < len(before) + _MAX_NEW_UNNEEDED_PER_SCAN:
                     if reason := await self._simulate_removal(name, destinations, disrupted, now):
                         self.unremovable[name] = reason, now + RECHECK_TIMEOUT
                     else:
@@ -145,7 +145,7 @@ class ScaleDownPlanner:
         mark = snapshot.savepoint()
         snapshot.remove_node(name)
         if (stuck := await snapshot.schedule_until_first_failure(pods, destinations)) is not None:
-            snapshot.revert_to_undo_mark(mark)
+            snapshot.revert_to_savepoint(mark)
             return f"pod {stuck.metadata.namespace}/{stuck.metadata.name} fits on no other node"
         disrupted.update(uids)
         return ""

@@ -95,7 +95,7 @@ async def estimate_scale_up(
                 added[node.metadata.name] = zone
                 zones[zone] += 1
                 return True
-            snapshot.revert_to_undo_mark(mark)
+            snapshot.revert_to_savepoint(mark)
         return False
 
     with snapshot.temporary_changes():
@@ -129,7 +129,7 @@ def _unused_capacity_fraction(option: ScaleUpOption) -> float:
     return sum(1 - option.requested[name] / total for name, total in option.capacity.items() if total)
 
 
-_SCORES: Final[Mapping[str, Callable[[ScaleUpOption], float]]] = {
+_SCORER_BY_EXPANDER: Final[Mapping[str, Callable[[ScaleUpOption], float]]] = {
     "random": lambda _: 0,
     "most-pods": lambda option: -len(option.pods),
     "least-waste": _unused_capacity_fraction,
@@ -147,7 +147,7 @@ _SCORES: Final[Mapping[str, Callable[[ScaleUpOption], float]]] = {
 def choose_best_option(
     options: Sequence[ScaleUpOption], expanders: Iterable[str], chance: random.Random
 ) -> ScaleUpOption:
-    for score in map(_SCORES.__getitem__, expanders):
+    for score in map(_SCORER_BY_EXPANDER.__getitem__, expanders):
         best = min(map(score, options))
         options = [option for option in options if score(option) == best]
     return chance.choice(options)

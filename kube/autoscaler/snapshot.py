@@ -24,12 +24,12 @@ from kube.scheduler.framework.handle import ListerOf
 from kube.scheduler.schedule_one import RejectionResult, SchedulingCycle
 from kube.scheduler.scheduler import Scheduler
 
-EXPENDABLE_BELOW: Final = -10
+EXPENDABLE_PRIORITY_CUTOFF: Final = -10
 """Pods below this priority neither trigger a scale-up nor block a scale-down (--expendable-pods-priority-cutoff)."""
 
 
 def is_expendable_pod(pod: Pod) -> bool:
-    return (pod.spec.priority or 0) < EXPENDABLE_BELOW
+    return (pod.spec.priority or 0) < EXPENDABLE_PRIORITY_CUTOFF
 
 
 class Snapshot:
@@ -89,13 +89,13 @@ class Snapshot:
     def pod_requests(self, pod: Pod) -> Mapping[str, int]:
         """Returns the pod's resource requests in the scheduler's units: millicores and bytes."""
         known = self._cache.get(pod.metadata.uid)
-        return (self._cache.facts.get_facts(pod) if known is None else known.facts).requests
+        return (self._cache.facts.get_scheduling_properties(pod) if known is None else known.facts).requests
 
     def pod_signature(self, pod: Pod) -> object:
         """Returns a key that is equal for pods that fit on the same nodes."""
         return (
             self._get_scheduling_cycle(pod).framework.pod_signature(
-                PodInfo(pod, self._cache.facts.get_facts(pod))
+                PodInfo(pod, self._cache.facts.get_scheduling_properties(pod))
             )
             or pod.metadata.uid
         )
@@ -117,12 +117,12 @@ class Snapshot:
         try:
             yield
         finally:
-            self.revert_to_undo_mark(mark)
+            self.revert_to_savepoint(mark)
 
     def savepoint(self) -> int:
         return len(self._undo)
 
-    def revert_to_undo_mark(self, mark: int) -> None:
+    def revert_to_savepoint(self, mark: int) -> None:
         while len(self._undo) > mark:
             self._undo.pop()()
 
@@ -159,7 +159,7 @@ class Snapshot:
             return ""
         pod = _with_node_name(pod, "")
         evaluation = self._get_scheduling_cycle(pod).evaluate_nodes_for_pod(
-            PodInfo(pod, self._cache.facts.get_facts(pod))
+            PodInfo(pod, self._cache.facts.get_scheduling_properties(pod))
         )
         if not isinstance(evaluation, RejectionResult):
             for row in evaluation.feasible_node_indexes().tolist():

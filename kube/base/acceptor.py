@@ -28,9 +28,9 @@ cancelled sooner, uvloop never calls the protocol's ``connection_lost``.
 WARNING_INTERVAL_SECONDS: Final = 10.0
 """The minimum interval in seconds between identical warnings about rejected connections."""
 
-_UNTRUSTED: Final = ("CERTIFICATE_VERIFY_FAILED", "PEER_DID_NOT_RETURN_A_CERTIFICATE")
+_CLIENT_CERT_ERROR_REASONS: Final = ("CERTIFICATE_VERIFY_FAILED", "PEER_DID_NOT_RETURN_A_CERTIFICATE")
 """OpenSSL's error reasons for an invalid or missing client certificate."""
-_REMEDY: Final = (
+_REJECTED_CERT_ADVICE: Final = (
     "give the client a valid certificate from this server's CA, such as the one in the cluster's current kubeconfig;"
     " a client with a token must send no certificate"
 )
@@ -165,11 +165,11 @@ class ConnectionAcceptor:
         try:
             await loop.connect_accepted_socket(self._protocol_factory, connected, **self._options)
         except OSError as error:
-            if getattr(error, "reason", None) in _UNTRUSTED:
+            if getattr(error, "reason", None) in _CLIENT_CERT_ERROR_REASONS:
                 why = getattr(error, "verify_message", "") or "it has none"
                 where = f"{client[0]}:{client[1]}" if isinstance(client, tuple) else str(client)
                 self._log_throttled_warning(
-                    "a client's certificate is refused", client=where, why=why, remedy=_REMEDY
+                    "a client's certificate is refused", client=where, why=why, remedy=_REJECTED_CERT_ADVICE
                 )
             else:
                 log.debug("TLS handshake failed", client=client, error=str(error))

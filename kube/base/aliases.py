@@ -11,7 +11,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from types import CodeType, MappingProxyType, ModuleType
 from typing import Any, Final
 
-MOVED: Final = MappingProxyType(
+MOVED_MODULES: Final = MappingProxyType(
     {
         "kube.actors.cluster": "kube.actors.cluster.cluster",
         "kube.actors.cluster_config": "kube.actors.cluster.config",
@@ -42,7 +42,7 @@ MOVED: Final = MappingProxyType(
 )
 """Maps each old module name to its current name."""
 
-RENAMED: Final = (("kube.kubelet.simulation", "Simulation", "ClusterScript"),)
+RENAMED_CLASSES: Final = (("kube.kubelet.simulation", "Simulation", "ClusterScript"),)
 """Classes that were also renamed, as (old module, old name, current name)."""
 
 
@@ -50,7 +50,7 @@ def _resolve_moved_module(earlier: str) -> str:
     """Returns a moved module's current name. Raises ModuleNotFoundError if it moved to ``tests``, which is
     not installed.
     """
-    present = MOVED[earlier]
+    present = MOVED_MODULES[earlier]
     source = os.path.join(os.path.dirname(__file__), "..", "..", *present.split(".")) + ".py"  # noqa: PTH118, PTH120  # pathlib would slow down `import kube`
     if present.startswith("tests.") and not os.path.exists(source):  # noqa: PTH110  # avoids importing pathlib
         raise ModuleNotFoundError(
@@ -70,8 +70,8 @@ class AliasFinder:
     def find_spec(
         cls, name: str, _path: Sequence[str] | None, _target: object = None, /
     ) -> ModuleSpec | None:
-        if name in MOVED or any(earlier.startswith(f"{name}.") for earlier in MOVED):
-            return ModuleSpec(name, cls, is_package=name not in MOVED)  # type: ignore[arg-type]  # a duck-typed loader
+        if name in MOVED_MODULES or any(earlier.startswith(f"{name}.") for earlier in MOVED_MODULES):
+            return ModuleSpec(name, cls, is_package=name not in MOVED_MODULES)  # type: ignore[arg-type]  # a duck-typed loader
         return None
 
     @staticmethod
@@ -80,9 +80,9 @@ class AliasFinder:
 
     @staticmethod
     def exec_module(module: ModuleType) -> None:
-        if module.__name__ in MOVED:
+        if module.__name__ in MOVED_MODULES:
             present = sys.modules[module.__name__] = import_module(_resolve_moved_module(module.__name__))
-            for earlier_module, earlier, name in RENAMED:
+            for earlier_module, earlier, name in RENAMED_CLASSES:
                 if earlier_module == module.__name__:
                     setattr(present, earlier, getattr(present, name))
 
@@ -104,6 +104,6 @@ def build_legacy_getattr(package: str) -> Callable[[str], Any]:
     def get_attribute(name: str) -> Any:
         if name.startswith("__") or PathFinder.find_spec(name, sys.modules[package].__path__) is not None:
             raise AttributeError(f"module {package!r} has no attribute {name!r}")
-        return getattr(import_module(MOVED[package]), name)
+        return getattr(import_module(MOVED_MODULES[package]), name)
 
     return get_attribute

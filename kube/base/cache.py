@@ -19,11 +19,11 @@ F = TypeVar("F", bound=Callable[..., Any])
 Values = TypeVarTuple("Values")
 
 MAX_BYTES: Final = 1 << 20
-_LARGEST_SHARE: Final = 64
+_MAX_ENTRY_SIZE_DIVISOR: Final = 64
 """A single result may use at most 1/N of the cache's byte limit. Larger results are not cached."""
 _MAX_RECENT_CALLS: Final = 4
 
-_MEMOIZED: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResults"]] = WeakValueDictionary()
+_ALL_MEMO_CACHES: Final[WeakValueDictionary[int, "_MemoCache | _RecentCallResults"]] = WeakValueDictionary()
 
 
 def _get_struct_encoded_field_names(part: object) -> object:
@@ -33,7 +33,7 @@ def _get_struct_encoded_field_names(part: object) -> object:
     return getattr(part, "__struct_encode_fields__", None)
 
 
-_ENCODE: Final = msgspec.msgpack.Encoder(enc_hook=_get_struct_encoded_field_names).encode
+_encode_for_sizing: Final = msgspec.msgpack.Encoder(enc_hook=_get_struct_encoded_field_names).encode
 
 
 def estimate_size_bytes(value: object) -> int:
@@ -41,7 +41,7 @@ def estimate_size_bytes(value: object) -> int:
     if value.__class__ is str:
         return len(value)
     try:
-        return len(_ENCODE(value))
+        return len(_encode_for_sizing(value))
     except (ValueError, OverflowError, TypeError):  # for example, a lone surrogate or a huge integer
         return len(repr(value))
 
@@ -106,12 +106,12 @@ class _MemoCache(LruCache[Any, Any]):
         super().__init__(size, max_bytes, weigh)
         self._compute = compute
         self._lock = Lock()
-        _MEMOIZED[id(self)] = self
+        _ALL_MEMO_CACHES[id(self)] = self
 
     def __missing__(self, key: Any) -> Any:
         result = self._compute(key)
         weight = self._weigh(key, result)
-        if weight * _LARGEST_SHARE <= self._max_bytes:
+        if weight * _MAX_ENTRY_SIZE_DIVISOR <= self._max_bytes:
             with self._lock:
                 if key not in self:
                     self._add(key, result, weight)
@@ -173,7 +173,7 @@ def memoize_recent_calls(function: Callable[[*Values], V]) -> Callable[[*Values]
     recomputing the result.
     """
     known = _RecentCallResults()
-    _MEMOIZED[id(known)] = known
+    _ALL_MEMO_CACHES[id(known)] = known
 
     def wrapper(*values: *Values) -> V:
         result: V
@@ -189,6 +189,6 @@ def memoize_recent_calls(function: Callable[[*Values], V]) -> Callable[[*Values]
 
 def clear_memoized_caches() -> None:
     """Clears all memoization caches. A cluster calls this on shutdown so that its data is freed."""
-    for reference in _MEMOIZED.valuerefs():
+    for reference in _ALL_MEMO_CACHES.valuerefs():
         if (cache := reference()) is not None:
             cache.clear()

@@ -22,15 +22,15 @@ Queue = Literal["requests", "informers", "controllers", "scheduler", "pods"]
 or informers.
 """
 
-STEP: Final = 32
+DEFAULT_COST_MICROSECONDS: Final = 32
 """The default cost of a unit of work, in microseconds. It is about the time of the cheapest API call."""
-_FEW: Final = 8
+_SHORT_QUEUE_LENGTH: Final = 8
 
 QUEUE: Final[ContextVar[Queue]] = ContextVar("kube_queue", default="requests")
 """The queue that the current task most recently passed to `checkpoint`."""
 
 
-async def checkpoint(cost: int = STEP, queue: Queue | None = None) -> None:
+async def checkpoint(cost: int = DEFAULT_COST_MICROSECONDS, queue: Queue | None = None) -> None:
     """Yields to other tasks if the queue has used up its time slice for this event loop iteration. Otherwise
     returns immediately.
 
@@ -80,7 +80,7 @@ class _EventLoopTimeSlice:
         """Starts a new time slice and wakes waiting tasks, about twice as many as ran in the last slice. A
         woken task that finds the slice used up keeps its place in the queue.
         """
-        for woken in islice(self.waiting.values(), 2 * self.entered + _FEW):
+        for woken in islice(self.waiting.values(), 2 * self.entered + _SHORT_QUEUE_LENGTH):
             if not woken.done():
                 woken.set_result(None)
         self.entered, self.spent, self.holder = 0, 0, None
@@ -125,7 +125,9 @@ class CheckpointScheduler:
                 woken = found.waiting[place] = self._loop.create_future()
                 await woken
                 if self._try_charge_time_slice(found, cost):
-                    found.holder = None if len(found.waiting) > _FEW else asyncio.current_task(self._loop)
+                    found.holder = (
+                        None if len(found.waiting) > _SHORT_QUEUE_LENGTH else asyncio.current_task(self._loop)
+                    )
                     return
         finally:
             del found.waiting[place]

@@ -64,7 +64,7 @@ class SystemClock:
         await asyncio.sleep(seconds)
 
 
-class _JumpingTimer:
+class _AdvanceableClockTimer:
     """A timer of an `AdvanceableClock`. `handle` is its event loop timer, which is None while a test advances
     the clock.
     """
@@ -72,7 +72,7 @@ class _JumpingTimer:
     __slots__ = ("callback", "deadline", "handle", "pending")
 
     def __init__(
-        self, pending: "dict[_JumpingTimer, None]", deadline: float, callback: Callable[[], object]
+        self, pending: "dict[_AdvanceableClockTimer, None]", deadline: float, callback: Callable[[], object]
     ) -> None:
         self.pending = pending
         self.deadline = deadline
@@ -105,8 +105,8 @@ class AdvanceableClock:
     def __init__(self) -> None:
         self.host = SystemClock()
         self.ahead = 0.0
-        self._pending: dict[_JumpingTimer, None] = {}
-        self._heap: list[tuple[float, int, _JumpingTimer]] | None = None
+        self._pending: dict[_AdvanceableClockTimer, None] = {}
+        self._heap: list[tuple[float, int, _AdvanceableClockTimer]] | None = None
         self._sequence = itertools.count()
         self._lock = asyncio.Lock()
 
@@ -138,8 +138,8 @@ class AdvanceableClock:
 
     def _schedule_timer(
         self, loop: asyncio.AbstractEventLoop, delay: float, callback: Callable[[], object]
-    ) -> _JumpingTimer:
-        alarm = _JumpingTimer(self._pending, loop.time() + self.ahead + delay, callback)
+    ) -> _AdvanceableClockTimer:
+        alarm = _AdvanceableClockTimer(self._pending, loop.time() + self.ahead + delay, callback)
         if self._heap is None:
             alarm.handle = loop.call_later(delay, alarm.fire)
         else:
@@ -295,11 +295,11 @@ class StallTolerantClock:
 
 def get_stopwatch(clock: Clock) -> Callable[[], float]:
     """Returns a time function for metrics. For clocks that follow real time, this is the faster ``perf_counter``."""
-    source = unwrap_stall_guard(clock)
+    source = get_underlying_clock(clock)
     return time.perf_counter if isinstance(source, SystemClock | AdvanceableClock) else source.monotonic
 
 
-def unwrap_stall_guard(clock: Clock) -> Clock:
+def get_underlying_clock(clock: Clock) -> Clock:
     return clock.clock if isinstance(clock, StallTolerantClock) else clock
 
 
@@ -307,7 +307,7 @@ def get_non_jumping_clock(clock: Clock) -> Clock:
     """Returns a clock that is unaffected when tests advance time. Use it for times that external programs
     check, such as certificate dates.
     """
-    source = unwrap_stall_guard(clock)
+    source = get_underlying_clock(clock)
     return source.host if isinstance(source, AdvanceableClock) else clock
 
 
@@ -315,5 +315,5 @@ def get_timer_scheduler(clock: Clock) -> TimerSource:
     """Returns the object that schedules a clock's timers. That is the running loop, except for clocks that
     can jump.
     """
-    source = unwrap_stall_guard(clock)
+    source = get_underlying_clock(clock)
     return source if isinstance(source, AdvanceableClock) else asyncio.get_running_loop()

@@ -14,9 +14,9 @@ T = TypeVar("T")
 
 SLICE: Final = 4_000
 """The length of a time slice in microseconds. Each kind of work gets one slice per event loop iteration."""
-UNITS: Final = 10
+COST_UNITS_PER_MICROSECOND: Final = 10
 """The number of cost units per microsecond."""
-LOOP_BUDGET: Final = SLICE * UNITS
+LOOP_BUDGET: Final = SLICE * COST_UNITS_PER_MICROSECOND
 """The maximum number of units that a computation may spend on the event loop."""
 UNLIMITED_BUDGET: Final = 2**62
 """An effectively unlimited budget, used while no computation is being metered."""

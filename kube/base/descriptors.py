@@ -8,11 +8,11 @@ import os
 import sys
 from typing import Final
 
-RESERVED: Final = 150
+RESERVED_DESCRIPTORS: Final = 150
 """The number of file descriptors that connections must leave free. It is capped at half of the open file
 limit.
 """
-_WITHOUT_HARD_LIMIT: Final = 2**20
+_FALLBACK_OPEN_FILE_LIMIT: Final = 2**20
 
 if sys.platform == "win32":
 
@@ -29,7 +29,7 @@ else:
         """Raises the soft limit on open files as high as the system allows."""
         soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
         # macOS reports no hard limit, but rejects values above kern.maxfilesperproc.
-        wanted = _WITHOUT_HARD_LIMIT if hard == resource.RLIM_INFINITY else hard
+        wanted = _FALLBACK_OPEN_FILE_LIMIT if hard == resource.RLIM_INFINITY else hard
         while soft != resource.RLIM_INFINITY and wanted > soft:
             try:
                 resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
@@ -49,4 +49,4 @@ else:
         except OSError:
             return True
         os.close(descriptor)
-        return descriptor >= limit - min(RESERVED, limit // 2)
+        return descriptor >= limit - min(RESERVED_DESCRIPTORS, limit // 2)

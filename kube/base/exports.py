@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from importlib import import_module
 from typing import Any, Final
 
-_PUBLIC: Final = (
+_PUBLIC_MODULES: Final = (
     "kube",
     "kube.testing",
     "kube.simulation",
@@ -48,13 +48,13 @@ class HintFinder:
     @staticmethod
     def find_spec(full_name: str, _path: object, _target: object = None, /) -> None:
         package, _, name = full_name.rpartition(".")
-        if package in _PUBLIC and name[:1].isupper() and (home := _find_exporting_module(name)):
+        if package in _PUBLIC_MODULES and name[:1].isupper() and (home := _find_exporting_module(name)):
             raise ImportError(f"cannot import name {name!r} from {package!r}: use from {home} import {name}")
 
 
 def _find_exporting_module(name: str) -> str:
     """Returns the public module that exports ``name``, or "" if there is no such module."""
-    for package in _PUBLIC:
+    for package in _PUBLIC_MODULES:
         if name in import_module(package).__all__:
             return package
     types = [

@@ -173,7 +173,11 @@ def _to_stdlib_logger_arguments(
     arguments = {key: event.pop(key) for key in ("exc_info", "stack_info") if key in event}
     fields = dict(event)
     text = " ".join((message, *(f"{key}={_quote_log_value(value)}" for key, value in fields.items())))
-    return (text,), {"extra": {"event": message, "fields": fields}, "stacklevel": _FRAMES, **arguments}
+    return (text,), {
+        "extra": {"event": message, "fields": fields},
+        "stacklevel": _CALLER_STACK_LEVEL,
+        **arguments,
+    }
 
 
 def _quote_log_value(value: object) -> str:
@@ -183,5 +187,5 @@ def _quote_log_value(value: object) -> str:
 
 _PROCESSORS: Final = (_add_cause, _to_stdlib_logger_arguments)
 
-_FRAMES: Final = 4
+_CALLER_STACK_LEVEL: Final = 4
 """The number of stack frames between the standard logger and the code that logged the message."""

@@ -21,7 +21,7 @@ MAX_FAMILY_BYTES: Final = 8 << 20
 """The memory limit for all series of one metric. It is needed because users control many label values, such
 as webhook names.
 """
-_CHILD_BYTES: Final = 512
+_BYTES_PER_SERIES: Final = 512
 """The approximate memory size of one histogram series, excluding its label values."""
 
 _ESCAPES: Final = str.maketrans({"\\": r"\\", "\n": r"\n", '"': r"\""})
@@ -168,7 +168,7 @@ class MetricFamily(Generic[C]):
                 "a metric has too many series, so new series are dropped", metric=self.name
             )
 
-    def add_callback_child(self: "MetricFamily[Gauge]", read: Callable[[], float], *values: str) -> None:
+    def add_callback_series(self: "MetricFamily[Gauge]", read: Callable[[], float], *values: str) -> None:
         """Adds a series whose value is computed by `read` at each scrape. `read` stays referenced until
         `remove` is called.
         """
@@ -181,7 +181,7 @@ class MetricFamily(Generic[C]):
             self._bytes -= _series_size(values)
 
     @property
-    def has_children(self) -> bool:
+    def has_series(self) -> bool:
         return bool(self._children)
 
     def children(self) -> Iterator[tuple[Labels, C]]:
@@ -189,7 +189,7 @@ class MetricFamily(Generic[C]):
 
 
 def _series_size(values: Labels) -> int:
-    return _CHILD_BYTES + sum(map(len, values))
+    return _BYTES_PER_SERIES + sum(map(len, values))
 
 
 class Metrics:
@@ -277,7 +277,7 @@ class Metrics:
         self.settle()
         lines: list[str] = []
         for family in self._families.values():
-            if not family.has_children:
+            if not family.has_series:
                 continue
             lines += _format_header(family.name, family.kind, family.help)
             for values, child in family.children():

@@ -11,12 +11,12 @@ from functools import partial
 from typing import Final, TypeVar, TypeVarTuple
 from weakref import WeakKeyDictionary
 
-from kube.base.checkpoints import QUEUE, STEP, checkpoint
+from kube.base.checkpoints import DEFAULT_COST_MICROSECONDS, QUEUE, checkpoint
 from kube.base.cost import (
+    COST_UNITS_PER_MICROSECOND,
     IS_LENGTHY,
     LOOP_BUDGET,
     ON_LOOP,
-    UNITS,
     UNLIMITED_BUDGET,
     EventLoopWorkBudget,
     TooSlowForLoopError,
@@ -25,7 +25,7 @@ from kube.base.cost import (
 T = TypeVar("T")
 Values = TypeVarTuple("Values")
 
-_NEGLIGIBLE: Final = LOOP_BUDGET // 8
+_NEGLIGIBLE_COST: Final = LOOP_BUDGET // 8
 """After a computation cheaper than this, an API request does not yield to the event loop. API Priority and
 Fairness already limits how many requests run per iteration.
 """
@@ -33,7 +33,7 @@ _THREAD_LOCKS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, asyncio.Lock]]
 """One lock per event loop, so that only one computation at a time runs in a thread. More threads would
 compete with the loop for the GIL.
 """
-_RUNNING: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
+_PENDING_THREAD_CALLS: Final[WeakKeyDictionary[asyncio.AbstractEventLoop, int]] = WeakKeyDictionary()
 """The number of pending `run_in_thread` calls per loop."""
 
 
@@ -53,8 +53,8 @@ async def offload(check: Callable[[*Values], T], *values: *Values) -> T:
         finally:
             spent, work.left = LOOP_BUDGET - work.left, UNLIMITED_BUDGET
         if not IS_LENGTHY.get():
-            if spent > _NEGLIGIBLE or QUEUE.get() != "requests":
-                await checkpoint(STEP + spent // UNITS)
+            if spent > _NEGLIGIBLE_COST or QUEUE.get() != "requests":
+                await checkpoint(DEFAULT_COST_MICROSECONDS + spent // COST_UNITS_PER_MICROSECOND)
             return result
     async with _THREAD_LOCKS.setdefault(asyncio.get_running_loop(), asyncio.Lock()):
         elsewhere = copy_context()
@@ -75,13 +75,13 @@ async def run_in_thread(work: Callable[[], T]) -> T:
         result = None
     if result is None:
         return work()
-    _RUNNING[loop] = _RUNNING.get(loop, 0) + 1
+    _PENDING_THREAD_CALLS[loop] = _PENDING_THREAD_CALLS.get(loop, 0) + 1
     try:
         return await result
     finally:
-        _RUNNING[loop] -= 1
+        _PENDING_THREAD_CALLS[loop] -= 1
 
 
 def has_pending_thread_calls(loop: asyncio.AbstractEventLoop) -> bool:
     """Returns whether any task of this loop is waiting for `run_in_thread`."""
-    return bool(_RUNNING.get(loop))
+    return bool(_PENDING_THREAD_CALLS.get(loop))

@@ -11,7 +11,7 @@ from typing import Final
 from kube.base.metrics import Metrics, Reading
 from kube.base.version import KUBERNETES_GIT_VERSION, KUBERNETES_MAJOR, KUBERNETES_MINOR
 
-BUILD: Final = {
+BUILD_INFO: Final = {
     "major": KUBERNETES_MAJOR,
     "minor": KUBERNETES_MINOR,
     "git_version": KUBERNETES_GIT_VERSION,
@@ -25,9 +25,9 @@ BUILD: Final = {
 """The values that ``/version`` reports, keyed by metric label."""
 
 _PROC_SELF: Final = Path("/proc/self")
-_TICKS: Final = 100
+_CLOCK_TICKS_PER_SECOND: Final = 100
 """Clock ticks per second in Linux's /proc files (USER_HZ)."""
-_NAMES: Final = {
+_HELP_BY_METRIC: Final = {
     "process_cpu_seconds_total": "Seconds of processor time.",
     "process_resident_memory_bytes": "Resident memory.",
     "process_virtual_memory_bytes": "Virtual memory.",
@@ -41,8 +41,8 @@ def add_build_info(metrics: Metrics) -> None:
     metrics.register_callback(
         "kubernetes_build_info",
         "The version, as labels.",
-        lambda: [(tuple(BUILD.values()), 1.0)],
-        labels=tuple(BUILD),
+        lambda: [(tuple(BUILD_INFO.values()), 1.0)],
+        labels=tuple(BUILD_INFO),
     )
 
 
@@ -61,7 +61,7 @@ def add_process_metrics(metrics: Metrics, *wanted: str) -> None:
         if wanted and name not in wanted:
             continue
         kind = "counter" if name.endswith("_total") else "gauge"
-        metrics.register_callback(name, _NAMES[name], _build_unlabeled_reader(read), kind=kind)
+        metrics.register_callback(name, _HELP_BY_METRIC[name], _build_unlabeled_reader(read), kind=kind)
 
 
 def _build_unlabeled_reader(read: Callable[[], float]) -> Callable[[], Reading]:
@@ -84,4 +84,4 @@ def _read_process_start_time() -> float:
     """
     boot = next(line for line in Path("/proc/stat").read_text().splitlines() if line.startswith("btime"))
     ticks = int((_PROC_SELF / "stat").read_text().rpartition(")")[2].split()[19])
-    return float(boot.split()[1]) + ticks / _TICKS
+    return float(boot.split()[1]) + ticks / _CLOCK_TICKS_PER_SECOND

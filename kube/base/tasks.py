@@ -12,7 +12,7 @@ T = TypeVar("T")
 ErrorHandler = Callable[["asyncio.Task[Any]", BaseException], None]
 
 
-_LENIENT_STEPS: Final = 5
+_MIN_TIMEOUT_ITERATIONS: Final = 5
 
 
 class TaskOwner:
@@ -147,7 +147,7 @@ class _LoopLagTolerantTimer:
 
     def __init__(self, seconds: float, call: Callable[[], object]) -> None:
         self._call = call
-        self._left, self._step = _LENIENT_STEPS, seconds / _LENIENT_STEPS
+        self._left, self._step = _MIN_TIMEOUT_ITERATIONS, seconds / _MIN_TIMEOUT_ITERATIONS
         self._schedule_next_tick()
 
     def _schedule_next_tick(self) -> None:

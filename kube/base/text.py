@@ -14,14 +14,14 @@ class EncodingError(ValueError):
         self.why = why
 
 
-_MARKS: Final = (
+_BOM_ENCODINGS: Final = (
     (codecs.BOM_UTF8, "utf-8"),
     (codecs.BOM_UTF32_LE, "utf-32-le"),  # check before UTF-16, whose BOM is a prefix of this one
     (codecs.BOM_UTF32_BE, "utf-32-be"),
     (codecs.BOM_UTF16_LE, "utf-16-le"),
     (codecs.BOM_UTF16_BE, "utf-16-be"),
 )
-_UNMARKED: Final = (
+_NO_BOM_ENCODING_PATTERNS: Final = (
     (re.compile(rb"[^\0]\0\0\0"), "utf-32-le"),
     (re.compile(rb"\0\0\0[^\0]"), "utf-32-be"),
     (re.compile(rb"[^\0]\0"), "utf-16-le"),
@@ -31,9 +31,9 @@ _UNMARKED: Final = (
 (YAML 1.2, §5.2).
 """
 
-_MARK: Final = "\ufeff"
-_MISREAD_MARK: Final = codecs.BOM_UTF8.decode("cp1252")
-_INNER_MARK: Final = re.compile(f"^{_MARK}", re.MULTILINE)
+_BOM: Final = "\ufeff"
+_UTF8_BOM_AS_CP1252: Final = codecs.BOM_UTF8.decode("cp1252")
+_BOM_AT_LINE_START: Final = re.compile(f"^{_BOM}", re.MULTILINE)
 
 
 def decode_and_normalize_text(data: bytes | str) -> str:
@@ -45,7 +45,7 @@ def decode_and_normalize_text(data: bytes | str) -> str:
     text = _check_decoded_text(data) if isinstance(data, str) else _decode_text_bytes(data)
     if "\r" in text:
         text = text.replace("\r\n", "\n").replace("\r", "\n")
-    return _INNER_MARK.sub("", text) if _MARK in text else text
+    return _BOM_AT_LINE_START.sub("", text) if _BOM in text else text
 
 
 def decode_csv(data: bytes) -> tuple[str, int]:
@@ -62,7 +62,7 @@ def decode_csv(data: bytes) -> tuple[str, int]:
 
 def _check_decoded_text(text: str) -> str:
     """Raises EncodingError if the caller decoded the string with the wrong encoding."""
-    place = text.find(_MISREAD_MARK, 0, len(_MISREAD_MARK))
+    place = text.find(_UTF8_BOM_AS_CP1252, 0, len(_UTF8_BOM_AS_CP1252))
     if place < 0:
         try:
             text.encode()
@@ -78,8 +78,10 @@ def _check_decoded_text(text: str) -> str:
 
 def detect_encoding(data: bytes) -> str:
     """Detects the encoding from the first bytes of the data."""
-    marked = next((name for mark, name in _MARKS if data.startswith(mark)), "")
-    return marked or next((name for pattern, name in _UNMARKED if pattern.match(data)), "utf-8")
+    marked = next((name for mark, name in _BOM_ENCODINGS if data.startswith(mark)), "")
+    return marked or next(
+        (name for pattern, name in _NO_BOM_ENCODING_PATTERNS if pattern.match(data)), "utf-8"
+    )
 
 
 def _decode_text_bytes(data: bytes) -> str:

@@ -47,7 +47,7 @@ class Checker:
         return self.issues
 
     def check(self, node: syntax.Node) -> Type:
-        node.type = _CHECKS[type(node)](self, node)
+        node.type = _CHECKERS_BY_NODE_TYPE[type(node)](self, node)
         self.nodes.append(node)
         return node.type
 
@@ -284,13 +284,13 @@ def is_optional_type(subject: Type) -> bool:
 def _are_obviously_incompatible(given: Sequence[Type], wanted: Sequence[Type]) -> bool:
     """Returns whether the types obviously don't match. This quick test rules out most overloads of an operator."""
     return len(given) != len(wanted) or any(
-        left.kind is not right.kind and left.kind not in _ADAPTABLE and right.kind not in _ADAPTABLE
+        left.kind is not right.kind and left.kind not in _WILDCARD_KINDS and right.kind not in _WILDCARD_KINDS
         for left, right in zip(given, wanted, strict=True)
     )
 
 
-_ADAPTABLE: Final = (Kind.DYN, Kind.ERROR, Kind.NULL, Kind.PARAMETER)
-_CHECKS: Final[dict[type[syntax.Node], Callable[..., Type]]] = {
+_WILDCARD_KINDS: Final = (Kind.DYN, Kind.ERROR, Kind.NULL, Kind.PARAMETER)
+_CHECKERS_BY_NODE_TYPE: Final[dict[type[syntax.Node], Callable[..., Type]]] = {
     syntax.Call: Checker.check_call,
     syntax.Comprehension: Checker.check_comprehension,
     syntax.Identifier: Checker.check_identifier,

@@ -8,14 +8,14 @@ from collections.abc import Callable
 from typing import Final, NamedTuple
 
 from kube.cel.ranges import ONE, UNKNOWN, UNLIMITED, EstimateRange, exact_range
-from kube.cel.standard_costs import STANDARD
+from kube.cel.standard_costs import STANDARD_COST_ESTIMATORS
 from kube.cel.syntax import tree as syntax
 from kube.cel.types import Kind, Type
 
-_NOTHING: Final = exact_range(0)
-_NEW_LIST: Final = exact_range(10)
-_NEW_MAP: Final = exact_range(30)
-_NEW_OBJECT: Final = exact_range(40)
+_ZERO_COST: Final = exact_range(0)
+_LIST_CREATION_COST: Final = exact_range(10)
+_MAP_CREATION_COST: Final = exact_range(30)
+_OBJECT_CREATION_COST: Final = exact_range(40)
 _SCALARS: Final = frozenset((Kind.BOOL, Kind.DOUBLE, Kind.DURATION, Kind.INT, Kind.TIMESTAMP, Kind.UINT))
 
 
@@ -58,7 +58,7 @@ class CostEstimator:
         return (self._size_range_from_schema((*path, "@items")) if path else None) or UNKNOWN
 
     def estimate_cost(self, node: syntax.Node) -> EstimateRange:
-        return _COSTS[type(node)](self, node)
+        return _ESTIMATORS_BY_NODE_TYPE[type(node)](self, node)
 
     def identifier_cost(self, node: syntax.Identifier) -> EstimateRange:
         variable = self._variables.get(node.name)
@@ -75,20 +75,22 @@ class CostEstimator:
     def list_literal_cost(self, node: syntax.ListLiteral) -> EstimateRange:
         costs, sizes = self._combined_cost_and_size(node.elements)
         self._entries[node] = _KeyValueSizeRanges(Kind.LIST, ONE, sizes)
-        return costs.plus(_NEW_LIST)
+        return costs.plus(_LIST_CREATION_COST)
 
     def map_literal_cost(self, node: syntax.MapLiteral) -> EstimateRange:
         keys, key_sizes = self._combined_cost_and_size([entry.key for entry in node.entries])
         values, value_sizes = self._combined_cost_and_size([entry.value for entry in node.entries])
         self._entries[node] = _KeyValueSizeRanges(Kind.MAP, key_sizes, value_sizes)
-        return keys.plus(values).plus(_NEW_MAP)
+        return keys.plus(values).plus(_MAP_CREATION_COST)
 
     def object_literal_cost(self, node: syntax.ObjectLiteral) -> EstimateRange:
-        return self._combined_cost_and_size([entry.value for entry in node.entries])[0].plus(_NEW_OBJECT)
+        return self._combined_cost_and_size([entry.value for entry in node.entries])[0].plus(
+            _OBJECT_CREATION_COST
+        )
 
     def _combined_cost_and_size(self, nodes: list[syntax.Node]) -> tuple[EstimateRange, EstimateRange]:
         """Returns the sum of the nodes' costs and the union of their size ranges."""
-        costs, sizes = _NOTHING, EstimateRange(UNLIMITED if nodes else 0, 0)
+        costs, sizes = _ZERO_COST, EstimateRange(UNLIMITED if nodes else 0, 0)
         for node in nodes:
             costs = costs.plus(self.estimate_cost(node))
             sizes = sizes.union(self.estimate_size(node))
@@ -144,7 +146,7 @@ class CostEstimator:
         for argument in node.arguments:
             costs.append(self.estimate_cost(argument))
             self._known_size(argument)
-        target = _NOTHING if node.target is None else self.estimate_cost(node.target)
+        target = _ZERO_COST if node.target is None else self.estimate_cost(node.target)
         if node.function in ("_&&_", "_||_"):
             return EstimateRange(costs[0].least, min(sum(cost.most for cost in costs), UNLIMITED))
         if node.function == "_?_:_":
@@ -152,15 +154,18 @@ class CostEstimator:
         operands = node.arguments if node.target is None else [node.target, *node.arguments]
         total, size = EstimateRange(UNLIMITED, 0), None
         for overload in node.overloads:
-            estimator = overload.estimate or STANDARD.get(overload.id)
+            estimator = overload.estimate or STANDARD_COST_ESTIMATORS.get(overload.id)
             cost, result = estimator(self, *operands) if estimator else (ONE, None)
             total = total.union(cost)
             if result:
                 size = size.union(result) if size else result
-            if overload.id in _INDEX:
+            if overload.id in _PATH_STEP_BY_INDEX_OVERLOAD:
                 entries = self._known_entry_sizes(operands[0])
                 size = entries.values if entries else None
-                self._paths[node] = (*self._schema_path(operands[0]), _INDEX[overload.id])
+                self._paths[node] = (
+                    *self._schema_path(operands[0]),
+                    _PATH_STEP_BY_INDEX_OVERLOAD[overload.id],
+                )
             size = size or self._known_size(node)
         if size:
             self._sizes[node] = size
@@ -230,7 +235,7 @@ class CostEstimator:
 
 
 def _sum_ranges(costs: list[EstimateRange]) -> EstimateRange:
-    total = _NOTHING
+    total = _ZERO_COST
     for cost in costs:
         total = total.plus(cost)
     return total
@@ -261,14 +266,14 @@ def _is_scalar(declared: Type) -> bool:
     return declared.kind in _SCALARS
 
 
-_COSTS: Final[dict[type[syntax.Node], Callable[..., EstimateRange]]] = {
+_ESTIMATORS_BY_NODE_TYPE: Final[dict[type[syntax.Node], Callable[..., EstimateRange]]] = {
     syntax.Call: CostEstimator.call_cost,
     syntax.Comprehension: CostEstimator.comprehension_cost,
     syntax.Identifier: CostEstimator.identifier_cost,
     syntax.ListLiteral: CostEstimator.list_literal_cost,
-    syntax.Literal: lambda *_: _NOTHING,
+    syntax.Literal: lambda *_: _ZERO_COST,
     syntax.MapLiteral: CostEstimator.map_literal_cost,
     syntax.ObjectLiteral: CostEstimator.object_literal_cost,
     syntax.Select: CostEstimator.estimate_field_select_cost,
 }
-_INDEX: Final = {"index_list": "@items", "index_map": "@values"}
+_PATH_STEP_BY_INDEX_OVERLOAD: Final = {"index_list": "@items", "index_map": "@values"}

@@ -25,7 +25,7 @@ from kube.cel.validators import validate_literals
 
 PER_CALL_LIMIT: Final = 1_000_000
 """The cost limit of one evaluation, as in Kubernetes."""
-_COMPILATION: Final = 50
+_COMPILE_COST_PER_CHARACTER: Final = 50
 """The estimated time to compile one character of source, in tenths of a microsecond (`kube.base.cost`)."""
 
 
@@ -134,7 +134,7 @@ class Environment:
         Inside `offload`, raises TooSlowForLoopError if compiling would block the event loop for
         too long.
         """
-        charge_loop_work_budget(_COMPILATION * len(source))
+        charge_loop_work_budget(_COMPILE_COST_PER_CHARACTER * len(source))
         tree = parse(source, binds=self._binds)
         functions = self._functions
         if without:

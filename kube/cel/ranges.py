@@ -36,9 +36,9 @@ def exact_range(number: int) -> EstimateRange:
 
 ONE: Final = exact_range(1)
 UNKNOWN: Final = EstimateRange(0, UNLIMITED)
-TRAVERSAL: Final = 0.1
+COST_PER_CHARACTER: Final = 0.1
 """The cost of reading one character."""
-PATTERN: Final = 0.25
+COST_PER_REGEX_CHARACTER: Final = 0.25
 """The cost factor per character of a regular expression. It is multiplied by the cost of traversing the input."""
 
 

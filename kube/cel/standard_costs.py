@@ -6,7 +6,14 @@ The estimates follow cel-go's checker/cost.go.
 from collections.abc import Callable
 from typing import Final, Protocol
 
-from kube.cel.ranges import ONE, PATTERN, TRAVERSAL, UNLIMITED, Estimate, EstimateRange
+from kube.cel.ranges import (
+    COST_PER_CHARACTER,
+    COST_PER_REGEX_CHARACTER,
+    ONE,
+    UNLIMITED,
+    Estimate,
+    EstimateRange,
+)
 from kube.cel.syntax.tree import Node
 from kube.cel.types import Kind
 
@@ -18,16 +25,16 @@ class SizeEstimator(Protocol):
 
 def _estimate_to_bytes(sizes: SizeEstimator, text: Node) -> Estimate:
     size = sizes.estimate_size(text)
-    return size.scaled(TRAVERSAL), EstimateRange(size.least, (size.most * 4) & UNLIMITED)
+    return size.scaled(COST_PER_CHARACTER), EstimateRange(size.least, (size.most * 4) & UNLIMITED)
 
 
 def _estimate_bytes_to_string_cost(sizes: SizeEstimator, octets: Node) -> Estimate:
     size = sizes.estimate_size(octets)
-    return size.scaled(TRAVERSAL), EstimateRange(size.least // 4, size.most)
+    return size.scaled(COST_PER_CHARACTER), EstimateRange(size.least // 4, size.most)
 
 
 def _estimate_affix_match(sizes: SizeEstimator, _: Node, affix: Node) -> Estimate:
-    return sizes.estimate_size(affix).scaled(TRAVERSAL), None
+    return sizes.estimate_size(affix).scaled(COST_PER_CHARACTER), None
 
 
 def _estimate_in_list(sizes: SizeEstimator, _: Node, elements: Node) -> Estimate:
@@ -35,19 +42,19 @@ def _estimate_in_list(sizes: SizeEstimator, _: Node, elements: Node) -> Estimate
 
 
 def estimate_regex_match(sizes: SizeEstimator, text: Node, pattern: Node) -> Estimate:
-    cost = sizes.estimate_size(text).plus(ONE).scaled(TRAVERSAL)
-    return cost.times(sizes.estimate_size(pattern).scaled(PATTERN)), None
+    cost = sizes.estimate_size(text).plus(ONE).scaled(COST_PER_CHARACTER)
+    return cost.times(sizes.estimate_size(pattern).scaled(COST_PER_REGEX_CHARACTER)), None
 
 
 def _estimate_contains(sizes: SizeEstimator, text: Node, wanted: Node) -> Estimate:
-    return sizes.estimate_size(text).scaled(TRAVERSAL).times(
-        sizes.estimate_size(wanted).scaled(TRAVERSAL)
+    return sizes.estimate_size(text).scaled(COST_PER_CHARACTER).times(
+        sizes.estimate_size(wanted).scaled(COST_PER_CHARACTER)
     ), None
 
 
 def _estimate_concatenation(sizes: SizeEstimator, left: Node, right: Node) -> Estimate:
     size = sizes.estimate_size(left).plus(sizes.estimate_size(right))
-    return size.scaled(TRAVERSAL), size
+    return size.scaled(COST_PER_CHARACTER), size
 
 
 def _estimate_list_concatenation(sizes: SizeEstimator, left: Node, right: Node) -> Estimate:
@@ -56,23 +63,23 @@ def _estimate_list_concatenation(sizes: SizeEstimator, left: Node, right: Node) 
 
 def _estimate_comparison(sizes: SizeEstimator, left: Node, right: Node) -> Estimate:
     most = min(sizes.estimate_size(left).most, sizes.estimate_size(right).most)
-    return EstimateRange(min(most, 1), most).scaled(TRAVERSAL), None
+    return EstimateRange(min(most, 1), most).scaled(COST_PER_CHARACTER), None
 
 
 def _estimate_equality(sizes: SizeEstimator, left: Node, right: Node) -> Estimate:
     """Estimates the cost of `==`. The cost is constant for most library types, such as quantities."""
     name = left.type.name
-    if left.type == right.type and left.type.kind is Kind.OPAQUE and name not in _MEASURED:
-        return EstimateRange(1, _LONGEST_FORMAT if name == "kubernetes.NamedFormat" else 1).scaled(
-            TRAVERSAL
+    if left.type == right.type and left.type.kind is Kind.OPAQUE and name not in _VARIABLE_SIZE_OPAQUE_TYPES:
+        return EstimateRange(1, _MAX_NAMED_FORMAT_SIZE if name == "kubernetes.NamedFormat" else 1).scaled(
+            COST_PER_CHARACTER
         ), None
     return _estimate_comparison(sizes, left, right)
 
 
-_MEASURED: Final = ("kubernetes.URL", "optional_type")
-_LONGEST_FORMAT: Final = 64
+_VARIABLE_SIZE_OPAQUE_TYPES: Final = ("kubernetes.URL", "optional_type")
+_MAX_NAMED_FORMAT_SIZE: Final = 64
 
-STANDARD: Final[dict[str, "Callable[..., Estimate]"]] = {
+STANDARD_COST_ESTIMATORS: Final[dict[str, "Callable[..., Estimate]"]] = {
     "add_bytes": _estimate_concatenation,
     "add_list": _estimate_list_concatenation,
     "add_string": _estimate_concatenation,

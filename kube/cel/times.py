@@ -12,8 +12,8 @@ from kube.cel.values import Duration, Timestamp
 
 _SECOND: Final = 10**9
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_FIRST: Final = -62_135_596_800
-_LAST: Final = 253_402_300_799
+_MIN_TIMESTAMP_SECONDS: Final = -62_135_596_800
+_MAX_TIMESTAMP_SECONDS: Final = 253_402_300_799
 """The first and the last second of the years from 1 to 9999."""
 _RFC3339: Final = re.compile(
     r"(\d{4}-\d\d-\d\d)T(\d\d:\d\d:\d\d)(?:[.,](\d+))?(?:Z|([+-])(\d\d):(\d\d))", re.ASCII
@@ -22,7 +22,7 @@ _RFC3339: Final = re.compile(
 
 def make_range_checked_timestamp(nanoseconds: int, offset: int = 0) -> Timestamp:
     """Creates a timestamp. Raises EvaluationError unless the year is between 1 and 9999."""
-    if not _FIRST * _SECOND <= nanoseconds < (_LAST + 1) * _SECOND:
+    if not _MIN_TIMESTAMP_SECONDS * _SECOND <= nanoseconds < (_MAX_TIMESTAMP_SECONDS + 1) * _SECOND:
         raise EvaluationError("timestamp overflow")
     return Timestamp(nanoseconds, offset)
 

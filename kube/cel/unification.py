@@ -6,8 +6,8 @@ from typing import Any, Final
 from kube.cel.types import DYN, Kind, Type
 
 _NULLABLE: Final = (Kind.OPAQUE, Kind.OBJECT, Kind.DURATION, Kind.TIMESTAMP)
-_UNKNOWN: Final = (Kind.DYN, Kind.ERROR)
-_COMPOUND: Final = (Kind.LIST, Kind.MAP, Kind.OPAQUE)
+_WILDCARD_KINDS: Final = (Kind.DYN, Kind.ERROR)
+_PARAMETERIZED_KINDS: Final = (Kind.LIST, Kind.MAP, Kind.OPAQUE)
 
 
 class TypeParameterBindings(dict[str, Type]):
@@ -69,7 +69,7 @@ def _is_equal_or_less_specific(left: Type, right: Type) -> bool:
         return True
     if right.kind in (Kind.DYN, Kind.PARAMETER) or left.kind is not right.kind:
         return False
-    if left.kind in _COMPOUND:
+    if left.kind in _PARAMETERIZED_KINDS:
         return (
             left.name == right.name
             and len(left.parameters) == len(right.parameters)
@@ -91,14 +91,14 @@ def _is_assignable(bindings: TypeParameterBindings, given: Type, wanted: Type) -
             return valid
     if given.kind is Kind.PARAMETER:
         return _try_bind_type_parameter(bindings, wanted, given)[0]
-    if given.kind in _UNKNOWN or wanted.kind in _UNKNOWN:
+    if given.kind in _WILDCARD_KINDS or wanted.kind in _WILDCARD_KINDS:
         return True
     if given.kind is Kind.NULL or wanted.kind is Kind.NULL:
         other = wanted if given.kind is Kind.NULL else given
         return other.kind in _NULLABLE or other.kind is Kind.NULL
     if given.kind is not wanted.kind:
         return False
-    if given.kind in _COMPOUND:
+    if given.kind in _PARAMETERIZED_KINDS:
         return given.name == wanted.name and _all_assignable(bindings, given.parameters, wanted.parameters)
     return given.kind is Kind.TYPE or given.name == wanted.name
 

@@ -7,7 +7,11 @@ from collections.abc import Callable, Iterator
 from typing import Final
 
 from kube.cel.errors import CompileIssue, EvaluationError
-from kube.cel.library.formatting import ACCEPTED, interpolate_format_string, unsupported_type_error
+from kube.cel.library.formatting import (
+    ACCEPTED_KINDS_BY_VERB,
+    interpolate_format_string,
+    unsupported_type_error,
+)
 from kube.cel.patterns import compile_pattern
 from kube.cel.syntax.tree import Call, ListLiteral, Literal, MapLiteral, Node, child_nodes
 from kube.cel.types import Kind, Type
@@ -110,7 +114,7 @@ def _validate_format_call(node: Call) -> Iterator[CompileIssue]:
 
 def _find_unformattable_argument(node: Node, verb: str) -> Node | None:
     """Returns the argument or nested element that ``verb`` cannot format, or None."""
-    if node.type.kind is not Kind.DYN and node.type.kind not in ACCEPTED[verb][0]:
+    if node.type.kind is not Kind.DYN and node.type.kind not in ACCEPTED_KINDS_BY_VERB[verb][0]:
         return node
     if verb != "s" or not isinstance(node, ListLiteral | MapLiteral):
         return None

@@ -161,18 +161,18 @@ def _is_list_like(value: Any) -> bool:
 def is_less_than(left: Any, right: Any) -> bool:
     """Implements CEL's `<` for numbers, strings, bytes, booleans, timestamps and durations."""
     kind = type(left)
-    if (kind is type(right) and kind in _ORDERED) or (kind in _NUMBERS and type(right) in _NUMBERS):
+    if (kind is type(right) and kind in _ORDERED_TYPES) or (kind in _NUMBERS and type(right) in _NUMBERS):
         return bool(left < right)
     raise EvaluationError("no such overload")
 
 
-_ORDERED: Final = frozenset((bool, bytes, Duration, float, int, str, Timestamp, Uint))
+_ORDERED_TYPES: Final = frozenset((bool, bytes, Duration, float, int, str, Timestamp, Uint))
 
 
 def cel_size(value: Any) -> int:
     """Returns a value's size for cost calculation: the length of a string, bytes, list or map, and otherwise 1."""
     kind = type(value)
-    if kind in _SIZED:
+    if kind in _TYPES_WITH_LENGTH:
         return len(value)
     if kind in _TYPES:
         return 1
@@ -181,4 +181,4 @@ def cel_size(value: Any) -> int:
     return len(value) if isinstance(value, (Mapping, Sequence)) else 1
 
 
-_SIZED: Final = frozenset((str, list, dict, bytes))
+_TYPES_WITH_LENGTH: Final = frozenset((str, list, dict, bytes))

@@ -24,12 +24,12 @@ from kube.cli.errors import CommandError
 from kube.cli.flags.options import output_option
 from kube.store.wal.disk import DirectoryLockedError, OsDisk
 
-OWN_KUBECONFIG: Final = Path("~/.kube/config")
+HOME_KUBECONFIG: Final = Path("~/.kube/config")
 FOLDER: Final = Path("~/.kube/kube-actors")
 DEFAULT: Final = "default"
 INFO_FILE: Final = "cluster.json"
-STOP_SECONDS: Final = 30
-GUARD_SECONDS: Final = 10
+STOP_TIMEOUT_SECONDS: Final = 30
+GUARD_LOCK_TIMEOUT_SECONDS: Final = 10
 COLUMNS: Final = ("name", "status", "server", "nodes", "store", "kubeconfig")
 
 Facts = dict[str, Any]
@@ -75,7 +75,7 @@ class NamedCluster:
         could conclude that the name is in use.
         """
         with contextlib.closing(OsDisk(self.directory / "guard")) as guard:
-            for attempts_left in reversed(range(GUARD_SECONDS * 100)):
+            for attempts_left in reversed(range(GUARD_LOCK_TIMEOUT_SECONDS * 100)):
                 try:
                     guard.lock()
                     break
@@ -235,10 +235,10 @@ def _stop_cluster(cluster: NamedCluster) -> None:
     if not ended:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGTERM)
-    for _ in range(STOP_SECONDS * 20):
+    for _ in range(STOP_TIMEOUT_SECONDS * 20):
         if not cluster.is_running(facts):
             cluster.unregister_unless_name_reused(facts)
             click.echo(f'Stopped the cluster "{cluster.name}".')
             return
         time.sleep(0.05)
-    raise CommandError(f'process {pid} of "{cluster.name}" is still running after {STOP_SECONDS} s')
+    raise CommandError(f'process {pid} of "{cluster.name}" is still running after {STOP_TIMEOUT_SECONDS} s')

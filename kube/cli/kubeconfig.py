@@ -5,7 +5,7 @@ from pathlib import Path
 import click
 
 from kube.base import text
-from kube.cli.clusters import OWN_KUBECONFIG
+from kube.cli.clusters import HOME_KUBECONFIG
 from kube.cli.errors import CommandError
 from kube.cli.target import find_kube_up_kubeconfig, name_option
 from kube.client import errors
@@ -23,7 +23,7 @@ from kube.client.kubeconfig import kubeconfig as files
 @click.option("--merge", is_flag=True, help="Add the cluster to --into and make it current.")
 @click.option(
     "--into",
-    default=OWN_KUBECONFIG,
+    default=HOME_KUBECONFIG,
     show_default=True,
     type=click.Path(path_type=Path, dir_okay=False),
     help="The file that --merge changes.",

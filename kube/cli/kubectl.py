@@ -16,7 +16,7 @@ VERBS: Final = frozenset((
     "scale", "set", "taint", "top", "uncordon", "wait",
 ))  # fmt: skip
 _KIND_EQUIVALENTS: Final = {"create cluster": "up", "delete cluster": "down", "get clusters": "list"}
-_DOWNLOAD: Final = "https://kubernetes.io/docs/tasks/tools/"
+_KUBECTL_DOWNLOAD_URL: Final = "https://kubernetes.io/docs/tasks/tools/"
 
 
 def reject_kubectl_command(arguments: Sequence[str]) -> None:
@@ -39,4 +39,4 @@ def reject_kubectl_command(arguments: Sequence[str]) -> None:
         if shutil.which("kubectl")
         else "kubectl is not installed. Get it from"
     )
-    raise CommandError("\n".join((*lines, f"{where} {_DOWNLOAD}")))
+    raise CommandError("\n".join((*lines, f"{where} {_KUBECTL_DOWNLOAD_URL}")))

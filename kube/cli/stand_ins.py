@@ -12,7 +12,7 @@ from kube.cli.errors import CommandError
 
 PYTHON: Final = (sys.executable, "-P", "-m")
 """-P keeps a directory named kube in the user's working directory from shadowing this package."""
-_HEAD: Final = b"#!/bin/sh\nexec "
+_WRAPPER_SCRIPT_PREFIX: Final = b"#!/bin/sh\nexec "
 
 
 def is_foreign_wrapper_file(path: Path) -> bool:
@@ -24,7 +24,9 @@ def is_foreign_wrapper_file(path: Path) -> bool:
         return False
     except OSError:
         return True
-    return not (text.startswith(_HEAD) and text.endswith(b' "$@"\n') and text.count(b"\n") == 2)
+    return not (
+        text.startswith(_WRAPPER_SCRIPT_PREFIX) and text.endswith(b' "$@"\n') and text.count(b"\n") == 2
+    )
 
 
 def write_wrapper_scripts(
@@ -47,7 +49,7 @@ def write_wrapper_scripts(
         folder.mkdir(parents=True, exist_ok=True)
         for name, command in programs.items():
             new = folder / f".{name}.{os.getpid()}"
-            new.write_bytes(_HEAD + os.fsencode(f'{shlex.join(command)} "$@"\n'))
+            new.write_bytes(_WRAPPER_SCRIPT_PREFIX + os.fsencode(f'{shlex.join(command)} "$@"\n'))
             new.chmod(0o755)
             new.replace(folder / name)
     except OSError as error:

@@ -28,7 +28,7 @@ CSR_TIMEOUT_SECONDS: Final = 900.0
 """How long to wait for a CSR to be signed or denied before creating a new one. The wait is limited because
 the cluster deletes old CSRs.
 """
-_CHECK_SECONDS: Final = 60.0
+_MAX_SLEEP_SECONDS: Final = 60.0
 """The longest single sleep. Waking up regularly detects clock changes and host suspension."""
 _RENEWAL_WINDOW: Final = (0.7, 0.9)
 """A certificate is renewed at a random point between these fractions of its lifetime."""
@@ -98,9 +98,9 @@ async def _wait_until_renewal(certificate: str, clock: Clock, chance: SeededRand
     due = compute_renewal_time(certificate, chance)
     # If this clock lags behind the signer's, it may be before notBefore from the start. A new certificate
     # would not help then, so renew early only if the clock goes back even further.
-    begin = min(validity_period(certificate)[0], clock.now() - _CHECK_SECONDS)
+    begin = min(validity_period(certificate)[0], clock.now() - _MAX_SLEEP_SECONDS)
     while begin <= (now := clock.now()) < due:
-        await clock.sleep(min(due - now, _CHECK_SECONDS))
+        await clock.sleep(min(due - now, _MAX_SLEEP_SECONDS))
 
 
 async def run_certificate_rotation_loop(

@@ -24,7 +24,7 @@ _JSON: Final = json.JSONDecoder(parse_int=str, parse_float=str)
 """This decoder only finds where a value ends, so it leaves numbers unparsed."""
 _MAX_REPORTED_ERRORS: Final = 20
 """Limits the reported errors, because each one takes a pass over the whole input."""
-_MAX_GROWTH: Final = 8
+_MAX_JSON_TO_YAML_RATIO: Final = 8
 """The maximum ratio of JSON size to YAML size, which limits the expansion of YAML aliases across all
 documents of an input.
 """
@@ -62,7 +62,7 @@ def parse_manifest_documents(
     """
     try:
         text = texts.decode_and_normalize_text(data)
-        room = MAX_BYTES + _MAX_GROWTH * len(text)
+        room = MAX_BYTES + _MAX_JSON_TO_YAML_RATIO * len(text)
         for start, found in _split_documents_to_json(text, repeated):
             room -= len(found)
             if room < 0:

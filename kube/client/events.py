@@ -29,11 +29,11 @@ WARNING: Final = "Warning"
 EVENT_TYPES: Final = (NORMAL, WARNING)
 
 CACHE_ENTRIES: Final = 4096
-_CACHE_SIZE: Final = 64
+_PER_OBJECT_CACHE_SIZE: Final = 64
 """The maximum number of reasons, and of distinct events, that are cached per object."""
 _MAX_CACHED_MESSAGE_LENGTH: Final = 1024
 """Messages longer than this are cached by their digest, because a message may quote a whole object."""
-AGGREGATE_FROM: Final = 10
+AGGREGATION_THRESHOLD: Final = 10
 AGGREGATE_INTERVAL: Final = 600.0
 SPAM_BURST: Final = 25
 SPAM_RATE: Final = 1 / 300
@@ -41,7 +41,7 @@ SPAM_RATE: Final = 1 / 300
 every 5 minutes.
 """
 
-COMBINED: Final = "(combined from similar events): "
+COMBINED_MESSAGE_PREFIX: Final = "(combined from similar events): "
 
 
 class EventRecorder(Protocol):
@@ -169,7 +169,9 @@ class EventCorrelator:
         history = self._histories.get(about, ())
         if isinstance(history, tuple):
             this = _EventWithTimestamp(event, now)
-            if len(history) < AGGREGATE_FROM - 1 and _content_of(this) not in map(_content_of, history):
+            if len(history) < AGGREGATION_THRESHOLD - 1 and _content_of(this) not in map(
+                _content_of, history
+            ):
                 self._histories[about] = (*history, this)
                 return event  # the object has too few events to need aggregation or rate limiting
             earlier, history = history, _EventHistory(history[0].at)
@@ -217,8 +219,10 @@ class _EventHistory(Struct, eq=False, gc=False):
     at: float
     """The time of the last event."""
     tokens: float = SPAM_BURST
-    groups: LruCache[Any, _EventAggregationRecord] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
-    seen: LruCache[Any, _EventSeriesCount] = field(default_factory=lambda: LruCache(_CACHE_SIZE))
+    groups: LruCache[Any, _EventAggregationRecord] = field(
+        default_factory=lambda: LruCache(_PER_OBJECT_CACHE_SIZE)
+    )
+    seen: LruCache[Any, _EventSeriesCount] = field(default_factory=lambda: LruCache(_PER_OBJECT_CACHE_SIZE))
 
     def add(self, event: Event, now: float) -> Event | None:
         event, key = self._aggregate_similar_events(event, now)
@@ -236,10 +240,10 @@ class _EventHistory(Struct, eq=False, gc=False):
         messages = () if group is None or now - group.last > AGGREGATE_INTERVAL else group.messages
         if message not in messages:
             messages = (*messages, message)
-        is_combined = len(messages) >= AGGREGATE_FROM
+        is_combined = len(messages) >= AGGREGATION_THRESHOLD
         self.groups[key] = _EventAggregationRecord(messages[1:] if is_combined else messages, now)
         if is_combined:
-            return replace(event, message=f"{COMBINED}{message}"), key
+            return replace(event, message=f"{COMBINED_MESSAGE_PREFIX}{message}"), key
         return event, (*key, message, event.involved_object.field_path)
 
     def _count_repeats(self, event: Event, key: Any) -> Event:

@@ -69,7 +69,7 @@ def decode_json_manifest(data: bytes, resources: ResourceTable) -> tuple[Any, ..
         raise ValueError(f"{error}{_suggest_fix(error)}") from None
 
 
-_UNQUOTED: Final = ("int32", "int64", "float64", "bool")
+_UNQUOTED_GO_TYPES: Final = ("int32", "int64", "float64", "bool")
 """The Go types whose values are written without quotes."""
 
 _ESCAPE: Final = re.compile(r"\\u([0-9a-f]{4})")
@@ -82,9 +82,9 @@ def _suggest_fix(problem: Exception) -> str:
     mismatch = problem.mismatch if isinstance(problem, serializer.DecodeError) else None
     if mismatch is None:
         return ""
-    if mismatch.held in _UNQUOTED and mismatch.wanted == "string":
+    if mismatch.held in _UNQUOTED_GO_TYPES and mismatch.wanted == "string":
         return ": write the value in quotes"
-    if mismatch.held == "string" and mismatch.wanted in _UNQUOTED:
+    if mismatch.held == "string" and mismatch.wanted in _UNQUOTED_GO_TYPES:
         return ": write the value without quotes"
     return ""
 

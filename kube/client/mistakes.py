@@ -25,8 +25,8 @@ from kube.apimachinery.meta.v1 import Preconditions
 from kube.client import models
 
 _MAX_ERRORS_SHOWN: Final = 5
-_UNKNOWN: Final = re.compile(r'unknown field "(.*?)"')
-_STEP: Final = re.compile(r"\[(\d+)\]|\['(.*?)'\]|([^.\[\]]+)")
+_UNKNOWN_FIELD_PATTERN: Final = re.compile(r'unknown field "(.*?)"')
+_PATH_SEGMENT_PATTERN: Final = re.compile(r"\[(\d+)\]|\['(.*?)'\]|([^.\[\]]+)")
 
 ARGUMENT_CONVERSIONS: Final[Conversions] = {
     # These arguments are converted, because existing programs may pass other types.
@@ -69,7 +69,11 @@ def annotate_patch_errors(patch: Any, resource: Resource, subresource: str) -> I
     except InvalidError as error:
         if isinstance(patch, Mapping) and not resource.is_custom and subresource in ("", "status"):
             # Ignore unknown fields, because valid directives such as $patch are also reported as unknown.
-            found = [why for why in _find_type_errors(patch, resource.type, "") if not _UNKNOWN.match(why)]
+            found = [
+                why
+                for why in _find_type_errors(patch, resource.type, "")
+                if not _UNKNOWN_FIELD_PATTERN.match(why)
+            ]
             for why in found[:_MAX_ERRORS_SHOWN]:
                 error.add_note(why)
         raise
@@ -99,7 +103,7 @@ def warn_of_unknown_keys(obj: Any) -> None:
     """Warns about unknown keys in the dicts inside a typed object. This is not an error, because existing
     programs may rely on such keys being dropped.
     """
-    for why in filter(_UNKNOWN.match, _find_type_errors(obj, type(obj), "")):
+    for why in filter(_UNKNOWN_FIELD_PATTERN.match, _find_type_errors(obj, type(obj), "")):
         _warn_at_user_call_site(f"{type(obj).__name__} is written without the {why}")
 
 
@@ -108,7 +112,7 @@ def warn_about_unknown_fields(answers: Iterable[str], written: Any) -> None:
     ``written`` is the stored object.
     """
     for why in answers:
-        if unknown := _UNKNOWN.search(why):
+        if unknown := _UNKNOWN_FIELD_PATTERN.search(why):
             _warn_at_user_call_site(
                 f"{written.kind} is written without the {unknown[0]}{_suggest_field_name(type(written), unknown[1])}"
             )
@@ -116,7 +120,7 @@ def warn_about_unknown_fields(answers: Iterable[str], written: Any) -> None:
 
 def _suggest_field_name(form: Any, path: str) -> str:
     """Returns a "did you mean" hint for the first unknown field in the path, or "" if no field has a similar name."""
-    for index, _, name in _STEP.findall(path):
+    for index, _, name in _PATH_SEGMENT_PATTERN.findall(path):
         form = _list_union_member_types(form)[0]
         if index and get_origin(form) is tuple:
             form = get_args(form)[0]
@@ -136,15 +140,19 @@ def find_error_path(complaint: str, data: bytes, kind: type) -> tuple[str | int,
     """Returns the path (keys and indexes) of the field that a decoder error refers to, or () if it is not
     found. The path in the error itself can lack indexes and map keys.
     """
-    if unknown := _UNKNOWN.search(complaint):
+    if unknown := _UNKNOWN_FIELD_PATTERN.search(complaint):
         path = unknown[1]
     else:
         try:
             found = _find_type_errors(msgspec.json.decode(data), kind, "")
-            path = next((each for each in found if not _UNKNOWN.match(each)), "").partition(": ")[0]
+            path = next((each for each in found if not _UNKNOWN_FIELD_PATTERN.match(each)), "").partition(
+                ": "
+            )[0]
         except (msgspec.DecodeError, RecursionError, TypeError):
             return ()
-    return tuple(int(index) if index else key or name for index, key, name in _STEP.findall(path))
+    return tuple(
+        int(index) if index else key or name for index, key, name in _PATH_SEGMENT_PATTERN.findall(path)
+    )
 
 
 def _warn_at_user_call_site(text: str) -> None:

@@ -24,7 +24,7 @@ from kube.client.interface import (
 )
 from kube.client.kinds import Kind, T, resolve_resource, resource_for_kind
 
-_BUILT_IN: Final = "kube.api.types."
+_BUILT_IN_MODULE_PREFIX: Final = "kube.api.types."
 """The module prefix of the built-in types, which are the only types that support strategic merge patches."""
 
 PatchName = Literal["apply", "json", "merge", "strategic"]
@@ -456,7 +456,7 @@ def _encode_patch(
         if isinstance(patch, Sequence) and not isinstance(patch, bytes):
             name = "json"
         else:
-            name = "strategic" if of.type_reference.startswith(_BUILT_IN) else "merge"
+            name = "strategic" if of.type_reference.startswith(_BUILT_IN_MODULE_PREFIX) else "merge"
     elif name not in PATCH_TYPES:
         raise ValueError(f"the type of a patch is one of {', '.join(PATCH_TYPES)}, not {name!r}")
     data = patch if isinstance(patch, bytes) else serializer.encode(patch)

@@ -18,7 +18,7 @@ from kube.base.metrics import Counter, Gauge, Histogram, MetricFamily, Metrics
 
 K = TypeVar("K", bound=Hashable)
 
-_RESOLUTION: Final = 1e-6
+_TIMER_TOLERANCE_SECONDS: Final = 1e-6
 """A delayed item counts as due this many seconds early, because rounding can make its timer fire early. With
 a simulated clock, that timer would otherwise be restarted forever. Every delay is at least twice this long.
 """
@@ -147,7 +147,7 @@ class WorkQueue(Generic[K]):
         if seconds <= 0:
             self.add(item)
             return
-        ready = self._now() + max(seconds, 2 * _RESOLUTION)
+        ready = self._now() + max(seconds, 2 * _TIMER_TOLERANCE_SECONDS)
         if item in self._waiting and self._waiting[item] <= ready:
             return
         self._waiting[item] = ready
@@ -194,7 +194,7 @@ class WorkQueue(Generic[K]):
     def enqueue_due_items(self) -> None:
         """Adds the items whose delay has expired."""
         heap, waiting = self._waiting_heap, self._waiting
-        due = self._now() + _RESOLUTION
+        due = self._now() + _TIMER_TOLERANCE_SECONDS
         while heap and heap[0][0] <= due:
             ready, _, item = heapq.heappop(heap)
             if waiting.get(item) == ready:  # skip entries superseded by an earlier time
@@ -256,7 +256,7 @@ class _QueueMetrics:
 
         def register_gauge(what: str, text: str, read: Callable[[], float]) -> MetricFamily[Gauge]:
             family = metrics.gauge(f"workqueue_{what}", text, _LABELS)
-            family.add_callback_child(read, name)
+            family.add_callback_series(read, name)
             return family
 
         self.adds = create_queue_counter("adds", "Total number of adds handled by workqueue")

@@ -16,7 +16,7 @@ from kube.controllers.endpointslice.reconciler import MANAGED_BY, MAX_ENDPOINTS,
 from kube.controllers.endpointslicemirroring import CONTROLLER as MIRRORING
 from kube.controllers.endpointslicemirroring import MAX_ADDRESSES
 from kube.controllers.framework.interface import Listers
-from kube.controllers.nodelifecycle.roster import EXCLUDED
+from kube.controllers.nodelifecycle.roster import EXCLUDE_DISRUPTION_LABEL
 
 
 class CacheGauge(Struct, frozen=True):
@@ -29,7 +29,7 @@ class CacheGauge(Struct, frozen=True):
     labels: tuple[str, ...] = ()
 
 
-def _object_count_metric_reading(objects: Iterable[Any]) -> Reading:
+def _collect_object_count(objects: Iterable[Any]) -> Reading:
     return (((), sum(1 for _ in objects)),)
 
 
@@ -43,7 +43,7 @@ def _collect_metric_per_zone(measure: Callable[[list[bool]], float], nodes: Iter
     """Returns one sample per zone. ``measure`` is called with the readiness of each node in the zone."""
     ready: dict[str, list[bool]] = {}
     for node in nodes:
-        if EXCLUDED not in node.metadata.labels:
+        if EXCLUDE_DISRUPTION_LABEL not in node.metadata.labels:
             ready.setdefault(zone_key(node.metadata.labels), []).append(is_node_ready(node))
     return [((zone,), measure(each)) for zone, each in ready.items()]
 
@@ -167,7 +167,7 @@ GAUGES_BY_CONTROLLER: Final[Mapping[str, tuple[CacheGauge, ...]]] = {
             "horizontal_pod_autoscaler_controller_num_horizontal_pod_autoscalers",
             "Number of HorizontalPodAutoscalers.",
             _AUTOSCALERS,
-            _object_count_metric_reading,
+            _collect_object_count,
         ),
         CacheGauge(
             "horizontal_pod_autoscaler_controller_desired_replicas",

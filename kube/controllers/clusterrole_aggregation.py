@@ -11,7 +11,7 @@ from kube.api.types.rbac_v1 import ClusterRole, PolicyRule
 from kube.apimachinery import labels
 from kube.controllers.framework.interface import Environment, Result, Watch
 
-_AGGREGATED: Final = "clusterrole-aggregation/aggregated"
+_AGGREGATED_ROLES_INDEX: Final = "clusterrole-aggregation/aggregated"
 
 
 def _index_aggregated_roles(role: ClusterRole) -> tuple[str, ...]:
@@ -51,7 +51,11 @@ class ClusterRoleAggregationController:
 
     def watches(self) -> Sequence[Watch[Any]]:
         return (
-            Watch(ClusterRole, self._keys_for_role_change, indexes={_AGGREGATED: _index_aggregated_roles}),
+            Watch(
+                ClusterRole,
+                self._keys_for_role_change,
+                indexes={_AGGREGATED_ROLES_INDEX: _index_aggregated_roles},
+            ),
         )
 
     def _keys_for_role_change(self, old: ClusterRole | None, new: ClusterRole | None) -> Iterable[str]:
@@ -62,7 +66,7 @@ class ClusterRoleAggregationController:
             == (new.rules, new.aggregation_rule, new.metadata.labels)
         ):
             return ()
-        return [role.metadata.name for role in self._roles.by_index(_AGGREGATED, "")]
+        return [role.metadata.name for role in self._roles.by_index(_AGGREGATED_ROLES_INDEX, "")]
 
     async def reconcile(self, key: str) -> Result:
         role = self._roles.get("", key)

@@ -28,12 +28,12 @@ from kube.controllers.framework.pod_control import is_namespace_terminating, pod
 
 CONTROLLER: Final = "endpointslicemirroring-controller.k8s.io"
 SKIP_MIRROR: Final = "endpointslice.kubernetes.io/skip-mirror"
-LEADER: Final = "control-plane.alpha.kubernetes.io/leader"
+LEADER_ELECTION_ANNOTATION: Final = "control-plane.alpha.kubernetes.io/leader"
 """The annotation that marks an Endpoints object as a leader election lock."""
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 MAX_ADDRESSES: Final = 1000
 """The maximum number of addresses that are mirrored per subset, and per slice."""
-MIRRORED: Final = "mirrored"
+BY_MIRRORED_ENDPOINTS: Final = "mirrored"
 """An index of EndpointSlices by the key of the Endpoints that they mirror."""
 _endpoints_keys: Final = partial(service_keys_of_managed_slices, CONTROLLER)
 
@@ -135,7 +135,7 @@ class EndpointSliceMirroringController:
         return (
             Watch(Endpoints, self._keys_for_endpoints),
             Watch(Service, self._keys_for_service),
-            Watch(EndpointSlice, _endpoints_keys, {MIRRORED: _endpoints_keys}),
+            Watch(EndpointSlice, _endpoints_keys, {BY_MIRRORED_ENDPOINTS: _endpoints_keys}),
         )
 
     def _keys_for_endpoints(self, old: Endpoints | None, new: Endpoints | None) -> Iterable[str]:
@@ -159,7 +159,7 @@ class EndpointSliceMirroringController:
 
     async def _sync(self, key: str) -> None:
         endpoints, service = self._endpoints.get_by_key(key), self._services.get_by_key(key)
-        held = self._slices.by_index(MIRRORED, key)
+        held = self._slices.by_index(BY_MIRRORED_ENDPOINTS, key)
         if endpoints is None or service is None or service.spec.selector or not _should_mirror(endpoints):
             for each in held:
                 await self._delete_slice(each)
@@ -240,4 +240,6 @@ def _count_endpoint_changes(wanted: MirroredEndpoints, held: Iterable[EndpointSl
 
 def _should_mirror(endpoints: Endpoints) -> bool:
     metadata = endpoints.metadata
-    return metadata.labels.get(SKIP_MIRROR) != "true" and LEADER not in metadata.annotations
+    return (
+        metadata.labels.get(SKIP_MIRROR) != "true" and LEADER_ELECTION_ANNOTATION not in metadata.annotations
+    )

@@ -121,7 +121,7 @@ def _build_node_lifecycle_config(module: Any, settings: ControllerSettings) -> A
     )
 
 
-_ARGUMENTS: Final[Mapping[str, Callable[[Any, ControllerSettings], Any]]] = {
+_CONFIG_BUILDERS: Final[Mapping[str, Callable[[Any, ControllerSettings], Any]]] = {
     "root-ca-certificate-publisher": lambda _, settings: settings.root_ca,
     "namespace": lambda _, settings: settings.namespace_deletion_delay,
     "csrsigning": lambda _, settings: settings.sign_certificate,
@@ -145,8 +145,8 @@ def _create_controller(
     path, maker = _CONTROLLERS[name]
     module = import_module(f"kube.controllers.{path}")
     arguments = []
-    if settings is not None and name in _ARGUMENTS:
-        arguments.append(_ARGUMENTS[name](module, settings))
+    if settings is not None and name in _CONFIG_BUILDERS:
+        arguments.append(_CONFIG_BUILDERS[name](module, settings))
     controller: Controller = getattr(module, maker)(environment, *arguments)
     return controller
 

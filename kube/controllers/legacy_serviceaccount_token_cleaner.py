@@ -12,9 +12,9 @@ from kube.api.helpers.legacy_tokens import (
     ACCOUNT_NAME,
     INVALID_SINCE,
     LAST_USED,
-    SINCE,
-    TRACKING,
+    TRACKING_CONFIG_MAP_NAME,
     TRACKING_NAMESPACE,
+    TRACKING_SINCE_KEY,
     TYPE,
     format_date,
     parse_date,
@@ -116,7 +116,7 @@ class LegacyServiceAccountTokenCleaner:
         that is unknown.
         """
         with ignoring_errors(is_not_found):
-            found = await self._client.get(ConfigMap, TRACKING, namespace=TRACKING_NAMESPACE)
-            if (start := parse_date(found.data.get(SINCE, ""))) is not None:
+            found = await self._client.get(ConfigMap, TRACKING_CONFIG_MAP_NAME, namespace=TRACKING_NAMESPACE)
+            if (start := parse_date(found.data.get(TRACKING_SINCE_KEY, ""))) is not None:
                 return start + DAY
         return float("inf")

@@ -29,9 +29,9 @@ from kube.controllers.framework.interface import (
 
 FINALIZER: Final = "kubernetes"
 PODS: Final = ("", "pods")
-FINALIZER_ESTIMATE: Final = 15
+FINALIZER_ESTIMATE_SECONDS: Final = 15
 """The estimated time, in seconds, that a namespace's objects need to run their finalizers."""
-FIRST_RETRY: Final = 0.25
+FIRST_RETRY_SECONDS: Final = 0.25
 """The seconds before the first retry for a namespace that is not empty yet. The delay doubles with each
 retry, up to ``estimate / 2 + 1``, where ``estimate`` is the expected time until it is empty.
 """
@@ -79,7 +79,7 @@ class RemainingContent(Struct, frozen=True):
         )
 
 
-NOTHING: Final = RemainingContent()
+NO_REMAINING_CONTENT: Final = RemainingContent()
 
 
 def find_failing_conditions(remains: RemainingContent) -> dict[str, tuple[str, str]]:
@@ -140,12 +140,12 @@ def summarize_remaining_objects(
 ) -> RemainingContent:
     """Summarizes the objects of one resource that remain after a deletion pass."""
     if not items:
-        return NOTHING
+        return NO_REMAINING_CONTENT
     finalizers = Counter(name for item in items for name in item.metadata.finalizers)
     errors: tuple[str, ...] = ()
     if not estimate:
         if finalizers:
-            estimate = FINALIZER_ESTIMATE
+            estimate = FINALIZER_ESTIMATE_SECONDS
         else:
             of = f"{row.api_version if row.group else '/' + row.version}, Resource={row.plural}"
             errors = (f"unexpected items still remain in namespace: {namespace} for gvr: {of}",)
@@ -153,7 +153,7 @@ def summarize_remaining_objects(
 
 
 def compute_retry_delay(estimate: int, attempt: int) -> float:
-    return min(FIRST_RETRY * 2.0 ** min(attempt, 30), estimate / 2 + 1)
+    return min(FIRST_RETRY_SECONDS * 2.0 ** min(attempt, 30), estimate / 2 + 1)
 
 
 class NamespaceController:
@@ -214,7 +214,7 @@ class NamespaceController:
         if remains.errors:
             raise ApiError(500, "InternalError", "; ".join(remains.errors))
         if remains.resources or remains.unknown:
-            self._attempts[key] = (attempt + 1, self._environment.monotonic() + FIRST_RETRY)
+            self._attempts[key] = (attempt + 1, self._environment.monotonic() + FIRST_RETRY_SECONDS)
             return Result(compute_retry_delay(remains.estimate, attempt))
         await self._finalize_namespace(namespace)
         return Result()
@@ -230,7 +230,9 @@ class NamespaceController:
             if row.namespaced and {"delete", "list"} <= set(row.verbs)
         ]
         pods = [row for row in rows if (row.group, row.plural) == PODS]
-        remains = RemainingContent(estimate=FINALIZER_ESTIMATE if unknown else 0, unknown=tuple(unknown))
+        remains = RemainingContent(
+            estimate=FINALIZER_ESTIMATE_SECONDS if unknown else 0, unknown=tuple(unknown)
+        )
         remains += await self._delete_resources(namespace, pods)
         if remains.resources:
             return remains
@@ -240,10 +242,10 @@ class NamespaceController:
         results = await self._environment.gather(
             [partial(self._delete_objects_of_resource, namespace, row) for row in rows]
         )
-        total = NOTHING
+        total = NO_REMAINING_CONTENT
         for result in results:
             # Most kinds have no objects, so skipping empty results saves time.
-            if result is not NOTHING:
+            if result is not NO_REMAINING_CONTENT:
                 total += RemainingContent(errors=(str(result),)) if isinstance(result, Exception) else result
         return total
 
@@ -258,7 +260,7 @@ class NamespaceController:
                 pods = items if (row.group, row.plural) == PODS else ()
                 estimate = estimate_grace_period(pods, to_seconds(deleted_at), self._environment.now())
                 return summarize_remaining_objects(row, name, left, estimate)
-        return NOTHING
+        return NO_REMAINING_CONTENT
 
     async def _list_objects(self, row: Resource, namespace: str) -> Sequence[Any]:
         return (await self._client.list(row, namespace=namespace)).items

@@ -99,7 +99,7 @@ class CidrSet:
         return range(max(first, 0), min(last, self.size - 1) + 1)
 
 
-_READINGS: Final[Mapping[str, tuple[str, Callable[[CidrSet], float]]]] = {
+_CIDR_SET_METRICS: Final[Mapping[str, tuple[str, Callable[[CidrSet], float]]]] = {
     "cidrset_cidrs_allocations_total": ("CIDRs allocated to nodes.", lambda cidrs: cidrs.allocations),
     "cidrset_cidrs_releases_total": ("CIDRs released by nodes.", lambda cidrs: cidrs.releases),
     "cirdset_max_cidrs": ("Maximum number of CIDRs.", lambda cidrs: cidrs.size),  # the typo is upstream's
@@ -108,7 +108,7 @@ _READINGS: Final[Mapping[str, tuple[str, Callable[[CidrSet], float]]]] = {
 
 
 def _register_cidr_set_metrics(metrics: Metrics, sets: Sequence[CidrSet]) -> None:
-    for name, (text, read) in _READINGS.items():
+    for name, (text, read) in _CIDR_SET_METRICS.items():
         metrics.register_callback(
             f"node_ipam_controller_{name}",
             text,

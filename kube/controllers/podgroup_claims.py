@@ -17,8 +17,8 @@ from kube.client.keys import meta_namespace_key, object_key
 from kube.controllers.framework.interface import Environment, Result, Watch, own_key
 from kube.controllers.resourceclaim import BY_OWNER, ResourceClaimController, index_by_owner_uid
 
-_MEMBERS: Final = "podgroup/claiming"
-_HELD: Final = "resourceclaim/podgroup"
+_PODS_BY_GROUP_INDEX: Final = "podgroup/claiming"
+_CLAIMS_BY_GROUP_INDEX: Final = "resourceclaim/podgroup"
 
 
 def _index_pod_by_group(pod: Pod) -> Sequence[str]:
@@ -47,11 +47,11 @@ class PodGroupClaims(ResourceClaimController):
     def watches(self) -> Sequence[Watch[Any]]:
         return (
             Watch(PodGroup, own_key),
-            Watch(Pod, self._queue_keys_for_pod_change, {_MEMBERS: _index_pod_by_group}),
+            Watch(Pod, self._queue_keys_for_pod_change, {_PODS_BY_GROUP_INDEX: _index_pod_by_group}),
             Watch(
                 ResourceClaim,
                 self._queue_keys_for_claim_change,
-                {BY_OWNER: index_by_owner_uid, _HELD: _index_by_reserving_group},
+                {BY_OWNER: index_by_owner_uid, _CLAIMS_BY_GROUP_INDEX: _index_by_reserving_group},
             ),
             Watch(ResourceClaimTemplate, self._group_keys_for_claim_template),
         )
@@ -86,7 +86,7 @@ class PodGroupClaims(ResourceClaimController):
     async def reconcile(self, key: str) -> Result:
         group = self._groups.get_by_key(key)
         if group is None:
-            for claim in tuple(self._claims.by_index(_HELD, key)):
+            for claim in tuple(self._claims.by_index(_CLAIMS_BY_GROUP_INDEX, key)):
                 await self._sync_claim(claim)
         elif group.spec.resource_claims and group.metadata.deletion_timestamp is None:
             await self._sync_pod_group_claims(group)
@@ -101,7 +101,7 @@ class PodGroupClaims(ResourceClaimController):
                 names[each.name] = claim.metadata.name
         if names != before:
             await self._patch_claim_statuses(group, names)
-        for pod in tuple(self._pods.by_index(_MEMBERS, meta_namespace_key(group))):
+        for pod in tuple(self._pods.by_index(_PODS_BY_GROUP_INDEX, meta_namespace_key(group))):
             known = {each.name: each.resource_claim_name for each in pod.status.resource_claim_statuses}
             shared = {
                 each.name: names[each.name]

@@ -14,7 +14,7 @@ from kube.api.types.scheduling_v1beta1 import PodGroup
 from kube.controllers.framework.interface import NOT_CACHED, Environment, Result, Watch, own_key
 
 FINALIZER: Final = "scheduling.k8s.io/podgroup-protection"
-_MEMBERS: Final = "podgroup/members"
+_PODS_BY_GROUP_INDEX: Final = "podgroup/members"
 
 
 def _index_pod_by_group(pod: Pod) -> Sequence[str]:
@@ -22,7 +22,7 @@ def _index_pod_by_group(pod: Pod) -> Sequence[str]:
     return () if key is None or is_pod_terminal(pod) else (key,)
 
 
-_INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {_MEMBERS: _index_pod_by_group}
+_INDEX: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {_PODS_BY_GROUP_INDEX: _index_pod_by_group}
 
 
 def _is_deletion_candidate(group: PodGroup) -> bool:
@@ -56,7 +56,11 @@ class PodGroupProtection:
 
     async def reconcile(self, key: str) -> Result:
         group = self._groups.get_by_key(key)
-        if group is None or not _is_deletion_candidate(group) or any(self._pods.by_index(_MEMBERS, key)):
+        if (
+            group is None
+            or not _is_deletion_candidate(group)
+            or any(self._pods.by_index(_PODS_BY_GROUP_INDEX, key))
+        ):
             return Result()
         metadata = group.metadata
         # Ask the server, as the cache may lack new pods.

@@ -44,7 +44,7 @@ POD_CLAIM_NAME_ANNOTATION: Final = "resource.kubernetes.io/pod-claim-name"
 MAX_GENERATE_NAME_LENGTH: Final = 57
 """The maximum length of a ResourceClaim's generateName."""
 
-_POD: Final = "pod:"
+_POD_KEY_PREFIX: Final = "pod:"
 """The work queue key prefix for pods."""
 BY_TEMPLATE: Final = "resourceclaim/template"
 BY_OWNER: Final = "resourceclaim/owner"
@@ -118,13 +118,15 @@ class ResourceClaimController:
             return ()
         if new is None or _is_pod_terminal_or_never_runs(new):
             return resource_claim_keys(pod)
-        return (f"{_POD}{meta_namespace_key(new)}",)
+        return (f"{_POD_KEY_PREFIX}{meta_namespace_key(new)}",)
 
     def _queue_keys_for_claim_change(
         self, old: ResourceClaim | None, new: ResourceClaim | None
     ) -> Iterable[str]:
         (key,) = own_key(old, new)
-        pods = [f"{_POD}{meta_namespace_key(pod)}" for pod in self._pods.by_index(BY_DEVICE_CLAIM, key)]
+        pods = [
+            f"{_POD_KEY_PREFIX}{meta_namespace_key(pod)}" for pod in self._pods.by_index(BY_DEVICE_CLAIM, key)
+        ]
         return pods if new is None else [key, *pods]
 
     def _group_keys_for_claim_template(
@@ -133,11 +135,11 @@ class ResourceClaimController:
         if old is not None or new is None:
             return ()
         pods = self._pods.by_index(BY_TEMPLATE, meta_namespace_key(new))
-        return [f"{_POD}{meta_namespace_key(pod)}" for pod in pods]
+        return [f"{_POD_KEY_PREFIX}{meta_namespace_key(pod)}" for pod in pods]
 
     async def reconcile(self, key: str) -> Result:
-        if key.startswith(_POD):
-            pod = self._pods.get_by_key(key.removeprefix(_POD))
+        if key.startswith(_POD_KEY_PREFIX):
+            pod = self._pods.get_by_key(key.removeprefix(_POD_KEY_PREFIX))
             if pod is not None and pod.metadata.deletion_timestamp is None and not is_pod_terminal(pod):
                 await self._sync_pod(pod)
         elif (claim := self._claims.get_by_key(key)) is not None:

@@ -49,15 +49,15 @@ from kube.controllers.framework.interface import (
 
 RECOUNT_DELAY: Final = 5.0
 """A quota's usage is recounted once the quota has been idle for this many seconds."""
-_MARGIN: Final = 0.1
+_DEADLINE_MARGIN_SECONDS: Final = 0.1
 """Extra seconds to wait, to be sure that a deadline has passed."""
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
-_CLASSES: Final = ("resource.k8s.io", "deviceclasses")
-NEEDED: Final = {"create", "delete", "list", "watch"}
+_DEVICE_CLASS_RESOURCE: Final = ("resource.k8s.io", "deviceclasses")
+REQUIRED_VERBS: Final = {"create", "delete", "list", "watch"}
 
 
 def can_be_limited_by_quota(row: Resource) -> bool:
-    return row.namespaced and set(row.verbs) >= NEEDED and (row.group, row.plural) not in IGNORED
+    return row.namespaced and set(row.verbs) >= REQUIRED_VERBS and (row.group, row.plural) not in IGNORED
 
 
 def compute_usage_tracked_by_quota(
@@ -98,7 +98,7 @@ class ResourceQuotaController:
         classes = [
             Watch(row.gvr, self._on_device_class_change)
             for row in rows
-            if (row.group, row.plural) == _CLASSES
+            if (row.group, row.plural) == _DEVICE_CLASS_RESOURCE
         ]
         for watch in classes:
             self._classes = self._listers.lister(watch.kind)
@@ -165,7 +165,7 @@ class ResourceQuotaController:
         """
         overdue = quota_release_time(obj) if isinstance(obj, Pod) else None
         if overdue is not None and (left := overdue - self._environment.now()) >= 0:
-            self._environment.enqueue_after(meta_namespace_key(quota), left + _MARGIN)
+            self._environment.enqueue_after(meta_namespace_key(quota), left + _DEADLINE_MARGIN_SECONDS)
 
     def _record_released_usage(
         self, quota: ResourceQuota, row: Resource, old: Any, new: HasMetadata | None

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from kube.api.helpers.services import RANGE_FINALIZER
+from kube.api.helpers.services import SERVICE_CIDR_FINALIZER
 from kube.api.types.core_v1 import Service
 from kube.api.types.networking_v1 import ServiceCIDR, ServiceCIDRStatus
 from kube.api.validation.checks import parse_cidr, parse_ip
@@ -21,7 +21,7 @@ GRACE_SECONDS: Final = 10.0
 """The seconds that API servers need to stop allocating IPs from a deleted ServiceCIDR."""
 
 _READY: Final = Condition(type="Ready", status="True", message="Kubernetes Service CIDR is ready")
-_NEEDED: Final = Condition(
+_STILL_IN_USE_CONDITION: Final = Condition(
     type="Ready",
     status="False",
     reason="Terminating",
@@ -63,17 +63,17 @@ class ServiceCIDRController:
             return Result()
         deleted, finalizers = found.metadata.deletion_timestamp, found.metadata.finalizers
         if deleted is None:
-            if RANGE_FINALIZER not in finalizers:
+            if SERVICE_CIDR_FINALIZER not in finalizers:
                 found = await self._client.update(
-                    with_metadata(found, "finalizers", (*finalizers, RANGE_FINALIZER))
+                    with_metadata(found, "finalizers", (*finalizers, SERVICE_CIDR_FINALIZER))
                 )
             await self._update_condition(found, _READY)
         elif is_cidr_in_use(found, self._ranges, self._services):
-            await self._update_condition(found, _NEEDED)
+            await self._update_condition(found, _STILL_IN_USE_CONDITION)
         elif (left := GRACE_SECONDS - elapsed_seconds(to_seconds(deleted), self._now())) > 0:
             return Result(left)
-        elif RANGE_FINALIZER in finalizers:
-            others = tuple(each for each in finalizers if each != RANGE_FINALIZER)
+        elif SERVICE_CIDR_FINALIZER in finalizers:
+            others = tuple(each for each in finalizers if each != SERVICE_CIDR_FINALIZER)
             await self._client.update(with_metadata(found, "finalizers", others))
         return Result()
 

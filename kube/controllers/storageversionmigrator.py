@@ -25,11 +25,11 @@ SUCCEEDED: Final = "Succeeded"
 FAILED: Final = "Failed"
 VERBS: Final = ("update", "patch", "list")
 MANAGER: Final = "storage-version-migrator-controller"
-RUNNER: Final = "migration-runner-controller"
+RUNNER_FIELD_MANAGER: Final = "migration-runner-controller"
 TIMEOUT: Final = 60.0
 """How long a migration waits for its resource to be served, in seconds since the migration was created."""
 BATCH_SIZE: Final = 50
-_IS_RUNNING: Final = "The migration is running"
+_RUNNING_MESSAGE: Final = "The migration is running"
 _SUCCEEDED_REASON: Final = "StorageVersionMigrationSucceeded"
 _FAILED_REASON: Final = "StorageVersionMigrationFailed"
 
@@ -94,7 +94,7 @@ class StorageVersionMigratorController:
     async def _run_migration(self, migration: StorageVersionMigration) -> None:
         if not _is_migration_running(migration):
             await self._update_crd_status(migration, "True", "MigrationRunning", "Migration {} is running")
-            await self._write_condition(migration, RUNNING, "MigrationRunning", _IS_RUNNING)
+            await self._write_condition(migration, RUNNING, "MigrationRunning", _RUNNING_MESSAGE)
             return  # the status update requeues the key
         try:
             row = self._resolve_resource(migration)
@@ -121,7 +121,7 @@ class StorageVersionMigratorController:
         """Reports the progress and the final result. If ``error`` is transient, raises it instead, so that
         the migration is retried.
         """
-        progress = _IS_RUNNING
+        progress = _RUNNING_MESSAGE
         if total:
             progress += (
                 f", {left}/{total} objects not yet migrated"
@@ -257,7 +257,7 @@ class StorageVersionMigratorController:
             body,
             type="apply",
             subresource="status",
-            field_manager=RUNNER,
+            field_manager=RUNNER_FIELD_MANAGER,
             force=True,
         )
 

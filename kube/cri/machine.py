@@ -42,7 +42,7 @@ _UNSHARE_OPTIONS: Final = (
 )
 INIT_SOCKET_NAME: Final = "machine.sock"
 """The file name of the init process's Unix socket in the machine's directory."""
-_SETUP: Final = """
+_NAMESPACE_SETUP_SCRIPT: Final = """
 mount --make-rshared /      # containers can take part in later mounts of the node, but not this host
 exec 9<"$0"                 # the node's folder stays visible even if it lies below /run
 mount -t tmpfs run /run
@@ -53,8 +53,8 @@ mount --make-shared "$0"
 ip link set lo up
 """
 MACHINE_STOPPED_MESSAGE: Final = "the node's init process has exited, which stopped all of its containers"
-_COMPLETE: Final = "run/machine-is-complete"
-_HIDE_UNIFIED: Final = """
+_SETUP_COMPLETE_FILE: Final = "run/machine-is-complete"
+_HIDE_CGROUP_V2_SCRIPT: Final = """
 if mountpoint -q /sys/fs/cgroup/unified; then
     umount /sys/fs/cgroup/unified || true  # root of a user namespace can only cover it
     mount -t tmpfs hidden /sys/fs/cgroup/unified
@@ -139,7 +139,7 @@ class NodeLinuxNamespaces:
         """
         self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
         if await self._try_connect_to_init_process():
-            if (self.root / _COMPLETE).exists():
+            if (self.root / _SETUP_COMPLETE_FILE).exists():
                 return False
             await self.close()  # the previous process was killed during setup
         await self._start_init()
@@ -149,7 +149,7 @@ class NodeLinuxNamespaces:
             await self.run(
                 "sh",
                 "-ec",
-                f"{_SETUP}{_HIDE_UNIFIED if self.is_root else _HIDE_CGROUPS}\ntouch /{_COMPLETE}",
+                f"{_NAMESPACE_SETUP_SCRIPT}{_HIDE_CGROUP_V2_SCRIPT if self.is_root else _HIDE_CGROUPS}\ntouch /{_SETUP_COMPLETE_FILE}",
                 str(self.folder.absolute()),
             )
         except BaseException:
@@ -331,7 +331,7 @@ class NodeLinuxNamespaces:
         was_killed = not self.is_running
         life, self._init_connection = self._init_connection, None
         with life, suppress(ConnectionError):
-            life.send(machine_init.END)
+            life.send(machine_init.SHUTDOWN_MESSAGE)
             await asyncio.get_running_loop().sock_recv(life, 1)
         if was_killed and self.is_root:
             await asyncio.to_thread(machine_init.remove_cgroups, self.cgroup)

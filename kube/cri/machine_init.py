@@ -24,10 +24,10 @@ from typing import Final
 assert sys.platform == "linux"
 
 READY: Final = b"ready\n"
-END: Final = b"end"
-_NEW_NETWORK: Final = 0x4000_0000
-_ATTEMPTS: Final = 5000
-_PAUSE: Final = 0.002
+SHUTDOWN_MESSAGE: Final = b"end"
+_CLONE_NEWNET: Final = 0x4000_0000
+_MAX_POLL_ATTEMPTS: Final = 5000
+_POLL_INTERVAL_SECONDS: Final = 0.002
 _FIRST_CONNECT_TIMEOUT: Final = 10.0
 """The seconds to wait for the process that started the machine to connect."""
 
@@ -79,7 +79,7 @@ def _serve_control_connections(
                 message = each.recv(4096)
             except ConnectionError:
                 message = b""
-            if message == END:
+            if message == SHUTDOWN_MESSAGE:
                 return
             if message:
                 with suppress(OSError):
@@ -112,7 +112,7 @@ def _open_socket(family: int, kind: int, protocol: int, namespace: str) -> socke
 
 
 def _enter_network_namespace(namespace: int) -> None:
-    if ctypes.CDLL(None, use_errno=True).setns(namespace, _NEW_NETWORK) != 0:
+    if ctypes.CDLL(None, use_errno=True).setns(namespace, _CLONE_NEWNET) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
 
@@ -127,10 +127,10 @@ def _stop_nested_machines() -> None:
                 os.kill(int(process.name), signal.SIGTERM)
                 inner.append(process)
     # Poll, because the nested init processes are not necessarily children of this process.
-    for _ in range(_ATTEMPTS):
+    for _ in range(_MAX_POLL_ATTEMPTS):
         if not any(process.exists() for process in inner):
             break
-        time.sleep(_PAUSE)
+        time.sleep(_POLL_INTERVAL_SECONDS)
 
 
 def _kill_all_processes() -> None:
@@ -143,7 +143,7 @@ def _kill_all_processes() -> None:
 def remove_cgroups(cgroup: str) -> None:
     """Removes a cgroup and its descendants from all hierarchies."""
     root = Path("/sys/fs/cgroup")
-    attempts = _ATTEMPTS
+    attempts = _MAX_POLL_ATTEMPTS
     for top in (each for each in (root, *root.glob("*/")) if (each / "cgroup.procs").exists()):
         for folder, _, _ in os.walk(f"{top}{cgroup}", topdown=False):
             while attempts:
@@ -152,7 +152,7 @@ def remove_cgroups(cgroup: str) -> None:
                     break
                 except OSError:  # a process in the cgroup is still exiting
                     attempts -= 1
-                    time.sleep(_PAUSE)
+                    time.sleep(_POLL_INTERVAL_SECONDS)
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ from kube.base.processes import has_process_exited, process_identity
 from kube.cri.machine import INIT_SOCKET_NAME, remove_machine_cgroups
 
 _PREFIX: Final = "kube-nodes-"
-_OWNER: Final = "process"
+_OWNER_PROCESS_FILE: Final = "process"
 
 
 class NodeDirectoryRoot:
@@ -28,7 +28,7 @@ class NodeDirectoryRoot:
         if root is None:
             _remove_abandoned_dirs()
             root = self._temporary = Path(mkdtemp(prefix=_PREFIX))
-            (root / _OWNER).write_text(process_identity())
+            (root / _OWNER_PROCESS_FILE).write_text(process_identity())
         folder = root / node
         folder.mkdir(parents=True, exist_ok=True)
         folder.chmod(0o700)  # keep pod logs and volumes private
@@ -48,7 +48,7 @@ def _remove_abandoned_dirs() -> None:
     """Removes the node directories that crashed processes left behind, along with the cgroups of their nodes."""
     for folder in Path(gettempdir()).glob(f"{_PREFIX}*"):
         with suppress(OSError):
-            if has_process_exited((folder / _OWNER).read_text()):
+            if has_process_exited((folder / _OWNER_PROCESS_FILE).read_text()):
                 for listener in (
                     *folder.glob(f"*/{INIT_SOCKET_NAME}"),
                     *folder.glob(f"*/*/{INIT_SOCKET_NAME}"),

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from kube.cri.programs.runner import HostProgramRunner
     from kube.cri.registries import RegistrySettings
 
-TRIAL_LIMITS: Final = LinuxContainerConfig(
+TEST_CONTAINER_LIMITS: Final = LinuxContainerConfig(
     LinuxContainerResources(
         cpu_shares=2, cpu_period=100_000, cpu_quota=100_000, memory_limit_in_bytes=64 << 20
     )

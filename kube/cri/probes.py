@@ -18,7 +18,7 @@ from kube.cri.interface import RuntimeServiceError
 
 MAX_REDIRECTS: Final = 10
 _VERSION: Final = ".".join(KUBERNETES_GIT_VERSION.lstrip("v").split(".")[:2])
-_REFUSED: Final = 111
+_LINUX_ECONNREFUSED: Final = 111
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Dial = Callable[[str, int], Awaitable[Streams]]
@@ -109,7 +109,7 @@ async def _connect(host: str, port: int, dial: Dial) -> Streams:
     try:
         return await dial(host, port)
     except OSError as error:
-        why = "connection refused" if error.errno == _REFUSED else error.strerror or str(error)
+        why = "connection refused" if error.errno == _LINUX_ECONNREFUSED else error.strerror or str(error)
         raise OSError(f"dial tcp {join_host_port(host, port)}: connect: {why}") from None
 
 

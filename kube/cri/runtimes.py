@@ -25,7 +25,7 @@ _MODULES: Final = {
 """The modules of the real runtimes, in order of preference. ``kube.cri.node_runtime`` describes their interface."""
 NAMES: Final = (SIMULATED, *_MODULES, AUTO)
 _IS_LINUX: Final = platform.system() == "Linux"
-_TRIAL_SECONDS: Final = 120.0
+_TEST_CONTAINER_TIMEOUT_SECONDS: Final = 120.0
 _NO_ROOT: Final = "auto uses real containers only for root, because rootless containers have no limits"
 
 
@@ -122,13 +122,13 @@ async def _run_test_container(name: str, parent: Path | None) -> str:
         cgroups.restore_controllers_on_exit(),
     ):
         try:
-            async with asyncio.timeout(_TRIAL_SECONDS):
+            async with asyncio.timeout(_TEST_CONTAINER_TIMEOUT_SECONDS):
                 return str(await module.run_test_container(Path(folder)))
         except UnsupportedHostError:
             raise
         except TimeoutError:
             raise UnsupportedHostError(
-                HostFinding(f"no container has run within {_TRIAL_SECONDS:.0f} s")
+                HostFinding(f"no container has run within {_TEST_CONTAINER_TIMEOUT_SECONDS:.0f} s")
             ) from None
         except RuntimeServiceError as error:
             raise UnsupportedHostError(diagnose_failure(str(error), Path(folder).parent)) from None

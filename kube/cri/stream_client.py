@@ -21,8 +21,8 @@ from kube.base.wire.channels import Channel, SpdyChannels, TcpPipe
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.streaming import Terminal
 
-COMMANDS: Final = "v4.channel.k8s.io"
-PORTS: Final = "portforward.k8s.io"
+REMOTE_COMMAND_PROTOCOL: Final = "v4.channel.k8s.io"
+PORT_FORWARD_PROTOCOL: Final = "portforward.k8s.io"
 _CONNECT_SECONDS: Final = 30.0
 _MAX_ERROR_BODY: Final = 16 * 1024
 

@@ -19,7 +19,7 @@ from kube.base.cost import charge_loop_work_budget
 from kube.base.offload import offload
 from kube.client.typed import TypedClient
 
-SECRETS: Final = "/secrets"
+SECRETS_TABLE_PATH: Final = "/secrets"
 """The path of the dashboard's own table of Secrets. The API server's table includes annotations, which could
 leak a Secret's data.
 """
@@ -73,7 +73,7 @@ def listable_resources(table: ResourceTable) -> list[Resource]:
 def table_path(resource: Resource) -> str:
     if resource.group:
         return f"/apis/{resource.group}/{resource.version}/{resource.plural}"
-    return SECRETS if resource.kind == "Secret" else f"/api/{resource.version}/{resource.plural}"
+    return SECRETS_TABLE_PATH if resource.kind == "Secret" else f"/api/{resource.version}/{resource.plural}"
 
 
 async def list_kinds(client: TypedClient, namespace: str) -> list[KindSummary]:

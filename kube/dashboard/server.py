@@ -40,25 +40,25 @@ from kube.why.evidence import Finding
 from kube.why.summary import SchedulingDecisionSummary, summarize_scheduling_decision
 
 HOST: Final = "127.0.0.1"
-_TYPES: Final = {
+_CONTENT_TYPE_BY_SUFFIX: Final = {
     ".css": "text/css; charset=utf-8",
     ".html": "text/html; charset=utf-8",
     ".js": "text/javascript; charset=utf-8",
     ".svg": "image/svg+xml",
 }
-_POLICY: Final = (
+_CONTENT_SECURITY_POLICY: Final = (
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; "
     "form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 )
 _HEADERS: Final = (
-    ("Content-Security-Policy", _POLICY),
+    ("Content-Security-Policy", _CONTENT_SECURITY_POLICY),
     ("Cache-Control", "no-store"),
     ("Cross-Origin-Opener-Policy", "same-origin"),
     ("Cross-Origin-Resource-Policy", "same-origin"),
     ("Referrer-Policy", "no-referrer"),
     ("X-Content-Type-Options", "nosniff"),
 )
-_READABLE: Final = re.compile(
+_ALLOWED_API_PATHS: Final = re.compile(
     r"/version|/api/v1/(nodes(/[^/]+)?|pods|events|namespaces/[^/]+/(events|pods/[^/]+(/log)?))"
 )
 """The API paths that the page may read, in addition to listing any kind except Secrets."""
@@ -81,7 +81,7 @@ class Dashboard:
         self._cluster = cluster
         self._token = urlsafe_b64encode(SeededRandom.system().token(24)).decode()
         self._files = {
-            f"/{path.name}": (path.read_bytes(), _TYPES[path.suffix])
+            f"/{path.name}": (path.read_bytes(), _CONTENT_TYPE_BY_SUFFIX[path.suffix])
             for path in (Path(__file__).parent / "page").iterdir()
         }
         self._files["/"] = self._files["/index.html"]
@@ -89,7 +89,7 @@ class Dashboard:
             "/why": self._handle_why,
             "/kinds": self._handle_list_kinds,
             "/object": self._handle_describe_object,
-            objects.SECRETS: self._handle_list_secrets,
+            objects.SECRETS_TABLE_PATH: self._handle_list_secrets,
         }
         self._server = Server(self.handle, host=HOST, tls=None)
 
@@ -130,7 +130,7 @@ class Dashboard:
         if request.path in self._routes:
             return HttpResponse(200, msgspec.json.encode(await self._routes[request.path](request.query)))
         lists = map(objects.table_path, objects.listable_resources(self._cluster.reader.resources))
-        if not _READABLE.fullmatch(request.path) and request.path not in lists:
+        if not _ALLOWED_API_PATHS.fullmatch(request.path) and request.path not in lists:
             return text_response(404, "The dashboard does not serve this path.\n")
         # Forward the request as the cluster administrator, keeping only the browser's Accept header.
         request.headers = CIMultiDict(Accept=request.header("Accept"))

@@ -21,7 +21,7 @@ tens of times larger.
 MIN_TTL: Final = 5
 MAX_TTL: Final = 30
 """The maximum TTL in seconds, as in kubeadm's CoreDNS configuration."""
-_CACHED: Final = frozenset({dns.rcode.NOERROR, dns.rcode.NXDOMAIN})
+_CACHEABLE_RCODES: Final = frozenset({dns.rcode.NOERROR, dns.rcode.NXDOMAIN})
 
 
 class Cache:
@@ -43,7 +43,7 @@ class Cache:
         return answer
 
     def put(self, question: Question, answer: Message, now: float) -> None:
-        if answer.rcode() in _CACHED:
+        if answer.rcode() in _CACHEABLE_RCODES:
             ttls = [rrset.ttl for rrset in (*answer.answer, *answer.authority)]
             seconds = max(MIN_TTL, min(MAX_TTL, *ttls)) if ttls else MIN_TTL
             if question in self._answers:

@@ -25,12 +25,12 @@ MAX_MESSAGE: Final = 65535
 
 _MIN_RECORD_BYTES: Final = 16
 """The size in bytes of an A record, the smallest record type."""
-_HEADER: Final = 12
-_RESPONSE: Final = 0x80
-_ECHOED: Final = 0x79
+_HEADER_BYTES: Final = 12
+_RESPONSE_FLAG: Final = 0x80
+_ECHOED_FLAGS_MASK: Final = 0x79
 """The mask for the query header bits that a response must copy: the opcode and the "recursion desired" flag."""
-_data_type: Final[Callable[..., Any]] = dns.rdata.get_rdata_class
-_NAMES: Final[Mapping[str, tuple[int, ...]]] = {
+_get_rdata_class: Final[Callable[..., Any]] = dns.rdata.get_rdata_class
+_NAME_POSITIONS_BY_RECORD_TYPE: Final[Mapping[str, tuple[int, ...]]] = {
     "CNAME": (0,),
     "NS": (0,),
     "PTR": (0,),
@@ -61,9 +61,9 @@ def to_rrsets(records: Iterable[Record], asked: Name) -> list[RRset]:
         if (owner, kind) not in found:
             found[owner, kind] = RRset(parse_name(owner), dns.rdataclass.IN, rdtype)
         values: list[Any] = list(data)
-        for place in _NAMES.get(kind, ()):
+        for place in _NAME_POSITIONS_BY_RECORD_TYPE.get(kind, ()):
             values[place] = parse_name(values[place])
-        data_type = _data_type(dns.rdataclass.IN, rdtype)
+        data_type = _get_rdata_class(dns.rdataclass.IN, rdtype)
         found[owner, kind].add(data_type(dns.rdataclass.IN, rdtype, *values), ttl)
     return list(found.values())
 
@@ -107,6 +107,6 @@ def build_format_error_response(wire: bytes) -> bytes:
     """Returns a FORMERR response to a query that can't be parsed. Returns b"" if the packet is too short or
     is itself a response.
     """
-    if len(wire) < _HEADER or wire[2] & _RESPONSE:
+    if len(wire) < _HEADER_BYTES or wire[2] & _RESPONSE_FLAG:
         return b""
-    return wire[:2] + bytes((_RESPONSE | wire[2] & _ECHOED, dns.rcode.FORMERR)) + bytes(8)
+    return wire[:2] + bytes((_RESPONSE_FLAG | wire[2] & _ECHOED_FLAGS_MASK, dns.rcode.FORMERR)) + bytes(8)

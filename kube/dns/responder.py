@@ -20,7 +20,7 @@ from kube.dns import messages
 from kube.dns.forwarder import UpstreamDnsForwarder
 from kube.dns.zone import Zone
 
-_WHOLE_ZONES: Final = frozenset({dns.rdatatype.AXFR, dns.rdatatype.IXFR})
+_ZONE_TRANSFER_TYPES: Final = frozenset({dns.rdatatype.AXFR, dns.rdatatype.IXFR})
 
 
 class DnsQueryResponder:
@@ -92,6 +92,6 @@ def _validate_query(query: Message) -> dns.rcode.Rcode | None:
     if len(query.question) != 1:
         return dns.rcode.FORMERR
     (question,) = query.question
-    if question.rdclass != dns.rdataclass.IN or question.rdtype in _WHOLE_ZONES:
+    if question.rdclass != dns.rdataclass.IN or question.rdtype in _ZONE_TRANSFER_TYPES:
         return dns.rcode.REFUSED
     return None

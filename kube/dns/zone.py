@@ -14,8 +14,8 @@ from kube.dns.index import ClusterDNSIndex, Key, NamedPort, normalize_port
 VERSION: Final = "1.1.0"
 TTL: Final = 30
 _VERSION_TTL: Final = 28800
-_LONGEST_CHAIN: Final = 10
-_SERVER: Final = ("kube-system", "kube-dns")
+_MAX_CNAME_CHAIN_LENGTH: Final = 10
+_DNS_SERVICE_KEY: Final = ("kube-system", "kube-dns")
 """The namespace and name of the cluster's DNS Service."""
 
 
@@ -69,7 +69,7 @@ class Zone:
             if not alias:
                 return self._build_dns_answer(name, labels, kind, chain)
             chain.append(Record(name, "CNAME", TTL, (alias,)))
-            if kind == "CNAME" or len(chain) == _LONGEST_CHAIN:
+            if kind == "CNAME" or len(chain) == _MAX_CNAME_CHAIN_LENGTH:
                 return Answer(chain)
             name = alias
         return Answer(chain, alias=name) if chain else None
@@ -122,7 +122,7 @@ class Zone:
             case [] | ["svc"] | ["pod"] | ["dns"] | ["dns-version"]:
                 return ()
             case ["ns", "dns"]:
-                return self._resolve_service(_SERVER) or ()
+                return self._resolve_service(_DNS_SERVICE_KEY) or ()
             case [*_, namespace, "svc" | "pod"] if namespace not in self._index.namespaces:
                 return None
             case [_, "svc" | "pod"]:

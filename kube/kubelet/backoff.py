@@ -6,8 +6,8 @@ resets after a period without failures: twice the maximum for image pulls, and 6
 
 from typing import Final
 
-INITIAL: Final = 10.0
-MAX: Final = 300.0
+INITIAL_DELAY_SECONDS: Final = 10.0
+MAX_DELAY_SECONDS: Final = 300.0
 RESTART_BACKOFF_RESET: Final = 600.0
 """A container's back-off resets after this many seconds without a restart."""
 
@@ -16,7 +16,11 @@ class PerKeyBackoff:
     """Per-key back-off. A key resets after ``forgotten`` seconds without a failure, by default twice the maximum."""
 
     def __init__(
-        self, initial: float = INITIAL, maximum: float = MAX, *, forgotten: float | None = None
+        self,
+        initial: float = INITIAL_DELAY_SECONDS,
+        maximum: float = MAX_DELAY_SECONDS,
+        *,
+        forgotten: float | None = None,
     ) -> None:
         self._initial = min(initial, maximum)
         self._max = maximum

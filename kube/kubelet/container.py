@@ -10,7 +10,7 @@ RESTARTING_ALL_CONTAINERS: Final = "RestartingAllContainers"
 """The status reason of a container that was removed in order to restart all of the pod's containers
 (KEP-5532).
 """
-RECURSIVE: Final = ("Enabled", "IfPossible")
+RECURSIVE_READ_ONLY_MODES: Final = ("Enabled", "IfPossible")
 """The values of ``recursiveReadOnly`` that ask for a recursive read-only mount."""
 
 

@@ -18,7 +18,7 @@ NETLINK_NETFILTER: Final = 12
 _GET, _DELETE = 0x101, 0x102
 _REQUEST, _ACK, _DUMP = 0x1, 0x4, 0x300
 _ERROR, _DONE = 0x2, 0x3
-_NESTED: Final = 0x8000
+_NLA_F_NESTED: Final = 0x8000
 
 # Netlink attribute types for a conntrack entry, its tuples, their addresses (by IP version) and their ports.
 _TUPLE_ORIG, _TUPLE_REPLY, _ID, _FILTER = 1, 2, 12, 25
@@ -26,7 +26,7 @@ _TUPLE_IP, _TUPLE_PROTO = 1, 2
 _IP_SRC, _IP_DST = {4: 1, 6: 3}, {4: 2, 6: 4}
 _PROTO_NUM, _PROTO_SRC_PORT, _PROTO_DST_PORT = 1, 2, 3
 _MATCH_PROTO_NUM: Final = 1 << 3
-_BUFFER: Final = 1 << 16
+_RECEIVE_BUFFER_BYTES: Final = 1 << 16
 
 
 class ConntrackFlow(NamedTuple):
@@ -53,7 +53,9 @@ def delete_stale_udp_flows(
         if endpoints is not None and flow.endpoint not in endpoints:
             stale.append(flow)
     for flow in stale:
-        body = _encode_attribute(_TUPLE_ORIG | _NESTED, flow.original) + _encode_attribute(_ID, flow.number)
+        body = _encode_attribute(_TUPLE_ORIG | _NLA_F_NESTED, flow.original) + _encode_attribute(
+            _ID, flow.number
+        )
         netlink.send(_encode_netlink_message(_DELETE, _REQUEST | _ACK, version, body))
         for _ in _read_netlink_responses(netlink):
             pass
@@ -62,10 +64,12 @@ def delete_stale_udp_flows(
 
 def _list_udp_flows(netlink: socket.socket, version: int) -> Iterator[ConntrackFlow]:
     protocol = _encode_attribute(
-        _TUPLE_PROTO | _NESTED, _encode_attribute(_PROTO_NUM, bytes([socket.IPPROTO_UDP]))
+        _TUPLE_PROTO | _NLA_F_NESTED, _encode_attribute(_PROTO_NUM, bytes([socket.IPPROTO_UDP]))
     )
-    match = _encode_attribute(_FILTER | _NESTED, _encode_attribute(1, struct.pack("=I", _MATCH_PROTO_NUM)))
-    body = _encode_attribute(_TUPLE_ORIG | _NESTED, protocol) + match
+    match = _encode_attribute(
+        _FILTER | _NLA_F_NESTED, _encode_attribute(1, struct.pack("=I", _MATCH_PROTO_NUM))
+    )
+    body = _encode_attribute(_TUPLE_ORIG | _NLA_F_NESTED, protocol) + match
     netlink.send(_encode_netlink_message(_GET, _REQUEST | _DUMP, version, body))
     for entry in _read_netlink_responses(netlink):
         found = dict(_parse_attributes(entry[4:]))
@@ -93,14 +97,14 @@ def _encode_attribute(kind: int, value: bytes) -> bytes:
 def _parse_attributes(data: bytes) -> Iterator[tuple[int, bytes]]:
     while len(data) >= 4:
         length, kind = struct.unpack_from("=HH", data)
-        yield kind & ~_NESTED, data[4:length]
+        yield kind & ~_NLA_F_NESTED, data[4:length]
         data = data[(length + 3) & ~3 :]
 
 
 def _read_netlink_responses(netlink: socket.socket) -> Iterator[bytes]:
     """Yields the body of each response message. An entry that was already deleted is not an error."""
     while True:
-        data = netlink.recv(_BUFFER)
+        data = netlink.recv(_RECEIVE_BUFFER_BYTES)
         while data:
             length, kind = struct.unpack_from("=IH", data)
             body, data = data[16:length], data[(length + 3) & ~3 :]

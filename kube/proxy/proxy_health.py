@@ -16,12 +16,12 @@ from kube.proxy.network import NodeNetworkNamespace
 from kube.proxy.pages import start_http_server
 from kube.proxy.proxy_metrics import ProxyMetrics
 
-HEALTH: Final = "0.0.0.0:10256"
+HEALTHZ_BIND_ADDRESS: Final = "0.0.0.0:10256"
 STATUS: Final = "127.0.0.1:10249"
 """The default bind addresses: HEALTH for ``/healthz`` and ``/livez``, STATUS for ``/metrics`` and ``/proxyMode``."""
 HEALTH_TIMEOUT_SECONDS: Final = 60.0
 """How long a change may stay unsynced before kube-proxy counts as unhealthy."""
-_TO_BE_DELETED: Final = "ToBeDeletedByClusterAutoscaler"
+_TO_BE_DELETED_TAINT: Final = "ToBeDeletedByClusterAutoscaler"
 _NOT_FOUND: Final = HttpPageResponse(HTTPStatus.NOT_FOUND, TEXT, b"404 page not found\n")
 _LOG: Final = get_logger(__name__)
 
@@ -38,7 +38,7 @@ class ProxyHealthServer:
         mode: str,
         clock: Clock,
         network: NodeNetworkNamespace,
-        health: str = HEALTH,
+        health: str = HEALTHZ_BIND_ADDRESS,
         status: str = STATUS,
     ) -> None:
         self.node: Node | None = None
@@ -121,4 +121,4 @@ def _is_eligible_for_load_balancer(node: Node | None) -> bool:
     """Returns whether load balancers may use the node: it exists and is not about to be deleted."""
     if node is None or node.metadata.deletion_timestamp is not None:
         return False
-    return all(taint.key != _TO_BE_DELETED for taint in node.spec.taints)
+    return all(taint.key != _TO_BE_DELETED_TAINT for taint in node.spec.taints)

@@ -13,9 +13,9 @@ from kube.proxy.service_port import IPV4, IPV6, ServicePortName
 
 _PREFIX: Final = "kubeproxy_sync_proxy_rules_"
 _TRIGGER_TIME: Final = "endpoints.kubernetes.io/last-change-trigger-time"
-_SYNC_SECONDS: Final = tuple(0.001 * 2**i for i in range(15))
-_PROGRAMMING_SECONDS: Final = (0.25, 0.5, *range(1, 60), *range(60, 120, 5), *range(120, 301, 30))
-_KINDS: Final[Mapping[type, str]] = {Service: "service", EndpointSlice: "endpoint"}
+_SYNC_DURATION_BUCKETS: Final = tuple(0.001 * 2**i for i in range(15))
+_PROGRAMMING_LATENCY_BUCKETS: Final = (0.25, 0.5, *range(1, 60), *range(60, 120, 5), *range(120, 301, 30))
+_METRIC_NAME_BY_KIND: Final[Mapping[type, str]] = {Service: "service", EndpointSlice: "endpoint"}
 
 
 class ProxyMetrics:
@@ -28,7 +28,7 @@ class ProxyMetrics:
         self._all = metrics = Metrics()
         family = ("ip_family",)
         self._duration = metrics.histogram(
-            f"{_PREFIX}duration_seconds", "SyncProxyRules latency in seconds", family, _SYNC_SECONDS
+            f"{_PREFIX}duration_seconds", "SyncProxyRules latency in seconds", family, _SYNC_DURATION_BUCKETS
         )
         self._queued = metrics.gauge(
             f"{_PREFIX}last_queued_timestamp_seconds",
@@ -45,7 +45,7 @@ class ProxyMetrics:
             "kubeproxy_network_programming_duration_seconds",
             "In Cluster Network Programming Latency in seconds",
             family,
-            _PROGRAMMING_SECONDS,
+            _PROGRAMMING_LATENCY_BUCKETS,
         )
         self._no_local_endpoints = metrics.gauge(
             f"{_PREFIX}no_local_endpoints_total",
@@ -56,13 +56,13 @@ class ProxyMetrics:
             kind: metrics.gauge(
                 f"{_PREFIX}{name}_changes_pending", f"Pending proxy rules {name.title()} changes"
             ).get_or_create_series()
-            for kind, name in _KINDS.items()
+            for kind, name in _METRIC_NAME_BY_KIND.items()
         }
         self._total = {
             kind: metrics.counter(
                 f"{_PREFIX}{name}_changes_total", f"Cumulative proxy rules {name.title()} changes"
             ).get_or_create_series()
-            for kind, name in _KINDS.items()
+            for kind, name in _METRIC_NAME_BY_KIND.items()
         }
         self._health_responses = {
             f"/{name}": metrics.counter(
@@ -78,7 +78,7 @@ class ProxyMetrics:
 
     def record_change(self, kind: type, new: object) -> None:
         """Count the change of an object. ``new`` is None if the object was deleted."""
-        if kind in _KINDS:
+        if kind in _METRIC_NAME_BY_KIND:
             self._pending[kind].inc()
             self._total[kind].inc()
         if isinstance(new, EndpointSlice) and (text := new.metadata.annotations.get(_TRIGGER_TIME)):

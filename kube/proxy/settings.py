@@ -8,7 +8,7 @@ import msgspec
 from kube.api.types.core_v1 import Node
 from kube.proxy.service_port import IPV6, filter_cidrs_by_family, filter_ips_by_family
 
-PRIMARY: Final = "primary"
+PRIMARY_ADDRESSES_KEYWORD: Final = "primary"
 
 
 class ProxierSettings(msgspec.Struct, frozen=True):
@@ -49,7 +49,7 @@ def build_proxier_settings(
         _sorted_cidrs_of_family(family, service_cidrs),
         ips,
         ips
-        if tuple(node_port_addresses) == (PRIMARY,)
+        if tuple(node_port_addresses) == (PRIMARY_ADDRESSES_KEYWORD,)
         else _sorted_cidrs_of_family(family, node_port_addresses),
     )
 

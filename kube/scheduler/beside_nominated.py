@@ -19,7 +19,7 @@ def schedule_with_nominated_pods(
     columns = cycle.cache.columns
     if not _depends_on_other_pods(pod) or not columns.count:
         return cycle.run(pod, nominated)
-    info = PodInfo(pod, cycle.cache.facts.get_facts(pod))
+    info = PodInfo(pod, cycle.cache.facts.get_scheduling_properties(pod))
     beside = cycle.evaluate_nodes_for_pod(info)
     if isinstance(beside, RejectionResult) or not beside.feasible_node_mask.any():
         return cycle.run(pod, nominated)

@@ -8,9 +8,9 @@ import numpy as np
 
 from kube.scheduler.cache.columns import Bools, Ints
 
-REJECTED: Final = -1
+REJECTED_NODE_SCORE: Final = -1
 """The score of a node where the pod does not fit."""
-_DRAWS: Final = 16
+_MAX_RANDOM_DRAWS: Final = 16
 
 
 class BestNodeTracker:
@@ -21,7 +21,7 @@ class BestNodeTracker:
     def __init__(self, scores: Ints, fits: Bools) -> None:
         self._scores = scores
         self._fits = fits
-        self._highest = REJECTED
+        self._highest = REJECTED_NODE_SCORE
         self._rows: Ints | None = None
         """The indexes of the highest-scoring nodes. The array may also hold nodes whose score has since
         dropped. It is None if it must be recomputed.
@@ -65,7 +65,7 @@ class BestNodeTracker:
         if rows is None:
             rows = self._rows = self._find_best_nodes()
         number = len(rows)
-        for _ in range(_DRAWS if number else 0):
+        for _ in range(_MAX_RANDOM_DRAWS if number else 0):
             row = rows.item(int(chance.random() * number))
             if (
                 scores.item(row) == self._highest
@@ -78,7 +78,7 @@ class BestNodeTracker:
 
     def _find_best_nodes(self) -> Ints:
         scores = self._scores.copy()
-        np.putmask(scores, ~self._fits, REJECTED)
-        self._highest = scores.max(initial=REJECTED).item()
+        np.putmask(scores, ~self._fits, REJECTED_NODE_SCORE)
+        self._highest = scores.max(initial=REJECTED_NODE_SCORE).item()
         found: Ints = (scores == self._highest).nonzero()[0]
-        return found if self._highest != REJECTED else found[:0]
+        return found if self._highest != REJECTED_NODE_SCORE else found[:0]

@@ -13,7 +13,7 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from kube.scheduler.best_rows import REJECTED, BestNodeTracker
+from kube.scheduler.best_rows import REJECTED_NODE_SCORE, BestNodeTracker
 from kube.scheduler.cache.columns import Bools, Change, Ints, NodeColumns, RowView, array_max, array_min
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
@@ -172,7 +172,7 @@ class NodeFilterScoreResults:
         feasible = self._feasible
         fitting = np.count_nonzero(feasible)  # five times as fast as any() or all()
         if not fitting:
-            self._total: Ints = np.full(len(feasible), REJECTED, np.int64)
+            self._total: Ints = np.full(len(feasible), REJECTED_NODE_SCORE, np.int64)
             return
         if not self._scored:
             self._compute_base_scores()
@@ -188,7 +188,7 @@ class NodeFilterScoreResults:
                     total, chosen, scorer, scorer.plugin.score_all(self.state, self.pod, view)
                 )
         if fitting < len(feasible):
-            np.putmask(total, ~feasible, REJECTED)
+            np.putmask(total, ~feasible, REJECTED_NODE_SCORE)
         self._total = total
 
     def _compute_base_scores(self) -> None:
@@ -268,10 +268,10 @@ class NodeFilterScoreResults:
         return False
 
     def _refresh_node_ranking(self, row: int, best: BestNodeTracker) -> None:
-        before = self._base.item(row) if self._row_fits.item(row) else REJECTED
-        score = self._answers.get_score(row) if self._static_fits.item(row) else REJECTED
-        self._row_fits[row] = score != REJECTED
-        if score != REJECTED:
+        before = self._base.item(row) if self._row_fits.item(row) else REJECTED_NODE_SCORE
+        score = self._answers.get_score(row) if self._static_fits.item(row) else REJECTED_NODE_SCORE
+        self._row_fits[row] = score != REJECTED_NODE_SCORE
+        if score != REJECTED_NODE_SCORE:
             if self._static is not None:
                 score += self._static.item(row)
             self._base[row] = score
@@ -307,8 +307,8 @@ class NodeFilterScoreResults:
         the pod fits nowhere.
         """
         total = self.total
-        highest = array_max(total) if len(total) else REJECTED
-        if highest == REJECTED:
+        highest = array_max(total) if len(total) else REJECTED_NODE_SCORE
+        if highest == REJECTED_NODE_SCORE:
             return total[:0]
         found: Ints = (total == highest).nonzero()[0]
         return found if self._only is None else self._only[found]

@@ -43,7 +43,7 @@ class ExtenderSchedulingCycle:
         """
         prepare()
         cycle, extenders, columns = self._cycle, self._extenders, self._cycle.cache.columns
-        info = PodInfo(pod, cycle.cache.facts.get_facts(pod))
+        info = PodInfo(pod, cycle.cache.facts.get_scheduling_properties(pod))
         evaluation = cycle.evaluate_nodes_for_pod(info) if columns.count else None
         if not isinstance(evaluation, NodeFilterScoreResults) or not evaluation.feasible_node_mask.any():
             return await self._preempt(pod, cycle.run(pod))

@@ -131,6 +131,8 @@ class Nominations:
             return
         nomination.counts = counts
         if counts:
-            self._cache.assume(nomination.pod, self._cache.facts.get_facts(nomination.pod), nomination.node)
+            self._cache.assume(
+                nomination.pod, self._cache.facts.get_scheduling_properties(nomination.pod), nomination.node
+            )
         else:
             self._cache.forget(nomination.pod.metadata.uid)

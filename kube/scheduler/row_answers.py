@@ -7,7 +7,7 @@ from operator import itemgetter
 from typing import Final
 
 from kube.base.cache import LruCache
-from kube.scheduler.best_rows import REJECTED
+from kube.scheduler.best_rows import REJECTED_NODE_SCORE
 from kube.scheduler.cache.columns import NodeColumns
 from kube.scheduler.cache.pod_facts import PodInfo
 from kube.scheduler.framework.cycle_state import CycleState
@@ -55,5 +55,5 @@ class NodeScoreCache:
         state, pod, columns = self._state, self._pod, self._columns
         for plugin in self._filters:
             if plugin.filter_row(state, pod, columns, row):
-                return REJECTED
+                return REJECTED_NODE_SCORE
         return sum([each.weight * each.plugin.score_row(state, pod, columns, row) for each in self._scorers])

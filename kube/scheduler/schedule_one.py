@@ -92,7 +92,7 @@ class SchedulingCycle:
 
     def run(self, pod: Pod, nominated: str = "") -> PlacementResult | RejectionResult:
         """Schedules one pod. If the pod fits on the ``nominated`` node, that node is chosen regardless of scores."""
-        info = PodInfo(pod, self.cache.facts.get_facts(pod))
+        info = PodInfo(pod, self.cache.facts.get_scheduling_properties(pod))
         columns = self.cache.columns
         if not columns.count:
             return RejectionResult(unresolvable(NO_NODES), NO_NODES, self._filter_plugin_names, nominated="")
@@ -188,7 +188,9 @@ class SchedulingCycle:
         weights = {scorer.plugin.name: scorer.weight for scorer in self.framework.scorers}
         if not self.cache.columns.count:
             return Explanation((), (), weights, NO_NODES)
-        evaluation = self.evaluate_nodes_for_pod(PodInfo(pod, self.cache.facts.get_facts(pod)))
+        evaluation = self.evaluate_nodes_for_pod(
+            PodInfo(pod, self.cache.facts.get_scheduling_properties(pod))
+        )
         if isinstance(evaluation, RejectionResult):
             return Explanation((), (), weights, evaluation.message)
         return explain_node_evaluation(evaluation, self.cache.columns, weights)

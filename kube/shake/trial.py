@@ -13,7 +13,7 @@ from typing import Any, Final
 import msgspec
 
 from kube.actors.cluster.cluster import Cluster, ClusterConfig
-from kube.actors.network.load_balancers import REAL_RANGE, SIMULATED_RANGE
+from kube.actors.network.load_balancers import LOOPBACK_ADDRESS_RANGE, SIMULATED_ADDRESS_RANGE
 from kube.actors.runtime.errors import StopTimeoutError
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import Secret
@@ -94,7 +94,7 @@ def list_cluster_ip_ranges(config: ClusterConfig) -> list[str]:
     ranges = [*pods.split(","), config.service_cluster_ip_range, *(each.pod_cidr for each in nodes)]
     ranges += [each.node_ip for each in nodes if not ip_address(each.node_ip).is_loopback]
     if config.load_balancers:
-        ranges += map(str, (SIMULATED_RANGE, REAL_RANGE))
+        ranges += map(str, (SIMULATED_ADDRESS_RANGE, LOOPBACK_ADDRESS_RANGE))
     return [each.strip() for each in ranges if each]
 
 

@@ -204,7 +204,7 @@ def _find_shortages(scheduler: Scheduler, pod: Pod, explanation: Explanation) ->
     """Returns a ResourceShortage for each resource reported as insufficient, if the pod fits on no node."""
     if explanation.best:
         return ()
-    columns, requests = scheduler.cache.columns, scheduler.cache.facts.get_facts(pod).requests
+    columns, requests = scheduler.cache.columns, scheduler.cache.facts.get_scheduling_properties(pod).requests
     lacking = {
         reason.removeprefix(_INSUFFICIENT)
         for status in explanation.nodes_by_rejection()

@@ -12,7 +12,7 @@ from kube.apimachinery.errors import conflict, forbidden, not_found
 from kube.base.backoff import Backoff
 from kube.base.cause import CURRENT, because
 from kube.base.chance import SeededRandom
-from kube.base.checkpoints import STEP
+from kube.base.checkpoints import DEFAULT_COST_MICROSECONDS
 from kube.base.cost import SLICE
 from kube.client.workqueue import NotYetError, Result
 from tests.clock import FakeClock
@@ -342,13 +342,13 @@ async def test_stopping_cancels_running_reconciles_and_leaves_nothing(system):
 async def test_workers_that_never_wait_do_not_block_the_event_loop(system):
     reconciler = Recorder()
     ref = controller(system, reconciler)
-    for number in range(4 * SLICE // STEP):
+    for number in range(4 * SLICE // DEFAULT_COST_MICROSECONDS):
         ref.tell(str(number))
     most, before = 0, 0
-    while len(reconciler.calls) < 4 * SLICE // STEP:
+    while len(reconciler.calls) < 4 * SLICE // DEFAULT_COST_MICROSECONDS:
         await asyncio.sleep(0)
         most, before = max(most, len(reconciler.calls) - before), len(reconciler.calls)
-    assert most <= SLICE // STEP
+    assert most <= SLICE // DEFAULT_COST_MICROSECONDS
 
 
 async def test_it_reports_as_upstreams_queues_do(system):

@@ -86,10 +86,10 @@ def test_aggregate_says_each_message_once(messages, text):
 
 def test_a_long_value_is_cut():
     assert (
-        field.invalid(P, "x" * field.MAX_PRINTED, "no").body
-        == f'Invalid value: "{"x" * field.MAX_PRINTED}": no'
+        field.invalid(P, "x" * field.MAX_PRINTED_VALUE_LENGTH, "no").body
+        == f'Invalid value: "{"x" * field.MAX_PRINTED_VALUE_LENGTH}": no'
     )
-    longer = field.invalid(P, "x" * (field.MAX_PRINTED + 1), "no").body
+    longer = field.invalid(P, "x" * (field.MAX_PRINTED_VALUE_LENGTH + 1), "no").body
     assert longer == f'Invalid value: "{"x" * 1000}... (10001 characters)": no'
 
 

@@ -8,7 +8,7 @@ from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.access import AuthnAuthzStack
 from kube.apiserver.authentication.configuration import (
-    ANYONE,
+    ALLOW_ANONYMOUS,
     AuthenticationConfiguration,
     Issuer,
     JWTAuthenticator,
@@ -90,7 +90,7 @@ async def test_the_issuers_of_a_changed_file_count_unless_it_changes_anonymous_a
     issuer = JWTAuthenticator(issuer=Issuer(url="https://issuer.example"))
     files = {
         "issuer": AuthenticationConfiguration(jwt=(issuer,)),
-        "anonymous": AuthenticationConfiguration(jwt=(issuer,), anonymous=ANYONE),
+        "anonymous": AuthenticationConfiguration(jwt=(issuer,), anonymous=ALLOW_ANONYMOUS),
     }
     server = Followed(tasks, tmp_path / "file", files)
     before = len(server.access._bearer.tokens)

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from kube.api.helpers.legacy_tokens import TRACKING, format_date
+from kube.api.helpers.legacy_tokens import TRACKING_CONFIG_MAP_NAME, format_date
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ConfigMap, Service
 from kube.apiserver.authentication.interface import MASTERS
@@ -54,7 +54,7 @@ async def test_the_start_notes_since_when_the_use_of_old_tokens_is_tracked(store
     try:
         await instance.wait_for_bootstrap()
         client = TypedClient(instance.transport(UserInfo(username="admin", groups=(MASTERS,))))
-        tracking = await client.get(ConfigMap, TRACKING, namespace="kube-system")
+        tracking = await client.get(ConfigMap, TRACKING_CONFIG_MAP_NAME, namespace="kube-system")
     finally:
         await instance.stop()
     assert tracking.data == {"since": format_date(clock.now())}

@@ -10,12 +10,12 @@ import pytest
 from kube.api.protobuf import json_to_protobuf
 from kube.apimachinery.json.body_limits import (
     MAX_DEPTH,
-    MAX_NAMES,
+    MAX_FIELD_NAMES,
     MAX_OBJECTS,
     MAX_OBJECTS_OF_PODS,
     MAX_VALUES,
 )
-from kube.apiserver.storage.headroom import AFTER_CREATION
+from kube.apiserver.storage.headroom import CREATE_HEADROOM_BYTES
 from kube.store.kv import MAX_REQUEST_BYTES
 from kube.testing.thread import cluster_in_thread
 from tests.apiserver.test_free_form import APPLY, PROTOBUF, define_things
@@ -72,7 +72,7 @@ def tolerations(number: int) -> dict[str, Any]:
         pytest.param(THING, lambda number: {"spec": {"a": [10] * number}}, MAX_VALUES - 5, id="values"),
         pytest.param(REVISION, lambda number: {"data": {"a": [{"b": 1}] * number}}, MAX_OBJECTS - 2, id="objects"),
         pytest.param(TEMPLATE, tolerations, MAX_OBJECTS_OF_PODS - 4, id="pods"),
-        pytest.param(CONFIG_MAP, lambda number: {"data": {f"k{each}": "" for each in range(number)}}, MAX_NAMES - 4, id="names"),
+        pytest.param(CONFIG_MAP, lambda number: {"data": {f"k{each}": "" for each in range(number)}}, MAX_FIELD_NAMES - 4, id="names"),
         pytest.param(THING, lambda number: {"spec": nested(number)}, MAX_DEPTH - 1, id="depth"),
     ],
 )  # fmt: skip
@@ -107,9 +107,9 @@ def test_at_the_limit_of_the_store(rest: Rest, kind: Any, grown: bool):
             return rest("PATCH", f"{kind[2]}/full", body, content_type=MERGE_PATCH).status == 200
         return rest("POST", kind[2], tree_of(kind, f"full-{size}", body)).status == 201
 
-    fits, too_large = MAX_REQUEST_BYTES - 2 * AFTER_CREATION, MAX_REQUEST_BYTES
+    fits, too_large = MAX_REQUEST_BYTES - 2 * CREATE_HEADROOM_BYTES, MAX_REQUEST_BYTES
     while too_large - fits > 16:
         middle = (fits + too_large) // 2
         fits, too_large = (middle, too_large) if accepted(middle) else (fits, middle)
-    assert fits > MAX_REQUEST_BYTES - AFTER_CREATION - 1024
+    assert fits > MAX_REQUEST_BYTES - CREATE_HEADROOM_BYTES - 1024
     change_and_delete(rest, kind, "full" if grown else f"full-{fits}")

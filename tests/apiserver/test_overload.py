@@ -6,7 +6,7 @@ from collections import Counter
 import pytest
 
 from kube.apiserver.flowcontrol import controller
-from kube.apiserver.flowcontrol.controller import OVERLOAD_WAIT_SECONDS, STEPS_PER_ITERATION
+from kube.apiserver.flowcontrol.controller import OVERLOAD_WAIT_SECONDS, WORK_LIMIT_PER_ITERATION
 from kube.simulation.loop import run
 from tests.apiserver.wire import served
 from tests.integration.hot_paths import calls_of
@@ -34,7 +34,7 @@ def test_a_flood_of_reads_is_refused_while_other_users_nodes_and_administrators_
             answers = [wire.send("GET", NAMESPACE) for wire in flood]
             assert set(await asyncio.gather(*[wire.send("GET", NAMESPACE) for wire in others])) == {200}
             assert sum(not answer.done() for answer in answers) > QUEUED / 2
-            served_at_last = STEPS_PER_ITERATION + QUEUED
+            served_at_last = WORK_LIMIT_PER_ITERATION + QUEUED
             assert Counter(await asyncio.gather(*answers)) == {200: served_at_last, 429: 500 - served_at_last}
             assert b"\r\nRetry-After: 1\r\n" in flood[-1].received[0]
             assert await flood[-1].send("GET", NAMESPACE) == 200
@@ -66,7 +66,10 @@ def test_long_answers_hold_up_new_requests_unless_their_clients_have_stopped_rea
 
     async def main() -> None:
         async with served() as (_, connect):
-            readers, late = [connect("operator") for _ in range(STEPS_PER_ITERATION)], connect("operator")
+            readers, late = (
+                [connect("operator") for _ in range(WORK_LIMIT_PER_ITERATION)],
+                connect("operator"),
+            )
             await asyncio.gather(*[wire.send("GET", roles) for wire in readers])
             await asyncio.sleep(0)
             answer = late.send("GET", NAMESPACE)

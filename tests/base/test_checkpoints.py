@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from kube.base.checkpoints import (
-    STEP,
+    DEFAULT_COST_MICROSECONDS,
     Queue,
     checkpoint,
     get_loop_scheduler,
@@ -19,7 +19,7 @@ from kube.base.cost import LOOP_BUDGET, SLICE, charge_loop_work_budget
 from kube.base.offload import offload
 from kube.simulation.loop import run
 
-STEPS = SLICE // STEP
+STEPS = SLICE // DEFAULT_COST_MICROSECONDS
 
 
 async def iterations(done: list[Any], work: Iterable[Coroutine[Any, Any, None]]) -> list[list[Any]]:

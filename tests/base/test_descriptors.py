@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from kube.base.descriptors import RESERVED, are_file_descriptors_scarce, raise_open_file_limit
+from kube.base.descriptors import RESERVED_DESCRIPTORS, are_file_descriptors_scarce, raise_open_file_limit
 
 pytestmark = pytest.mark.skipif(sys.platform == "win32", reason="it has no such limit")
 
@@ -41,7 +41,7 @@ def test_the_limit_is_raised_where_the_kernel_has_a_lower_one_than_it_reports(mo
     assert limits[1] == resource.RLIM_INFINITY
 
 
-@pytest.mark.parametrize("room", [40, 2 * RESERVED + 100])
+@pytest.mark.parametrize("room", [40, 2 * RESERVED_DESCRIPTORS + 100])
 def test_some_are_left_when_they_are_scarce(few_files, room):
     with few_files(room) as limit:
         assert not are_file_descriptors_scarce()
@@ -51,7 +51,7 @@ def test_some_are_left_when_they_are_scarce(few_files, room):
         left = limit - 1 - max(taken)
         for descriptor in taken:
             os.close(descriptor)
-        assert left == min(RESERVED, limit // 2)
+        assert left == min(RESERVED_DESCRIPTORS, limit // 2)
         assert not are_file_descriptors_scarce()
 
 

@@ -98,7 +98,7 @@ def test_a_gauge_may_be_read_when_it_is_scraped():
     metrics = Metrics()
     depth = metrics.gauge("depth", "Depth", ["name"])
     items = []
-    depth.add_callback_child(lambda: len(items), "jobs")
+    depth.add_callback_series(lambda: len(items), "jobs")
     items.append(1)
     assert samples(metrics) == {("depth", (("name", "jobs"),)): 1}
     items.append(2)

@@ -7,7 +7,7 @@ from unittest.mock import Mock
 from kube.api.resources import Resource
 from kube.api.types.apiregistration_v1 import APIService, APIServiceSpec, ServiceReference
 from kube.apimachinery.meta.v1 import APIResource, APIResourceList
-from kube.apiserver.registry.api_services import LOCAL, with_available_condition
+from kube.apiserver.registry.api_services import LOCAL_AVAILABLE_CONDITION, with_available_condition
 from kube.base.chance import SeededRandom
 from kube.client.extension_kinds import discover_extension_resources
 from kube.cri.interface import RuntimeServiceError
@@ -37,8 +37,8 @@ class Api:
             toy, ("False", "FailedDiscoveryCheck", f"no response: {await played()}"), 0
         )
         items = [
-            with_available_condition(own, LOCAL, 0),
-            with_available_condition(remote, LOCAL, 0),
+            with_available_condition(own, LOCAL_AVAILABLE_CONDITION, 0),
+            with_available_condition(remote, LOCAL_AVAILABLE_CONDITION, 0),
             ill,
             simulated,
         ]

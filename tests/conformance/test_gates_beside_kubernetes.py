@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from kube.api.releases.features import CHANGES
+from kube.api.releases.features import FEATURE_SPECS
 from kube.testing.thread import cluster_in_thread
 from tests.api.releases.gate_cases import GATES, describe_reply, run_steps
 from tests.conformance.rest import Reply, Rest
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.long
 
 VERSION = "1.33"
 """The real server emulates this version, in which the gates are not locked yet."""
-SETTABLE = [name for name in GATES if CHANGES[name].state_in_version(VERSION) in ("on", "off")]
+SETTABLE = [name for name in GATES if FEATURE_SPECS[name].state_in_version(VERSION) in ("on", "off")]
 ADDED_LATER = [
     "PodLevelResourcesFixDefaulting",
     "PodLevelResourcesFixKubeletQOSClass",

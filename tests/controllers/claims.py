@@ -19,7 +19,7 @@ from kube.api.types.core_v1 import (
 )
 from kube.api.types.storage_v1 import StorageClass
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.controllers.volume.binding import DELETABLE
+from kube.controllers.volume.binding import DELETABLE_HOST_PATH_ROOT
 
 RWO, RWX = "ReadWriteOnce", "ReadWriteMany"
 
@@ -38,7 +38,7 @@ def volume(name="disk", size="1Gi", *, modes=(RWO,), phase="Available", annotati
     """``of``: name and uid of the claim that the volume names."""
     if of is not None:
         spec["claim_ref"] = ObjectReference(name=of[0], namespace="default", uid=of[1])
-    spec = {"host_path": HostPathVolumeSource(path=f"{DELETABLE}/disk"), **spec}
+    spec = {"host_path": HostPathVolumeSource(path=f"{DELETABLE_HOST_PATH_ROOT}/disk"), **spec}
     return PersistentVolume(
         metadata=ObjectMeta(name=name, annotations=annotations or {}),
         spec=PersistentVolumeSpec(capacity={"storage": size}, access_modes=modes, **spec),

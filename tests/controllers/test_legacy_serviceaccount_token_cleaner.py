@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from objects import meta
 from running import held
 
-from kube.api.helpers.legacy_tokens import INVALID_SINCE, LAST_USED, TRACKING
+from kube.api.helpers.legacy_tokens import INVALID_SINCE, LAST_USED, TRACKING_CONFIG_MAP_NAME
 from kube.api.types.core_v1 import (
     ConfigMap,
     ObjectReference,
@@ -65,7 +65,8 @@ async def test_an_unused_token_goes_after_two_years(cluster):
     made = secret(uid=account.metadata.uid)
     await client.create(replace(made, metadata=replace(made.metadata, namespace="default")))
     since = ConfigMap(
-        metadata=ObjectMeta(name=TRACKING, namespace="kube-system"), data={"since": "2000-01-01"}
+        metadata=ObjectMeta(name=TRACKING_CONFIG_MAP_NAME, namespace="kube-system"),
+        data={"since": "2000-01-01"},
     )
     await client.create(since)
     cluster.clock.ahead = CLEAN_UP_PERIOD + 2 * DAY

@@ -22,7 +22,7 @@ from kube.apimachinery.meta.accessor import find_condition
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.version import GroupResource
 from kube.controllers.namespace import (
-    NOTHING,
+    NO_REMAINING_CONTENT,
     OK_CONDITIONS,
     NamespaceController,
     RemainingContent,
@@ -60,7 +60,7 @@ def test_the_estimate_is_the_longest_grace(pods, passed, estimate):
 
 
 def test_what_remains_of_a_resource():
-    assert summarize_remaining_objects(PODS, "doomed", [], 30) == NOTHING
+    assert summarize_remaining_objects(PODS, "doomed", [], 30) == NO_REMAINING_CONTENT
     with_finalizer = pod(finalizers=("example.com/held",))
     assert summarize_remaining_objects(PODS, "doomed", [with_finalizer, pod()], 30) == RemainingContent(
         {"pods.": 2}, {"example.com/held": 1}, 30
@@ -77,7 +77,7 @@ def test_retries_slow_down_to_half_of_the_estimate():
 
 
 def test_conditions_say_what_holds_the_namespace():
-    clean = update_deletion_conditions((), NOTHING, 1000.0)
+    clean = update_deletion_conditions((), NO_REMAINING_CONTENT, 1000.0)
     assert [(c.type, c.status, c.reason, c.message) for c in clean] == [
         (kind, "False", reason, message) for kind, (reason, message) in OK_CONDITIONS.items()
     ]
@@ -103,12 +103,12 @@ def test_conditions_say_what_holds_the_namespace():
     }
     assert held_up[0].last_transition_time == clean[0].last_transition_time
     assert held_up[3].last_transition_time != clean[3].last_transition_time
-    assert update_deletion_conditions(clean, NOTHING, 3000.0) is clean
+    assert update_deletion_conditions(clean, NO_REMAINING_CONTENT, 3000.0) is clean
 
 
 def test_foreign_conditions_stay():
     other = NamespaceCondition(type="Other", status="True")
-    assert update_deletion_conditions((other,), NOTHING, 1.0)[0] is other
+    assert update_deletion_conditions((other,), NO_REMAINING_CONTENT, 1.0)[0] is other
 
 
 async def test_a_deleted_namespace_is_emptied_and_goes(cluster):

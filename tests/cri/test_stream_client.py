@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import pytest
 
 from kube.cri.interface import RuntimeServiceError
-from kube.cri.stream_client import COMMANDS, open_spdy_channels
+from kube.cri.stream_client import REMOTE_COMMAND_PROTOCOL, open_spdy_channels
 
 
 @pytest.mark.parametrize(
@@ -28,5 +28,5 @@ async def test_the_reason_is_read_whole(start, ends):
         return reader, Mock()
 
     with pytest.raises(RuntimeServiceError, match=r"^unable to upgrade connection: no exec$"):
-        async with open_spdy_channels("http://127.0.0.1:1/exec", COMMANDS, dial=dial):
+        async with open_spdy_channels("http://127.0.0.1:1/exec", REMOTE_COMMAND_PROTOCOL, dial=dial):
             pass

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from kube.base.aliases import MOVED
+from kube.base.aliases import MOVED_MODULES
 from tests.docs.reference import (
     API_TYPES,
     INTERNAL,
@@ -150,9 +150,9 @@ def test_what_earlier_manuals_offered_can_still_be_imported() -> None:
     subprocess.run([sys.executable, "-W", "error", str(RELEASED)], check=True)
 
 
-@pytest.mark.parametrize("earlier", MOVED)
+@pytest.mark.parametrize("earlier", MOVED_MODULES)
 def test_an_alias_has_the_objects_of_the_present_module(earlier: str) -> None:
-    alias, present = import_module(earlier), import_module(MOVED[earlier])
+    alias, present = import_module(earlier), import_module(MOVED_MODULES[earlier])
     own = {
         name: value
         for name, value in vars(present).items()

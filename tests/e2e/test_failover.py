@@ -25,7 +25,7 @@ from kube.api.types.coordination_v1 import Lease
 from kube.api.types.core_v1 import ConfigMap, Node, Pod
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.coordination.control_planes import TABLE
+from kube.apiserver.coordination.control_planes import CONTROL_PLANES_KEY
 from kube.client.errors import ConnectionFailedError
 from tests.e2e.harness import READY, Running, start, stop
 from tests.e2e.objects import deployment
@@ -66,7 +66,7 @@ class ControlPlanes:
     async def holder(self, cluster: Cluster, lease: str) -> int:
         """The port of the leading process."""
         found = await cluster.client.get(Lease, lease, namespace="kube-system")
-        [kv] = (await cluster.store.range(TABLE)).kvs
+        [kv] = (await cluster.store.range(CONTROL_PLANES_KEY)).kvs
         [place] = [
             each["place"] for each in json.loads(kv.value) if each["identity"] == found.spec.holder_identity
         ]

@@ -10,7 +10,7 @@ from kube.actors.cluster.cluster import Cluster
 from kube.api.types.core_v1 import ConfigMap, Container, Namespace, Pod, PodSpec
 from kube.apimachinery.meta.accessor import owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.base.checkpoints import STEP
+from kube.base.checkpoints import DEFAULT_COST_MICROSECONDS
 from kube.base.clock import LoopClock
 from kube.base.cost import SLICE
 from kube.client.typed import TypedClient
@@ -46,7 +46,7 @@ def test_dependents_are_handled_over_many_turns_of_the_loop(policy, verb, monkey
 
     counts = run(main())
     assert counts[-1] >= 600
-    assert max(after - before for before, after in pairwise(counts)) <= 2 * SLICE // STEP
+    assert max(after - before for before, after in pairwise(counts)) <= 2 * SLICE // DEFAULT_COST_MICROSECONDS
 
 
 @pytest.mark.long

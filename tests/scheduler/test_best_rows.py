@@ -27,7 +27,7 @@ SPREAD = TopologySpreadConstraint(
 
 def best_nodes(scheduler, each):
     cycle = scheduler.cycles["default-scheduler"]
-    evaluation = cycle.evaluate_uncached(PodInfo(each, scheduler.cache.facts.get_facts(each)))
+    evaluation = cycle.evaluate_uncached(PodInfo(each, scheduler.cache.facts.get_scheduling_properties(each)))
     return {scheduler.cache.columns.names[row] for row in evaluation.best_node_indexes().tolist()}
 
 

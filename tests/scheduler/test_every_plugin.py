@@ -37,7 +37,7 @@ def cycles(cluster):
 def answers(cycle, each):
     """What the scheduler finds, in the form of ``oracle.profile.Judgement``."""
     columns = cycle.cache.columns
-    info = PodInfo(each, cycle.cache.facts.get_facts(each))
+    info = PodInfo(each, cycle.cache.facts.get_scheduling_properties(each))
     evaluation = cycle.evaluate_nodes_for_pod(info)
     rows = evaluation.feasible_node_indexes()
     names = [columns.names[row] for row in rows]

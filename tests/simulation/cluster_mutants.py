@@ -159,7 +159,7 @@ MUTANTS = (
         "collected-although-an-owner-is-there",
         "controllers/garbagecollector/controller.py",
         "        if await self._fetch_object(identity) is not None:\n"
-        "            return Result(VIRTUAL_RETRY)\n",
+        "            return Result(UNSEEN_OWNER_RETRY_SECONDS)\n",
         "",
         "no object is deleted without a reason",
         controller="garbagecollector",
@@ -344,7 +344,7 @@ MUTANTS = (
     _of_administrators(
         "rules-of-new-parts-not-gathered",
         "controllers/clusterrole_aggregation.py",
-        '        return [role.metadata.name for role in self._roles.by_index(_AGGREGATED, "")]',
+        '        return [role.metadata.name for role in self._roles.by_index(_AGGREGATED_ROLES_INDEX, "")]',
         "        return [] if new is None else [new.metadata.name]",
         "the cluster converges once faults stop",
         controller="clusterrole-aggregation",

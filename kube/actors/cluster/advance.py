@@ -28,7 +28,7 @@ FINAL_IDLE_ITERATIONS: Final = 200
 is high, so that all work has finished when ``advance`` returns.
 """
 _POLL_SECONDS: Final = 0.001
-_ROUNDING: Final = 1e-6
+_ROUNDING_MARGIN_SECONDS: Final = 1e-6
 """Each clock jump goes this many seconds past the timer's deadline, so that rounding errors can't keep the
 timer from firing.
 """
@@ -73,7 +73,7 @@ async def advance_clock(
                 # Measure with the clock that most timers use, which skips time in which the host was stalled.
                 end = guard().monotonic() + seconds
                 while (left := end - guard().monotonic()) > 0:
-                    step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING
+                    step = min(max(clock.seconds_until_next_timer(), 0.0), left) + _ROUNDING_MARGIN_SECONDS
                     guard().record_jump(step)
                     clock.ahead += step
                     await activity.wait_until_idle(IDLE_ITERATIONS)

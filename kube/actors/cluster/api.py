@@ -25,7 +25,7 @@ from kube.apiserver.local import LocalTransport
 from kube.apiserver.loopback import ADMIN, LoopbackBackend
 from kube.apiserver.options import ServerOptions
 from kube.apiserver.pki import (
-    CLUSTER,
+    CLUSTER_CA_NAME,
     FRONT_PROXY,
     AutoRenewingKeyPair,
     CertificateAuthority,
@@ -97,7 +97,7 @@ class ClusterApiServer:
             return CertificateAuthority.create(clock.now(), chance.fork(fork), name)
 
         authority, front_proxy = (
-            await load_or_create_ca("pki", CLUSTER),
+            await load_or_create_ca("pki", CLUSTER_CA_NAME),
             await load_or_create_ca("front-proxy", FRONT_PROXY),
         )
         self.authority = authority
@@ -110,7 +110,7 @@ class ClusterApiServer:
         )
         self.signing_key = options.authentication.signing_key or SigningKey(service_account_key)
         self.stored_keys = lambda: {
-            KEYS[CLUSTER]: encode_ca(authority),
+            KEYS[CLUSTER_CA_NAME]: encode_ca(authority),
             KEYS[FRONT_PROXY]: encode_ca(front_proxy),
             TOKEN_KEY: service_account_key,
             stored_version.KEY: self.features.version.encode(),

@@ -25,7 +25,7 @@ from kube.actors.cluster.nodes import ClusterNodes, describe_runtime
 from kube.actors.cluster.out_of_service import return_to_service, take_out_of_service
 from kube.actors.cluster.readiness import is_leader_election_request, wait_until_usable
 from kube.actors.cluster.registration import register_control_plane_instance
-from kube.actors.cluster.start import START_SECONDS, StartupTaskRunner
+from kube.actors.cluster.start import STARTUP_TIMEOUT_SECONDS, StartupTaskRunner
 from kube.actors.cluster.store import ClusterStore
 from kube.actors.elected import LeaderElectionSettings
 from kube.actors.node.kubelet import Kubelet as KubeletActor
@@ -132,10 +132,10 @@ class Cluster:
             raise RuntimeError("the cluster has been started already")
         self._steps = StartupTaskRunner()
         try:
-            async with asyncio.timeout(START_SECONDS):
+            async with asyncio.timeout(STARTUP_TIMEOUT_SECONDS):
                 await self._start()
         except TimeoutError:
-            failure = self._steps.timeout_error(START_SECONDS)
+            failure = self._steps.timeout_error(STARTUP_TIMEOUT_SECONDS)
             await self.stop()
             raise failure from None
         except BaseException:
@@ -498,7 +498,7 @@ class Cluster:
         if isinstance(config, str):
             config = _require_cluster_running(self._machines).default_config(config)
         await (await self._create_node(config)).start(self.system)
-        await self.client.wait_for(Node, config.node_name, is_node_ready, timeout=START_SECONDS)
+        await self.client.wait_for(Node, config.node_name, is_node_ready, timeout=STARTUP_TIMEOUT_SECONDS)
         _require_cluster_running(self._machines).schedule_failures((config.node_name,))
 
     async def drain(self, name: str, *, timeout: "Span" = 30.0) -> None:  # noqa: ASYNC109  # as wait_for

@@ -26,7 +26,7 @@ from kube.apimachinery.arguments import (
 from kube.apiserver.audit.options import AuditOptions
 from kube.apiserver.authentication.options import AuthenticationOptions
 from kube.apiserver.authorization.options import AuthorizationOptions
-from kube.apiserver.coordination.control_planes import AT_THE_STORE
+from kube.apiserver.coordination.control_planes import IN_STORE_PROCESS
 from kube.apiserver.tuning import DEFAULT_TUNING, Tuning
 from kube.base.clock import Clock, LoopClock
 from kube.base.logging import get_logger
@@ -52,7 +52,7 @@ else:
     )  # placeholders that avoid importing these rarely used types
 
 RUNTIMES: Final = ("simulated", "process", "oci", "containerd", "auto")
-_IPV6_PODS: Final = "fd00:10:244::/48"
+_DEFAULT_IPV6_POD_CIDR: Final = "fd00:10:244::/48"
 
 File = str | os.PathLike[str]
 Configuration = File | Mapping[str, Any]
@@ -252,9 +252,9 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     def __post_init__(self) -> None:
         for name in _FILE_ARGUMENTS:
             if _is_unparsed_config_value(name, given := getattr(self, name)):
-                from kube.actors.cluster.files import READERS  # noqa: PLC0415  # most clusters have no such files
+                from kube.actors.cluster.files import ARGUMENT_PARSERS  # noqa: PLC0415  # most clusters have no such files
 
-                force_setattr(self, name, READERS[name](given))
+                force_setattr(self, name, ARGUMENT_PARSERS[name](given))
         if self.snapshot is not None:
             force_setattr(self, "snapshot", _load_snapshot(self.snapshot))
             if self.data_dir is not None or self.store is not None:
@@ -266,7 +266,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 raise TypeError(
                     f'{name} is a host and a port, as in {name}=("127.0.0.1", 0), not {address!r}'
                 )
-        for name, parameter in SIGNATURE.parameters.items():
+        for name, parameter in CLUSTER_CONFIG_SIGNATURE.parameters.items():
             if (value := getattr(self, name)) is not parameter.default:
                 force_setattr(self, name, coerce_argument("Cluster", parameter, value, _LENIENT_CONVERSIONS))
         if isinstance(self.clock, LoopClock):
@@ -360,7 +360,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
                 from kube.controllers.nodeipam import default_cluster_cidr  # noqa: PLC0415  # rarely needed
 
                 pods = default_cluster_cidr(len(self.node_configs()), self.node_mask)
-                force_setattr(self, "cluster_cidr", f"{pods},{_IPV6_PODS}")
+                force_setattr(self, "cluster_cidr", f"{pods},{_DEFAULT_IPV6_POD_CIDR}")
 
     def _check_host_images(self) -> None:
         if self.host_images:
@@ -449,7 +449,7 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
     def control_plane_location(self) -> str:
         """Return a string that identifies this control plane across restarts."""
         if self.store is None:
-            return AT_THE_STORE
+            return IN_STORE_PROCESS
         return gethostname() if self.listen is None else f"{gethostname()} {self.listen[0]}:{self.listen[1]}"
 
     def resolve_leader_election_config(self) -> ElectionConfig | None:
@@ -497,8 +497,8 @@ class ClusterConfig(Struct, frozen=True, kw_only=True):
 
 def merge_snapshot_settings(settings: Mapping[str, Any]) -> Mapping[str, Any]:
     """Returns the ``Cluster`` arguments, with missing ones filled in from the snapshot's settings."""
-    for name in settings.keys() - SIGNATURE.parameters.keys():
-        raise unknown_argument_error("Cluster", name, SIGNATURE.parameters)
+    for name in settings.keys() - CLUSTER_CONFIG_SIGNATURE.parameters.keys():
+        raise unknown_argument_error("Cluster", name, CLUSTER_CONFIG_SIGNATURE.parameters)
     if settings.get("snapshot") is None:
         return settings
     snapshot = _load_snapshot(settings["snapshot"])
@@ -520,7 +520,7 @@ def _load_snapshot(given: object) -> Snapshot:
     return loaded
 
 
-SIGNATURE: Final = inspect.signature(ClusterConfig)
+CLUSTER_CONFIG_SIGNATURE: Final = inspect.signature(ClusterConfig)
 
 
 def _is_unparsed_config_value(name: str, given: object) -> bool:

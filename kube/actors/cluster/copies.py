@@ -17,7 +17,7 @@ from kube.base.clock import AdvanceableClock, Clock
 from kube.kubelet.config import KubeletConfig
 from kube.store.kv import Store
 
-_ROUNDING: Final = 0.001
+_CLOCK_TOLERANCE_SECONDS: Final = 0.001
 
 
 async def take_snapshot(
@@ -44,7 +44,7 @@ def choose_clock_for_restore(given: Clock | None, taken: float) -> Clock:
         own = AdvanceableClock()
         own.ahead = max(0.0, taken - own.now())
         return own
-    if given.now() < taken - _ROUNDING:
+    if given.now() < taken - _CLOCK_TOLERANCE_SECONDS:
         raise ValueError(
             f"the clock is {taken - given.now():.3f} s behind the snapshot: start it there, as in LoopClock(snapshot.time)"
         )

@@ -120,7 +120,7 @@ def _read_serving_certificate(given: Any) -> tuple[bytes, bytes]:
     )
 
 
-_AUTHENTICATION_FILES: Final[Mapping[str, Callable[[Any], object]]] = {
+_AUTHENTICATION_FILE_READERS: Final[Mapping[str, Callable[[Any], object]]] = {
     "client_ca": lambda path: _read_key_from_file_or_pem(path, pem.normalize_certificates),
     "signing_key": lambda path: _read_key_from_file_or_pem(
         path, lambda data: SigningKey(pem.normalize_private_key(data))
@@ -140,7 +140,11 @@ def _load_authentication_options(given: Given) -> AuthenticationOptions:
 
     files: dict[str, Any] = {}
     if isinstance(given, Mapping):
-        files = {name: reader(given[name]) for name, reader in _AUTHENTICATION_FILES.items() if name in given}
+        files = {
+            name: reader(given[name])
+            for name, reader in _AUTHENTICATION_FILE_READERS.items()
+            if name in given
+        }
         given = {name: value for name, value in given.items() if name not in files}
     found, changes = _read_config_and_poll_changes(
         given, "authentication", lambda content, source: load_configuration(content, DEFAULT_ISSUER, source)
@@ -203,7 +207,7 @@ def load_webhook_target(path: Path) -> Target:
     return Target(url=normalize_url(connection.server), trust=trust, headers=headers, is_guarded=False)
 
 
-READERS: Final[Mapping[str, Callable[[Given], object]]] = {
+ARGUMENT_PARSERS: Final[Mapping[str, Callable[[Given], object]]] = {
     "audit": _parse_audit_options,
     "authentication": _load_authentication_options,
     "authorization": read_authorization_options,

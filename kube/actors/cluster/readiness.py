@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 
 from kube.actors.cluster.components import CONTROLLER_MANAGER_NAME
-from kube.actors.cluster.start import START_SECONDS, StartupTaskRunner
+from kube.actors.cluster.start import STARTUP_TIMEOUT_SECONDS, StartupTaskRunner
 from kube.actors.controller_manager import WaitSynced
 from kube.actors.runtime.errors import ActorStoppedError
 from kube.actors.runtime.system import ActorSystem
@@ -47,7 +47,7 @@ async def _wait_for_caches(system: ActorSystem) -> None:
     manager = system.lookup(f"/{CONTROLLER_MANAGER_NAME}")
     if manager is not None:  # no manager runs here if another process is the leader
         with suppress(ActorStoppedError):  # another process has become the leader
-            await manager.ask(WaitSynced(), timeout=START_SECONDS)
+            await manager.ask(WaitSynced(), timeout=STARTUP_TIMEOUT_SECONDS)
 
 
 async def _wait_for_nodes(reader: TypedClient, controllers: Collection[str], late: dict[str, str]) -> None:

@@ -16,7 +16,7 @@ from kube.base.processes import process_identity
 from kube.kubelet.config import KubeletConfig, parse_generated_node_number
 from kube.store.kv import Store, prefix_end
 
-_NODES: Final = b"/registry/minions/"
+_NODE_KEY_PREFIX: Final = b"/registry/minions/"
 
 
 async def register_control_plane_instance(
@@ -49,6 +49,6 @@ async def register_control_plane_instance(
 
 async def _read_node_numbers(store: Store) -> set[int]:
     """Returns the numbers of the stored Nodes. Reads only keys, so that an undecodable Node does not block startup."""
-    found = await store.range(_NODES, prefix_end(_NODES), keys_only=True)
-    names = [kv.key.removeprefix(_NODES).decode() for kv in found.kvs]
+    found = await store.range(_NODE_KEY_PREFIX, prefix_end(_NODE_KEY_PREFIX), keys_only=True)
+    names = [kv.key.removeprefix(_NODE_KEY_PREFIX).decode() for kv in found.kvs]
     return {number for name in names if (number := parse_generated_node_number(name)) is not None}

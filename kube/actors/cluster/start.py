@@ -14,7 +14,7 @@ from kube.apiserver.obstacles import Concerns, FailureTrackingBackend
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner, wait_for_task
 
-START_SECONDS: Final = 60.0
+STARTUP_TIMEOUT_SECONDS: Final = 60.0
 """The timeout for cluster startup."""
 CHECK_INTERVAL_SECONDS: Final = 1.0
 """The seconds between checks of a startup step. The step counts as blocked if the same API request is stuck

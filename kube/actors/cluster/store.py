@@ -14,7 +14,7 @@ from kube.base.chance import SeededRandom
 from kube.base.clock import Clock
 from kube.base.on_demand import LazyModule
 from kube.etcd.client.config import Etcd3Config, parse_url
-from kube.etcd.protobuf.extra import MESSAGES, require_etcd_extra
+from kube.etcd.protobuf.extra import SERVER_MODULES, require_etcd_extra
 from kube.store.config import StoreConfig
 from kube.store.kv import Store
 from kube.store.local import LocalStore
@@ -88,7 +88,7 @@ class ClusterStore:
         return store
 
     async def _start_etcd_server(self, store: LocalStore, clock: Clock, host: str, port: int) -> None:
-        require_etcd_extra(MESSAGES)
+        require_etcd_extra(SERVER_MODULES)
         from kube.etcd.server.server import EtcdServer  # noqa: PLC0415  # imports protobuf
 
         server = EtcdServer(store, clock)

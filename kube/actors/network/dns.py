@@ -32,9 +32,9 @@ if TYPE_CHECKING:
     from kube.dns.responder import DnsQueryResponder
 
 NAME: Final = "cluster-dns"
-_PUBLISH_SECONDS: Final = 1.0
+_SERVICE_WRITE_WAIT_SECONDS: Final = 1.0
 """How long startup waits for the kube-dns Service to be written."""
-_RETRY: Final = Backoff(initial=0.05, cap=5.0)
+_RETRY_BACKOFF: Final = Backoff(initial=0.05, cap=5.0)
 
 
 class ClusterDnsSettings(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,7 +91,7 @@ class ClusterDns(Actor[Any]):
             start_informer_for_actor(self, self._client, kind)
         if self._settings.service_ip:
             await wait_for_task(
-                self.context.tasks.start(self._publish_service(), name="publish"), _PUBLISH_SECONDS
+                self.context.tasks.start(self._publish_service(), name="publish"), _SERVICE_WRITE_WAIT_SECONDS
             )
 
     async def _publish_service(self) -> None:
@@ -108,7 +108,7 @@ class ClusterDns(Actor[Any]):
                 if error.message != said:
                     said = error.message
                     self.context.log.warning("failed to write the kube-dns Service, retrying", error=said)
-            await self.context.clock.sleep(_RETRY.delay(attempt))
+            await self.context.clock.sleep(_RETRY_BACKOFF.delay(attempt))
             attempt += 1
 
     async def _respond(self, wire: bytes, *, by_tcp: bool = False) -> bytes:

@@ -31,10 +31,10 @@ from kube.proxy.settings import build_proxier_settings
 RETRY: Final = Backoff(1.0, 30.0)
 ZONE: Final = "topology.kubernetes.io/zone"
 
-_API: Final = ("default", "kubernetes")
+_API_SERVER_ENDPOINT_SLICE: Final = ("default", "kubernetes")
 """The namespace and name of the API servers' EndpointSlice."""
-_NO_OTHER_PROXY: Final = "!service.kubernetes.io/service-proxy-name"
-_NOT_HEADLESS: Final = "!service.kubernetes.io/headless"
+_NO_CUSTOM_PROXY_SELECTOR: Final = "!service.kubernetes.io/service-proxy-name"
+_NOT_HEADLESS_SELECTOR: Final = "!service.kubernetes.io/headless"
 
 
 class WaitUntilSynced(Request[None]):
@@ -87,9 +87,13 @@ class KubeProxy(Actor[Any]):
         await self._health.start()
         client = self._client
         start_informer_for_actor(
-            self, client, Service, label_selector=_NO_OTHER_PROXY, field_selector="spec.clusterIP!=None"
+            self,
+            client,
+            Service,
+            label_selector=_NO_CUSTOM_PROXY_SELECTOR,
+            field_selector="spec.clusterIP!=None",
         )
-        start_informer_for_actor(self, client, EndpointSlice, label_selector=_NOT_HEADLESS)
+        start_informer_for_actor(self, client, EndpointSlice, label_selector=_NOT_HEADLESS_SELECTOR)
         start_informer_for_actor(self, client, Node, field_selector=f"metadata.name={self._node_name}")
         start_informer_for_actor(self, client, ServiceCIDR)
 
@@ -143,7 +147,11 @@ class KubeProxy(Actor[Any]):
         """Rewrites the API server's EndpointSlice to point at ``api``, because its original addresses may be
         unreachable from pods.
         """
-        if piece is None or self._api is None or (piece.metadata.namespace, piece.metadata.name) != _API:
+        if (
+            piece is None
+            or self._api is None
+            or (piece.metadata.namespace, piece.metadata.name) != _API_SERVER_ENDPOINT_SLICE
+        ):
             return piece
         ip, port = self._api
         return replace(

@@ -36,12 +36,12 @@ from kube.controllers.framework.interface import own_key
 from kube.proxy.service_port import IPV4, service_ports
 
 NAME: Final = "load-balancers"
-REAL_RANGE: Final = IPv4Network("127.30.0.0/16")
-SIMULATED_RANGE: Final = IPv4Network("198.18.0.0/16")
+LOOPBACK_ADDRESS_RANGE: Final = IPv4Network("127.30.0.0/16")
+SIMULATED_ADDRESS_RANGE: Final = IPv4Network("198.18.0.0/16")
 """The load balancer addresses of simulated clusters. The range is reserved for benchmarks (RFC 2544), so no
 server on the internet uses it.
 """
-ATTEMPTS: Final = 64
+MAX_ADDRESS_ATTEMPTS: Final = 64
 """The maximum number of addresses to try when a port is in use, for example by another cluster on this host."""
 
 
@@ -107,7 +107,7 @@ class LoadBalancers(Controller):
         asked, present = parse_ip(service.spec.load_balancer_ip), service.status.load_balancer.ingress
         if asked is None and present and not any(each.ip.startswith("127.") for each in present):
             return
-        address = str(asked or next(self._candidate_addresses(key, service, SIMULATED_RANGE)))
+        address = str(asked or next(self._candidate_addresses(key, service, SIMULATED_ADDRESS_RANGE)))
         self._addresses[key] = address
         await self._write_status(service, LoadBalancerIngress(ip=address, ip_mode="VIP"))
 
@@ -120,7 +120,9 @@ class LoadBalancers(Controller):
             )
         problem = ""
         for address in (
-            (asked,) if asked else islice(self._candidate_addresses(key, service, REAL_RANGE), ATTEMPTS)
+            (asked,)
+            if asked
+            else islice(self._candidate_addresses(key, service, LOOPBACK_ADDRESS_RANGE), MAX_ADDRESS_ATTEMPTS)
         ):
             if key not in self._ports or self._ports[key].address != address:
                 await self._release_address(key)

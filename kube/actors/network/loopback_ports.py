@@ -23,9 +23,9 @@ from kube.proxy.userspace.udp import UdpListener
 if TYPE_CHECKING:
     from kube.cri.node_runtime import NodeRuntime
 
-_PUBLISHED: Final = re.compile(r"([0-9]{1,5}):(?:([a-z0-9.-]+):)?([0-9]{1,5})(?:/(tcp|udp))?")
-_LAST_PORT: Final = 65535
-_REASONS: Final = {
+_PORT_MAPPING_PATTERN: Final = re.compile(r"([0-9]{1,5}):(?:([a-z0-9.-]+):)?([0-9]{1,5})(?:/(tcp|udp))?")
+_MAX_PORT: Final = 65535
+_ERRNO_MESSAGES: Final = {
     errno.EADDRINUSE: "the port is in use",
     errno.EACCES: "only root may open this port, unless the sysctl net.ipv4.ip_unprivileged_port_start is lowered",
 }
@@ -57,7 +57,7 @@ class PortError(OSError):
 
     def __init__(self, port: ProtocolPort, cause: OSError) -> None:
         number = cause.errno or 0
-        super().__init__(number, _REASONS.get(number) or os.strerror(number))
+        super().__init__(number, _ERRNO_MESSAGES.get(number) or os.strerror(number))
         self.port = port
 
 
@@ -65,8 +65,8 @@ def parse_published_node_ports(texts: Iterable[str]) -> dict[NodePort, int]:
     """Parses ``--publish`` values into a mapping from node port to host port. Raises ValueError."""
     found: dict[NodePort, int] = {}
     for text in texts:
-        match = _PUBLISHED.fullmatch(text.lower())
-        if match is None or int(match[1]) > _LAST_PORT or not 0 < int(match[3]) <= _LAST_PORT:
+        match = _PORT_MAPPING_PATTERN.fullmatch(text.lower())
+        if match is None or int(match[1]) > _MAX_PORT or not 0 < int(match[3]) <= _MAX_PORT:
             raise ValueError(
                 f"cannot publish {text!r}: give a port of 127.0.0.1 and a port of the nodes, "
                 "as in 8080:30080 or 5353:30053/udp"

@@ -50,7 +50,7 @@ from kube.kubelet.volumes.provisioned import ProvisionedVolumes
 from kube.proxy.endpoints import Address
 from kube.proxy.modes import select_proxier_factory
 from kube.proxy.proxy_health import ProxyHealthServer
-from kube.proxy.settings import PRIMARY
+from kube.proxy.settings import PRIMARY_ADDRESSES_KEYWORD
 
 if TYPE_CHECKING:
     from kube.cri.host_image_rules import HostImageRule
@@ -58,8 +58,8 @@ if TYPE_CHECKING:
     from kube.cri.programs.runner import HostProgramRunner
     from kube.cri.registries import RegistrySettings
 
-_ISOLATION_SECONDS: Final = 30.0
-_NFT: Final = """
+_NETWORK_POLICY_TIMEOUT_SECONDS: Final = 30.0
+_NFT_LOAD_SCRIPT: Final = """
 command -v nft >/dev/null || { echo "the program nft is missing: install the package nftables" >&2; exit 1; }
 errors=$(nft -f - 2>&1) || { echo "$errors" | head -n 1 >&2; exit 1; }
 """
@@ -69,7 +69,7 @@ _FIRST_HASHED_NUMBER: Final = 2000
 start at this value.
 """
 _HASHED_NUMBER_COUNT: Final = 2000
-_VOLUMES: Final = "persistent_volumes"
+_VOLUMES_DIR_NAME: Final = "persistent_volumes"
 """The name of the directory for PersistentVolume data. The underscore keeps it from colliding with the node
 directories next to it.
 """
@@ -184,7 +184,7 @@ class ContainerNodeFactory:
     ) -> ProvisionedVolumes:
         if self._volumes is None:
             volumes = self._volumes = ProvisionedVolumes(
-                self._folder.ensure_node_dir(_VOLUMES), router.remove_directories
+                self._folder.ensure_node_dir(_VOLUMES_DIR_NAME), router.remove_directories
             )
             if self._proxy is not None:
                 self._system.spawn(
@@ -250,7 +250,8 @@ class ContainerNode(KubeletNode):
         )
         health = ProxyHealthServer(mode, system.clock, machine)
         self._proxy_ref = system.spawn(
-            lambda: KubeProxy(proxy, name, make, health, (PRIMARY,), api=api), name=f"kube-proxy-{name}"
+            lambda: KubeProxy(proxy, name, make, health, (PRIMARY_ADDRESSES_KEYWORD,), api=api),
+            name=f"kube-proxy-{name}",
         )
         client = self.nodes.client
         recorder = self.nodes.broadcaster.recorder("network-policies", name)
@@ -282,13 +283,15 @@ class ContainerNode(KubeletNode):
         return made
 
     async def _load_nftables_rules(self, commands: str) -> None:
-        await self.machine.machine.run("sh", "-c", _NFT, stdin=commands.encode())
+        await self.machine.machine.run("sh", "-c", _NFT_LOAD_SCRIPT, stdin=commands.encode())
 
     async def _wait_for_network_policies(self, pod: Pod, ips: tuple[str, ...]) -> None:
         """Wait until the NetworkPolicies for a new sandbox are in force. Raises RuntimeServiceError."""
         if self._policies is not None and ips:
             try:
-                await self._policies.ask(ApplyPodPolicyRequest(pod, ips), timeout=_ISOLATION_SECONDS)
+                await self._policies.ask(
+                    ApplyPodPolicyRequest(pod, ips), timeout=_NETWORK_POLICY_TIMEOUT_SECONDS
+                )
             except (ActorError, RuntimeServiceError) as error:
                 raise RuntimeServiceError(f"network policies can't be enforced: {error}") from error
 

@@ -43,7 +43,7 @@ from kube.cri.interface import RuntimeServiceError
 from kube.kubelet.config import KubeletConfig
 from kube.kubelet.server.access import KubeletAuth
 
-_FLAGS: Final = ("input", "output", "error", "tty")
+_STREAM_QUERY_PARAMETERS: Final = ("input", "output", "error", "tty")
 """The query parameters of exec and attach that enable stdin, stdout, stderr and a terminal."""
 
 
@@ -173,7 +173,9 @@ async def _route_request(request: HttpRequest, kubelet: KubeletStreamingAPI) -> 
             options = parse_parameters(PodLogOptions, query)
             return streams.serve_log(request, kubelet.container_logs(namespace, pod, container, options))
         case ["exec" | "attach" as kind, namespace, pod, *_, container]:
-            stdin, stdout, stderr, tty = (first_query_value(query, name) == "1" for name in _FLAGS)
+            stdin, stdout, stderr, tty = (
+                first_query_value(query, name) == "1" for name in _STREAM_QUERY_PARAMETERS
+            )
             command = tuple(query.get("command", ()))
             wanted = PodExecOptions(stdin=stdin, stdout=stdout, stderr=stderr, tty=tty, command=command)
             if kind == "exec":

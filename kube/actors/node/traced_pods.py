@@ -12,7 +12,7 @@ from kube.kubelet.pods.status_manager import StatusManager
 from kube.kubelet.pods.worker import PodWorker, PodWorkerLifecycleStage
 
 SERVICE: Final = "kubelet"
-_NAMES: Final = {
+_SPAN_NAMES: Final = {
     PodWorkerLifecycleStage.ADMISSION: "syncPod",
     PodWorkerLifecycleStage.SYNC: "syncPod",
     PodWorkerLifecycleStage.TERMINATING: "syncTerminatingPod",
@@ -38,7 +38,7 @@ class TracedPodWorker(PodWorker):
             "k8s.pod.name": metadata.name,
             "k8s.namespace.name": metadata.namespace,
         }
-        with self._tracer.span(SERVICE, _NAMES[self.stage], attributes):
+        with self._tracer.span(SERVICE, _SPAN_NAMES[self.stage], attributes):
             await super()._advance_lifecycle()
 
 

@@ -31,7 +31,7 @@ from kube.base.timers import Timer
 
 C = TypeVar("C")
 
-GRACE: Final = 0.25
+CANCEL_GRACE_SECONDS: Final = 0.25
 """Seconds that a cancelled task gets to finish before it is reported. Also the minimum timeout for each
 shutdown step.
 """
@@ -224,7 +224,7 @@ class ActorCell:
         for timer in self.timers:
             timer.cancel()
         try:
-            async with loop_lag_tolerant_timeout(self._compute_stop_timeout(deadline) + GRACE):
+            async with loop_lag_tolerant_timeout(self._compute_stop_timeout(deadline) + CANCEL_GRACE_SECONDS):
                 await self.tasks.aclose()
         except TimeoutError:
             self.system.left_over.append(self.path)
@@ -267,7 +267,7 @@ class ActorCell:
         """
         timeout = self.actor.stop_timeout
         if deadline is not None:
-            timeout = min(timeout, max(GRACE, deadline - asyncio.get_running_loop().time()))
+            timeout = min(timeout, max(CANCEL_GRACE_SECONDS, deadline - asyncio.get_running_loop().time()))
         return timeout
 
     async def _wait_or_cancel(self, task: "asyncio.Task[Any] | None", seconds: float) -> None:
@@ -278,7 +278,7 @@ class ActorCell:
         """
         if task is not None and not await wait_for_task(task, seconds):
             task.cancel()
-            if not await wait_for_task(task, GRACE):
+            if not await wait_for_task(task, CANCEL_GRACE_SECONDS):
                 self.system.left_over.append(task.get_name())
 
 

@@ -67,7 +67,7 @@ _METRICS: Final = (
 the number of series small.
 """
 
-_MAX_AGGREGATED: Final = ("high_water", "slowest")
+_AGGREGATED_AS_MAXIMUM: Final = ("high_water", "slowest")
 
 
 class ActorMetrics:
@@ -101,4 +101,4 @@ class ActorMetrics:
 
 def _aggregate_by_actor_class(values: dict[str, float], info: ActorInfo, attribute: str) -> None:
     before, value = values.get(info.kind, 0), getattr(info, attribute)
-    values[info.kind] = max(before, value) if attribute in _MAX_AGGREGATED else before + value
+    values[info.kind] = max(before, value) if attribute in _AGGREGATED_AS_MAXIMUM else before + value

@@ -11,7 +11,7 @@ from kube.actors.runtime.mailbox import Mailbox
 M_contra = TypeVar("M_contra", contravariant=True)
 R = TypeVar("R")
 
-STALL: Final = 1.0
+LOOP_STALL_SECONDS: Final = 1.0
 """If a timer fires this many seconds late, the event loop is considered to have been blocked."""
 
 
@@ -85,7 +85,7 @@ def _on_ask_timeout(reply: Reply[Any], message: object, seconds: float) -> None:
     """
     loop = asyncio.get_running_loop()
     assert reply.deadline is not None
-    if loop.time() - reply.deadline.when() > STALL:
+    if loop.time() - reply.deadline.when() > LOOP_STALL_SECONDS:
         reply.deadline = loop.call_later(seconds, _on_ask_timeout, reply, message, seconds)
     else:
         reply.fail(AskTimeoutError(reply.mailbox.path, message, seconds))

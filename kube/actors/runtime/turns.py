@@ -20,10 +20,10 @@ from kube.base.cause import CURRENT, Cause
 from kube.base.cost import SLICE
 from kube.base.logging import get_logger
 
-BATCH: Final = 256
+MAX_MESSAGES_PER_TURN: Final = 256
 """The maximum number of messages that an actor handles before yielding to the event loop."""
 
-TURN: Final = SLICE / 1e6
+MAX_TURN_SECONDS: Final = SLICE / 1e6
 """The maximum number of seconds that an actor runs before yielding to the event loop."""
 
 _current_cause = CURRENT.get
@@ -101,7 +101,7 @@ class MessageDispatcher:
         info, mailbox, stopwatch = self._info, self._mailbox, self._stopwatch
         queue, pop, receive, batch = mailbox.queue, mailbox.pop, self._receive, self._receive_batch
         last = stopwatch() if begin is None else begin
-        end, left, current = last + TURN, BATCH, _current_cause()
+        end, left, current = last + MAX_TURN_SECONDS, MAX_MESSAGES_PER_TURN, _current_cause()
         if len(queue) > info.high_water:  # noqa: PLR1730  # faster than calling `max`
             info.high_water = len(queue)
         while queue and left and self.running:
@@ -139,7 +139,7 @@ class MessageDispatcher:
             last = now
             if now >= end:
                 break
-        info.handled += BATCH - left
+        info.handled += MAX_MESSAGES_PER_TURN - left
         if mailbox.senders:
             mailbox.admit_blocked_senders()
         if self._waiting is None and self.running:
@@ -173,8 +173,8 @@ class MessageDispatcher:
         """Awaits the pending async handler and runs another turn, repeating until no handler is pending or
         the time slice ends.
         """
-        end = self._stopwatch() + TURN
-        for _ in range(BATCH):
+        end = self._stopwatch() + MAX_TURN_SECONDS
+        for _ in range(MAX_MESSAGES_PER_TURN):
             assert self._waiting is not None
             (awaitable, message, reply, begin), self._waiting = self._waiting, None
             try:

@@ -50,9 +50,9 @@ if TYPE_CHECKING:
     from kube.actors.scheduler.extender_client import ExtenderClient
     from kube.scheduler.extenders import Extender, SchedulerExtenderClients
 
-DECISION_COST: Final = 8
+MIN_DECISION_MICROSECONDS: Final = 8
 """Each scheduling decision counts as at least this many microseconds of the scheduler's time on the event loop."""
-ACTIONS: Final = {
+EVENT_ACTIONS_BY_REASON: Final = {
     "Scheduled": "Binding",
     "FailedScheduling": "Scheduling",
     "BindingConditionsPending": "Scheduling",
@@ -159,7 +159,7 @@ class SchedulerActor(Actor[Message]):
             max_queued=MAX_QUEUED_EVENTS,
         )
         self._recorders: dict[str, SourceEventRecorder] = {
-            name: self._broadcaster.recorder(name, gethostname(), actions=ACTIONS)
+            name: self._broadcaster.recorder(name, gethostname(), actions=EVENT_ACTIONS_BY_REASON)
             for name in self.core.cycles
         }
         self._metrics = SchedulerMetrics(context.metrics, self.core)
@@ -310,7 +310,9 @@ class SchedulerActor(Actor[Message]):
                 more = False
                 break
             self._apply_decision(instruction, last - then, cause)
-            if not self.context.system.loop_scheduler.try_pass_checkpoint(DECISION_COST, "scheduler"):
+            if not self.context.system.loop_scheduler.try_pass_checkpoint(
+                MIN_DECISION_MICROSECONDS, "scheduler"
+            ):
                 break
         else:
             more = False  # scheduling resumes when a binding ends

@@ -21,7 +21,7 @@ from kube.scheduler.scheduler import Scheduler
 MAX_CONCURRENT_BINDINGS: Final = 512
 _MAX_IDLE_TASKS: Final = 128
 """The maximum number of idle binding tasks to keep. Creating a task costs three times as much as waking one."""
-_TERMINATING: Final = "because it is being terminated"
+_NAMESPACE_TERMINATING_MESSAGE: Final = "because it is being terminated"
 """A fragment of the API server's error for a terminating namespace. It is matched as a string because plugins
 only pass on error messages.
 """
@@ -150,7 +150,11 @@ class BindingCycleRunner:
         if pod.metadata.uid != metadata.uid:
             return Status(Code.ERROR, status.reasons), True
         if not pod.spec.node_name:
-            return status, pod.metadata.deletion_timestamp is not None or _TERMINATING in status.message
+            return (
+                status,
+                pod.metadata.deletion_timestamp is not None
+                or _NAMESPACE_TERMINATING_MESSAGE in status.message,
+            )
         self._core.pod_changed(None, pod, self._context.clock.monotonic())
         return SUCCESS if pod.spec.node_name == bind.node_name else Status(Code.ERROR, status.reasons), False
 

@@ -17,7 +17,7 @@ MAX_RESPONSE_BYTES: Final = 256 * 1024 * 1024
 """The maximum size of an extender's response. It is large because an extender may send back every Node in the
 cluster.
 """
-DEFAULT_SECONDS: Final = 5.0
+DEFAULT_TIMEOUT_SECONDS: Final = 5.0
 
 
 class ExtenderClient:
@@ -34,7 +34,7 @@ class ExtenderClient:
         if self._session is None:
             self._session = aiohttp.ClientSession()
         url = f"{extender.url_prefix.rstrip('/')}/{verb}"
-        seconds = duration_seconds(extender.http_timeout) or DEFAULT_SECONDS
+        seconds = duration_seconds(extender.http_timeout) or DEFAULT_TIMEOUT_SECONDS
         tls = extender.tls_config
         try:
             async with (

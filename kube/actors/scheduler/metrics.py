@@ -14,7 +14,7 @@ from kube.scheduler.scheduler import Scheduler
 _BUCKETS: Final = tuple(0.001 * 2**i for i in range(15))
 """kube-scheduler's histogram buckets for attempt latency: 1 ms to 16 s."""
 
-_VICTIMS: Final = (1, 2, 4, 8, 16, 32, 64)
+_VICTIM_COUNT_BUCKETS: Final = (1, 2, 4, 8, 16, 32, 64)
 _SLI_BUCKETS: Final = tuple(0.01 * 2**i for i in range(20))
 _MAX_ATTEMPTS_LABEL: Final = 15
 """The largest value of the ``attempts`` metric label. Higher counts are grouped with it."""
@@ -74,7 +74,10 @@ class SchedulerMetrics:
         )
         parts = (SubQueueName.ACTIVE, SubQueueName.BACKOFF, SubQueueName.UNSCHEDULABLE, SubQueueName.GATED)
         self.victims: Histogram = metrics.histogram(
-            "scheduler_preemption_victims", "Number of selected preemption victims.", (), _VICTIMS
+            "scheduler_preemption_victims",
+            "Number of selected preemption victims.",
+            (),
+            _VICTIM_COUNT_BUCKETS,
         ).get_or_create_series()
         metrics.register_callback(
             "scheduler_pending_pods",

@@ -22,7 +22,7 @@ from kube.scheduler.plugins.default_preemption import DefaultPreemption
 from kube.scheduler.preemption.candidates import BY_SCHEDULER
 from kube.scheduler.scheduler import Scheduler
 
-STATUS_WRITES: Final = 64
+MAX_CONCURRENT_STATUS_WRITES: Final = 64
 """The maximum number of concurrent pod status writes."""
 
 
@@ -63,7 +63,7 @@ class SchedulerWriter:
         if waiting is not None and failed.nominated is None:
             failed = replace(failed, nominated=waiting.nominated)
         self._statuses[failed.pod.metadata.uid] = failed
-        if self._writing < STATUS_WRITES:
+        if self._writing < MAX_CONCURRENT_STATUS_WRITES:
             self._writing += 1
             self._context.tasks.start(self._write_pending_pod_statuses(), name="status")
 

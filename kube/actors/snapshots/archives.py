@@ -14,7 +14,7 @@ from typing import IO, Any, Final
 from kube.base import text as texts
 
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
-_OTHER_ARCHIVES: Final = {
+_UNSUPPORTED_ARCHIVE_MAGIC: Final = {
     b"PK\x03\x04": "zip",
     b"BZh": "bzip2",
     b"\xfd7zXZ": "xz",
@@ -31,9 +31,9 @@ _IGNORED_FILES: Final = re.compile(
 )
 """Matches the files that are skipped without a warning."""
 _START_OF_LOG: Final = re.compile(r"==== START (logs for container \S+ of pod \S+ ====)$")
-_CHUNK: Final = 1 << 16
-_FREE_BYTES: Final = 32 << 20
-_MAX_RATIO: Final = 200
+_CHUNK_BYTES: Final = 1 << 16
+_INITIAL_UNPACK_LIMIT_BYTES: Final = 32 << 20
+_MAX_COMPRESSION_RATIO: Final = 200
 """The maximum decompression ratio, to stop gzip bombs. Real dumps compress 10 to 100 times; gzip can reach
 1000, and more if nested.
 """
@@ -71,7 +71,7 @@ class DumpReader:
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._allowance = _FREE_BYTES
+        self._allowance = _INITIAL_UNPACK_LIMIT_BYTES
         self.skipped: list[str] = []
         """The files that were skipped but might contain objects."""
 
@@ -95,23 +95,23 @@ class DumpReader:
             raise ValueError(f"{name} is damaged: {error}") from None
 
     def _count_compressed_bytes(self, size: int) -> None:
-        self._allowance += size * _MAX_RATIO
+        self._allowance += size * _MAX_COMPRESSION_RATIO
 
     def _count_unpacked_bytes(self, size: int) -> None:
         self._allowance -= size
         if self._allowance < 0:
             raise ValueError(
-                f"{self._name} unpacks to more than {_MAX_RATIO} times its size: if you trust it, unpack it first"
+                f"{self._name} unpacks to more than {_MAX_COMPRESSION_RATIO} times its size: if you trust it, unpack it first"
             )
 
     def _iter_archive_files(
         self, raw: _CountingReader, name: str, *, is_member: bool = False
     ) -> Iterator[tuple[str, bytes]]:
-        stream: IO[bytes] = io.BufferedReader(raw, _CHUNK)
+        stream: IO[bytes] = io.BufferedReader(raw, _CHUNK_BYTES)
         if raw.head.startswith(b"\x1f\x8b"):
             raw = _CountingReader(gzip.GzipFile(fileobj=stream), self._count_unpacked_bytes)
-            stream = io.BufferedReader(raw, _CHUNK)
-        for magic, kind in _OTHER_ARCHIVES.items():
+            stream = io.BufferedReader(raw, _CHUNK_BYTES)
+        for magic, kind in _UNSUPPORTED_ARCHIVE_MAGIC.items():
             if raw.head.startswith(magic):
                 raise ValueError(f"{name} is a {kind} archive: unpack it first. Only gzip and tar are read")
         if raw.head[257:262] == b"ustar" and not is_member:
@@ -131,7 +131,7 @@ class DumpReader:
                     yield from self._iter_archive_files(
                         _CountingReader(file, lambda _: None), f"{name}: {member.name}", is_member=True
                     )
-        while stream.read(_CHUNK):  # read to the end, so that gzip verifies its checksum
+        while stream.read(_CHUNK_BYTES):  # read to the end, so that gzip verifies its checksum
             pass
 
     def _should_read(self, path: PurePath, *, is_regular: bool) -> bool:
@@ -163,7 +163,7 @@ def _read_without_logs(stream: IO[bytes], encoding: str, name: str) -> bytes:
     lines = io.TextIOWrapper(stream, encoding, "surrogateescape" if encoding == "utf-8" else "strict")
     kept = bytearray()
     end = tail = ""
-    while line := lines.readline(_CHUNK):
+    while line := lines.readline(_CHUNK_BYTES):
         if end:
             tail = tail[-len(end) :] + line.rstrip()  # the END marker may follow log text on the same line
             end = "" if tail.endswith(end) else end

@@ -40,15 +40,17 @@ from kube.store.lease import LeaseSnapshot
 _END_OF_LIST: Final = re.compile(r"^kind: List\n((?:metadata:.*\n)(?: .*\n)*)(?=apiVersion:)", re.MULTILINE)
 """Matches the boundary between outputs appended with ``kubectl get >> FILE``, where kubectl writes no separator."""
 _CLUSTER_INFO_MARKER: Final = re.compile(rb'kind"?: *"?ReplicationControllerList')
-_NOT_IN_CLUSTER_INFO: Final = "StatefulSets, Jobs, PodDisruptionBudgets, PersistentVolumes, PVCs, autoscalers"
-_GRADUATED: Final = {
+_KINDS_NOT_IN_CLUSTER_INFO: Final = (
+    "StatefulSets, Jobs, PodDisruptionBudgets, PersistentVolumes, PVCs, autoscalers"
+)
+_BETA_TO_STABLE_VERSION: Final = {
     ("autoscaling/v2beta2", "HorizontalPodAutoscaler"): "autoscaling/v2",
     ("batch/v1beta1", "CronJob"): "batch/v1",
     ("policy/v1beta1", "PodDisruptionBudget"): "policy/v1",
 }
 """Maps removed beta API versions to the stable versions that have the same fields."""
 _CRD_TYPE: Final = ("apiextensions.k8s.io/v1", "CustomResourceDefinition")
-_EXAMPLE: Final = "kubectl get -A -o yaml all,nodes"
+_EXAMPLE_DUMP_COMMAND: Final = "kubectl get -A -o yaml all,nodes"
 
 
 def convert_dump_to_snapshot(data: bytes, name: str) -> tuple[SnapshotContents, list[str]]:
@@ -74,10 +76,12 @@ def convert_dump_files(
     for file in skipped:
         inventory.add_user_note("Left out, because they are not regular files named *.json or *.yaml", file)
     if not inventory.stored:
-        why = "; ".join(islice(inventory.format_notes(), 3)) or f"write it with {_EXAMPLE}"
+        why = "; ".join(islice(inventory.format_notes(), 3)) or f"write it with {_EXAMPLE_DUMP_COMMAND}"
         raise ValueError(f"{name} has no objects of a cluster: {why}")
     if is_cluster_info:
-        inventory.add_user_note("kubectl cluster-info dump leaves out these kinds", _NOT_IN_CLUSTER_INFO)
+        inventory.add_user_note(
+            "kubectl cluster-info dump leaves out these kinds", _KINDS_NOT_IN_CLUSTER_INFO
+        )
     _remove_external_endpoints(inventory)
     stand_ins.add_missing_dependency_stubs(inventory)
     _drop_dangling_owner_refs(inventory)
@@ -105,12 +109,14 @@ def _parse_items(data: bytes, name: str) -> list[sources.ManifestItem]:
         )
     except (ApiError, texts.EncodingError) as error:
         why = error.message if isinstance(error, ApiError) else error
-        raise ValueError(f"{name} is neither a snapshot nor the whole output of {_EXAMPLE}: {why}") from None
+        raise ValueError(
+            f"{name} is neither a snapshot nor the whole output of {_EXAMPLE_DUMP_COMMAND}: {why}"
+        ) from None
 
 
 def _load_items(inventory: DumpInventory, items: Iterable[sources.ManifestItem]) -> None:
     for item in items:
-        version, kind = _GRADUATED.get(item.type, item.type[0]), item.type[1]
+        version, kind = _BETA_TO_STABLE_VERSION.get(item.type, item.type[0]), item.type[1]
         row, name = inventory.table.by_api_version(version, kind), _namespaced_name(item.tree)
         home = row and inventory.table.storage_resource_for(row)
         if row is None or home is None:

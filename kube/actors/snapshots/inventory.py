@@ -9,7 +9,7 @@ from kube.api.resources import Resource, build_builtin_resource_table
 
 T = TypeVar("T")
 
-_SHOWN: Final = 10
+_MAX_NAMES_PER_NOTE: Final = 10
 
 
 class DumpInventory:
@@ -43,8 +43,8 @@ class DumpInventory:
 
     def format_notes(self) -> Iterator[str]:
         for sentence, found in self._notes.items():
-            more = f" and {len(found) - _SHOWN} more" if len(found) > _SHOWN else ""
-            yield f"{sentence}: {', '.join(list(found)[:_SHOWN])}{more}"
+            more = f" and {len(found) - _MAX_NAMES_PER_NOTE} more" if len(found) > _MAX_NAMES_PER_NOTE else ""
+            yield f"{sentence}: {', '.join(list(found)[:_MAX_NAMES_PER_NOTE])}{more}"
 
     def _resource_for(self, obj: Any) -> Resource:
         row = self.table.by_api_version(obj.api_version, obj.kind)

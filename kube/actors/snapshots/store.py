@@ -20,17 +20,17 @@ from kube.store.lease import LeaseSnapshot
 from kube.store.mvcc.kvstore import KVSnapshot
 from kube.store.raft.messages import ConfState, HardState, Snapshot
 
-_OBJECTS: Final = b"/registry/"
-_ENCRYPTED: Final = b"k8s:enc:"
-_PAGE: Final = 1000
+_REGISTRY_KEY_PREFIX: Final = b"/registry/"
+_ENCRYPTED_VALUE_PREFIX: Final = b"k8s:enc:"
+_PAGE_SIZE: Final = 1000
 
 
 async def read_snapshot_contents(store: Store, others: Mapping[bytes, bytes]) -> SnapshotContents:
     """Returns all objects at the current revision, plus the extra keys in ``others``. Raises StoreError."""
-    revision, start = await store.current_revision(), _OBJECTS
+    revision, start = await store.current_revision(), _REGISTRY_KEY_PREFIX
     keys = [KeyValue(key, value, revision, revision, 1, 0) for key, value in others.items()]
     while True:
-        page = await store.range(start, prefix_end(_OBJECTS), revision=revision, limit=_PAGE)
+        page = await store.range(start, prefix_end(_REGISTRY_KEY_PREFIX), revision=revision, limit=_PAGE_SIZE)
         keys += [
             replace(kv, content=kv.value) for kv in page.kvs if not kv.key.startswith(PROCESS_LEASE_PREFIXES)
         ]
@@ -54,7 +54,7 @@ def restore_snapshot_into_store(
     keys = contents.keys
     if encryption:
         keys = tuple(_encrypt_values(keys, encryption, chance))
-    elif unreadable := next((kv for kv in keys if kv.content.startswith(_ENCRYPTED)), None):
+    elif unreadable := next((kv for kv in keys if kv.content.startswith(_ENCRYPTED_VALUE_PREFIX)), None):
         raise _missing_key_error(unreadable)
     load_keys(front, contents.revision, keys, contents.leases)
 
@@ -80,15 +80,15 @@ def _encrypt_values(
     encryption = encryption_configuration.read(configuration)
     builtin = {row.storage_prefix: (row.storage_group, row.plural) for row in BUILTIN if row.stored}
     for kv in keys:
-        if not kv.key.startswith(_OBJECTS):
+        if not kv.key.startswith(_REGISTRY_KEY_PREFIX):
             yield kv
             continue
         # Find the resource from the key. The key of a built-in resource begins with its storage prefix, which
         # has one or two segments. The key of a custom resource begins with GROUP/PLURAL.
-        first, second, *_ = *kv.key.removeprefix(_OBJECTS).decode(errors="replace").split("/"), ""
+        first, second, *_ = *kv.key.removeprefix(_REGISTRY_KEY_PREFIX).decode(errors="replace").split("/"), ""
         group, plural = builtin.get(f"{first}/{second}") or builtin.get(first) or (first, second)
         transformer = encryption.transformer_for_resource(group, plural, chance.token)
-        if not kv.content.startswith(_ENCRYPTED):
+        if not kv.content.startswith(_ENCRYPTED_VALUE_PREFIX):
             yield replace(kv, content=transformer.to_storage(kv.content, kv.key))
             continue
         try:

@@ -20,7 +20,7 @@ from kube.cri.simulated.behaviour import PREFIX, default_behaviour, has_simulati
 from kube.kubelet.node.runtime_helper import iter_statically_known_env_vars
 from kube.kubelet.simulated.resumed_pods import containers_with_status
 
-_LONGEST_KEY: Final = 63
+_MAX_ANNOTATION_NAME_LENGTH: Final = 63
 """The maximum length of the name part of an annotation key, after the slash."""
 
 
@@ -35,7 +35,8 @@ def annotate_pods_to_preserve_state(inventory: DumpInventory) -> None:
         ):
             continue
         added = {
-            PREFIX + (f"{key}.{name}" if 0 < len(name) < _LONGEST_KEY - len(key) else key): value
+            PREFIX
+            + (f"{key}.{name}" if 0 < len(name) < _MAX_ANNOTATION_NAME_LENGTH - len(key) else key): value
             for key, name, value in _simulation_annotations(pod)
         }
         if added:

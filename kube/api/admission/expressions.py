@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.api.admission.patches import PATCHES, build_patch_cel_environment
+from kube.api.admission.patches import PATCH_RESULT_TYPES, build_patch_cel_environment
 from kube.api.admission.types import NAMESPACE, REQUEST, VARIABLES
 from kube.cel.environment import Environment, Program
 from kube.cel.errors import CompileError
@@ -17,14 +17,14 @@ from kube.cel.library.authorizer import AUTHORIZER, RESOURCE_CHECK
 from kube.cel.syntax.tree import references_variable
 from kube.cel.types import BOOL, DYN, NULL, STRING, Field, Kind, Type
 
-CONDITION: Final = (BOOL,)
-MESSAGE: Final = (STRING,)
-ANNOTATION: Final = (STRING, NULL)
-ANYTHING: Final = ()
+CONDITION_RESULT_TYPES: Final = (BOOL,)
+MESSAGE_RESULT_TYPES: Final = (STRING,)
+ANNOTATION_RESULT_TYPES: Final = (STRING, NULL)
+ANY_RESULT_TYPE: Final = ()
 
 _COMMON_VARIABLES: Final = {"object": DYN, "oldObject": DYN, "namespaceObject": NAMESPACE, "request": REQUEST}
 _AUTHORIZER: Final = {"authorizer": AUTHORIZER, "authorizer.requestResource": RESOURCE_CHECK}
-_OPAQUE: Final = (Kind.OBJECT, Kind.OPAQUE, Kind.TYPE, Kind.ERROR)
+_KINDS_TREATED_AS_DYN: Final = (Kind.OBJECT, Kind.OPAQUE, Kind.TYPE, Kind.ERROR)
 
 
 class CompiledExpression(Struct, frozen=True):
@@ -73,13 +73,13 @@ class AdmissionCelCompiler:
     def compile_patch(self, source: str, kind: str) -> CompiledExpression:
         """Compiles a mutation's patch expression. `kind` is the mutation's patchType."""
         environment = build_patch_cel_environment(self._variables | _AUTHORIZER, source)
-        return self._compile_expression(environment, source, (PATCHES[kind],))
+        return self._compile_expression(environment, source, (PATCH_RESULT_TYPES[kind],))
 
     def define_variable(self, name: str, source: str) -> CompiledExpression:
         """Compile a variable, which later expressions can read as `variables.NAME`."""
-        expression = self.compile(source, ANYTHING)
+        expression = self.compile(source, ANY_RESULT_TYPE)
         found = DYN if expression.program is None else expression.program.result_type
-        self._fields[name] = Field(DYN if found.kind in _OPAQUE else found, name)
+        self._fields[name] = Field(DYN if found.kind in _KINDS_TREATED_AS_DYN else found, name)
         return expression
 
     def _compile_expression(

@@ -13,7 +13,7 @@ from kube.api.schema import GoType
 from kube.api.types.apiextensions_v1 import JSONSchemaProps
 from kube.cel.schema.names import escape_property_name
 from kube.cel.schema.types import cel_type_for_schema
-from kube.cel.syntax.words import WORDS
+from kube.cel.syntax.words import RESERVED_AND_KEYWORDS
 from kube.cel.types import (
     BOOL,
     BYTES,
@@ -61,7 +61,7 @@ class _LazyStructFields(Mapping[str, Field]):
             (
                 key
                 for key in self._declared
-                if name in (escape_property_name(key), key if key in WORDS else "")
+                if name in (escape_property_name(key), key if key in RESERVED_AND_KEYWORDS else "")
             ),
             None,
         )

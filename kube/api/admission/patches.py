@@ -18,7 +18,7 @@ from kube.cel.types import DYN, STRING, Field, Kind, Type, list_of
 from kube.cel.values import Duration, Timestamp
 
 _OBJECT_NAME: Final = re.compile(r"\bObject(?:\.[A-Za-z_][A-Za-z0-9_]*)*")
-_SECOND: Final = 10**9
+_NANOSECONDS_PER_SECOND: Final = 10**9
 
 
 class _DynFieldMapping(Mapping[str, Field]):
@@ -34,7 +34,7 @@ class _DynFieldMapping(Mapping[str, Field]):
         return 0
 
 
-_OPERATION: Final = Type(
+_JSON_PATCH_OPERATION_TYPE: Final = Type(
     Kind.OBJECT,
     "JSONPatch",
     fields={
@@ -44,9 +44,9 @@ _OPERATION: Final = Type(
         "value": Field(DYN, "value"),
     },
 )
-PATCHES: Final = {
+PATCH_RESULT_TYPES: Final = {
     "ApplyConfiguration": Type(Kind.OBJECT, "Object", fields=_DynFieldMapping()),
-    "JSONPatch": list_of(_OPERATION),
+    "JSONPatch": list_of(_JSON_PATCH_OPERATION_TYPE),
 }
 """The type of a mutation's expression, by its patchType."""
 
@@ -55,7 +55,7 @@ def build_patch_cel_environment(variables: Mapping[str, Type], source: str) -> E
     """Returns a CEL environment that declares the `Object...` types mentioned in ``source``."""
     names = _OBJECT_NAME.findall(source)
     types = {name: Type(Kind.OBJECT, name, fields=_DynFieldMapping()) for name in names}
-    return Environment(variables, types | {"JSONPatch": _OPERATION}, JSON_PATCH)
+    return Environment(variables, types | {"JSONPatch": _JSON_PATCH_OPERATION_TYPE}, JSON_PATCH)
 
 
 def find_type_name_mismatch(node: Node, place: str = "") -> str:
@@ -92,7 +92,7 @@ def cel_value_to_json(value: Any) -> JsonTree:
     if isinstance(value, Timestamp):
         return format_timestamp(value)
     if isinstance(value, Duration):
-        return f"{value / _SECOND:.9f}".rstrip("0").rstrip(".") + "s"
+        return f"{value / _NANOSECONDS_PER_SECOND:.9f}".rstrip("0").rstrip(".") + "s"
     if isinstance(value, Sequence) and not isinstance(value, str):
         return [cel_value_to_json(element) for element in value]
     return int(value) if isinstance(value, int) and not isinstance(value, bool) else value

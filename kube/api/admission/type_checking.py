@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import islice, product
 from typing import Final, NamedTuple
 
-from kube.api.admission.expressions import ANYTHING, AdmissionCelCompiler
+from kube.api.admission.expressions import ANY_RESULT_TYPE, AdmissionCelCompiler
 from kube.api.admission.kind_types import builtin_type, custom_resource_cel_type
 from kube.api.json_schema.names import package_of
 from kube.api.resources import Resource, ResourceTable
@@ -17,7 +17,7 @@ from kube.cel.types import Type
 
 _MAX_KINDS_PER_RULE: Final = 10
 """The maximum number of kinds that are type-checked per resource rule."""
-_FAILED: Final = "compilation failed: "
+_COMPILE_ERROR_PREFIX: Final = "compilation failed: "
 
 
 class _ResolvedKind(NamedTuple):
@@ -101,7 +101,7 @@ def _collect_type_check_warnings(
             ("messageExpression", validation.message_expression),
         ):
             faults = [
-                f"{kind.group}/{kind.version}, Kind={kind.kind}: {fault.removeprefix(_FAILED)}\n"
+                f"{kind.group}/{kind.version}, Kind={kind.kind}: {fault.removeprefix(_COMPILE_ERROR_PREFIX)}\n"
                 for kind, compile_source in compilers
                 if source and (fault := compile_source(source))
             ]
@@ -124,4 +124,4 @@ def _make_expression_checker(
     compiler = AdmissionCelCompiler(params=policy.spec.param_kind is not None, composed=True, known=types)
     for variable in policy.spec.variables:
         compiler.define_variable(variable.name, variable.expression)
-    return lambda source: compiler.compile(source, ANYTHING).fault
+    return lambda source: compiler.compile(source, ANY_RESULT_TYPE).fault

@@ -9,26 +9,31 @@ from urllib.parse import urlsplit
 from kube.api.types.apiextensions_v1 import CustomResourceDefinition
 from kube.apimachinery.gofmt import quote
 
-APPROVED: Final = "api-approved.kubernetes.io"
-_PROTECTED: Final = ("k8s.io", "kubernetes.io")
-_RULE: Final = f"protected groups must have approval annotation {quote(APPROVED)}"
-_MORE: Final = "see https://github.com/kubernetes/enhancements/pull/1111"
+API_APPROVED_ANNOTATION: Final = "api-approved.kubernetes.io"
+_PROTECTED_API_GROUPS: Final = ("k8s.io", "kubernetes.io")
+_APPROVAL_REQUIRED_MESSAGE: Final = (
+    f"protected groups must have approval annotation {quote(API_APPROVED_ANNOTATION)}"
+)
+_MORE_INFO_MESSAGE: Final = "see https://github.com/kubernetes/enhancements/pull/1111"
 
 
 def get_approval_status(definition: CustomResourceDefinition) -> tuple[str, str]:
     """Returns the reason and message of the KubernetesAPIApprovalPolicyConformant condition, or empty strings
     for unprotected groups.
     """
-    if not f".{definition.spec.group}".endswith(tuple(f".{group}" for group in _PROTECTED)):
+    if not f".{definition.spec.group}".endswith(tuple(f".{group}" for group in _PROTECTED_API_GROUPS)):
         return "", ""
-    value = definition.metadata.annotations.get(APPROVED, "")
+    value = definition.metadata.annotations.get(API_APPROVED_ANNOTATION, "")
     if not value:
-        return "MissingAnnotation", f"{_RULE}, {_MORE}"
+        return "MissingAnnotation", f"{_APPROVAL_REQUIRED_MESSAGE}, {_MORE_INFO_MESSAGE}"
     if value.startswith("unapproved"):
         return "UnapprovedAnnotation", f"not approved: {quote(value)}"
     if _is_valid_url(value):
         return "ApprovedAnnotation", f"approved in {value}"
-    return "InvalidAnnotation", f'{_RULE} with either a URL or a reason starting with "unapproved", {_MORE}'
+    return (
+        "InvalidAnnotation",
+        f'{_APPROVAL_REQUIRED_MESSAGE} with either a URL or a reason starting with "unapproved", {_MORE_INFO_MESSAGE}',
+    )
 
 
 def _is_valid_url(text: str) -> bool:

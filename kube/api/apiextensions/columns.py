@@ -52,7 +52,7 @@ def _age_cell(value: JsonTree, now: float) -> str | None:
         return "<invalid>"
 
 
-_CELLS: Final[Mapping[str, Callable[[JsonTree, float], Any]]] = {
+_CELL_CONVERTERS: Final[Mapping[str, Callable[[JsonTree, float], Any]]] = {
     "boolean": _boolean_cell,
     "date": _age_cell,
     "integer": _make_number_converter(int),
@@ -69,7 +69,7 @@ def build_crd_table_printer(version: CustomResourceDefinitionVersion) -> TablePr
     readers: list[tuple[JSONPath, Callable[[JsonTree, float], Any]]] = []
     for column in columns:
         try:
-            readers.append((jsonpath.parse_jsonpath(column.json_path), _CELLS[column.type]))
+            readers.append((jsonpath.parse_jsonpath(column.json_path), _CELL_CONVERTERS[column.type]))
         except (JSONPathError, KeyError):
             break  # as upstream, keep the columns before the invalid one
         text = f"Custom resource definition column (in JSONPath format): {column.json_path}"

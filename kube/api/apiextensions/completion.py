@@ -16,8 +16,8 @@ from kube.apimachinery.json.text import JsonTree
 from kube.base.cost import charge_loop_work_budget
 
 _ABSENT: Final = object()
-_CONTAINERS: Final = (dict, list)
-_VALUE_BYTES: Final = 8
+_JSON_CONTAINER_TYPES: Final = (dict, list)
+_OVERHEAD_BYTES_PER_DEFAULT: Final = 8
 """The bytes added to each default value's size when checking the object size limit, so that many tiny
 defaults reach the limit sooner.
 """
@@ -61,7 +61,7 @@ def _prune_and_default_object(
         if name in fields or schema.is_open:
             if item is None:
                 completed = _get_null_field_replacement(schema.child(name), room)
-            elif type(item) in _CONTAINERS:
+            elif type(item) in _JSON_CONTAINER_TYPES:
                 completed = _prune_and_default_value(
                     item, fields.get(name) or schema.additional_properties_schema, False, room
                 )
@@ -94,7 +94,7 @@ def _build_default_within_size_limit(
     schema: StructuralSchema | None, room: list[int], name: str = ""
 ) -> JsonTree:
     assert schema is not None
-    size = _VALUE_BYTES + len(name) + len(schema.source.default)
+    size = _OVERHEAD_BYTES_PER_DEFAULT + len(name) + len(schema.source.default)
     charge_loop_work_budget(size)
     room[0] -= size
     if room[0] < 0:
@@ -130,7 +130,7 @@ def iter_unknown_field_paths(
             if schema is not None and schema.is_embedded and name in COMMON_FIELDS:
                 continue
             if schema is not None and (name in schema.fields or schema.is_open):
-                if type(item) in _CONTAINERS:
+                if type(item) in _JSON_CONTAINER_TYPES:
                     at = f"{path}.{name}" if path else name
                     yield from iter_unknown_field_paths(item, schema.child(name), at)
             elif not lenient:

@@ -59,15 +59,18 @@ DELETION_OVERDUE: Final = _deleting(
 )
 DELETION_COMPLETED: Final = _deleted("InstanceDeletionCompleted", "removed all instances")
 NEVER_ESTABLISHED: Final = _deleted("NeverEstablished", "resource was never established")
-OVERLAPPING: Final = _deleted(
+OVERLAPS_BUILT_IN_CONDITION: Final = _deleted(
     "OverlappingBuiltInResource", "instances overlap with built-in resources in storage"
 )
-_BUILT_IN: Final = ("apiservices.apiregistration.k8s.io", "customresourcedefinitions.apiextensions.k8s.io")
+_RESERVED_CRD_NAMES: Final = (
+    "apiservices.apiregistration.k8s.io",
+    "customresourcedefinitions.apiextensions.k8s.io",
+)
 """The built-in resources whose storage keys could collide with those of a CRD, because both begin with the
 API group.
 """
 
-_CONFLICTS: Final = (
+_NAME_CONFLICT_REASONS: Final = (
     ("plural", "PluralConflict"),
     ("singular", "SingularConflict"),
     ("short_names", "ShortNamesConflict"),
@@ -75,7 +78,7 @@ _CONFLICTS: Final = (
     ("list_kind", "ListKindConflict"),
 )
 """Each name field that must be unique within the API group, with the condition reason for a conflict."""
-_KINDS: Final = ("kind", "list_kind")
+_KIND_NAME_FIELDS: Final = ("kind", "list_kind")
 
 
 def is_condition_true(definition: CustomResourceDefinition, type_: str) -> bool:
@@ -88,7 +91,7 @@ def deletion_failed_condition(error: str) -> Condition:
 
 def collides_with_builtin_resource(definition: CustomResourceDefinition) -> bool:
     """Returns whether the CRD's storage keys would collide with those of a built-in resource."""
-    return definition.metadata.name in _BUILT_IN
+    return definition.metadata.name in _RESERVED_CRD_NAMES
 
 
 def is_being_cleaned_up(definition: CustomResourceDefinition) -> bool:
@@ -182,9 +185,11 @@ def _resolve_names(
         kinds.update((names.kind, names.list_kind))
     got: dict[str, Any] = {"categories": wanted.categories}
     condition = _NO_CONFLICTS
-    for attribute, conflict in _CONFLICTS:
+    for attribute, conflict in _NAME_CONFLICT_REASONS:
         name, held = getattr(wanted, attribute), getattr(accepted, attribute)
-        complaints = list(_iter_name_conflict_errors(name, held, kinds if attribute in _KINDS else resources))
+        complaints = list(
+            _iter_name_conflict_errors(name, held, kinds if attribute in _KIND_NAME_FIELDS else resources)
+        )
         if complaints:
             condition = _accepted("False", conflict, aggregate_error_messages(complaints))
         else:

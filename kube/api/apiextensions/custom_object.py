@@ -24,12 +24,12 @@ from kube.apimachinery.serializer import DecodeError, encode
 COMMON_FIELDS: Final = ("kind", "apiVersion", "metadata")
 """The fields that every object has. An object's other fields are called its body."""
 
-_WIRE: Final = {"api_version": "apiVersion"}
+_JSON_FIELD_NAMES: Final = {"api_version": "apiVersion"}
 _NEEDS_ESCAPE: Final = re.compile(r'["\\\x00-\x1f]')
 """Matches the characters that msgspec does not allow in a Struct's field name."""
 
 
-class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_WIRE):
+class CustomObject(ApiStruct, frozen=True, kw_only=True, rename=_JSON_FIELD_NAMES):
     """The base class of all custom resources. An object with only kind, apiVersion and metadata has exactly
     this type.
 
@@ -59,7 +59,7 @@ def _attribute_name(name: str, position: int) -> str:
     return name if usable else f"_{position}"
 
 
-_STRUCTS: Final[WeakValueDictionary[tuple[str, ...], type[CustomObject]]] = WeakValueDictionary()
+_STRUCT_CLASS_CACHE: Final[WeakValueDictionary[tuple[str, ...], type[CustomObject]]] = WeakValueDictionary()
 """The Struct class for each tuple of field names. Objects compare equal only if they have the same class, so
 a class stays cached as long as it has instances.
 """
@@ -69,7 +69,7 @@ def _get_struct_class(names: tuple[str, ...]) -> type[CustomObject]:
     """Returns the Struct class for objects whose body has exactly these fields. Raises DecodeError."""
     if not names:
         return CustomObject
-    if (known := _STRUCTS.get(names)) is not None:
+    if (known := _STRUCT_CLASS_CACHE.get(names)) is not None:
         return known
     for name in filter(_NEEDS_ESCAPE.search, names):
         raise DecodeError(
@@ -85,10 +85,10 @@ def _get_struct_class(names: tuple[str, ...]) -> type[CustomObject]:
         frozen=True,
         kw_only=True,
         gc=False,
-        rename=_WIRE | dict(zip(attributes, names, strict=True)),
+        rename=_JSON_FIELD_NAMES | dict(zip(attributes, names, strict=True)),
     )
     install_attribute_hints((made,))
-    return _STRUCTS.setdefault(names, made)
+    return _STRUCT_CLASS_CACHE.setdefault(names, made)
 
 
 def build_custom_object(

@@ -16,7 +16,7 @@ from kube.api.validation_base.field import Field
 from kube.apimachinery.field import FieldError, Path, aggregate_error_messages, invalid
 from kube.apimachinery.meta.struct import NO_RAW
 
-_ANY_OBJECT: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
+_PLACEHOLDER_TYPE_META: Final = {"apiVersion": "validation/v1", "kind": "Validation"}
 
 _Steps = tuple[str | None, ...]
 """The path of a value that lies inside kind, apiVersion or metadata, such as ``("metadata", "labels")``. None
@@ -59,7 +59,7 @@ def _validate_metadata_default(schema: StructuralSchema, field: Field, steps: _S
     tree = schema.declared_default
     for step in reversed(steps):
         tree = [tree] if step is None else {step: tree}
-    found = list(iter_embedded_object_errors(_ANY_OBJECT | tree, Path("")))
+    found = list(iter_embedded_object_errors(_PLACEHOLDER_TYPE_META | tree, Path("")))
     if not found:
         return []
     return [

@@ -11,7 +11,7 @@ from kube.apimachinery.field import Path
 
 _TOKEN: Final = re.compile(r"'(?:[^'\\]|\\.)*'|[.\[\]]|[^.\[\]]+")
 _ESCAPE: Final = re.compile(r"\\(.)")
-_ESCAPED: Final = dict(zip("abfnrtv'\\", "\a\b\f\n\r\t\v'\\", strict=True))
+_ESCAPE_TO_CHAR: Final = dict(zip("abfnrtv'\\", "\a\b\f\n\r\t\v'\\", strict=True))
 
 
 def resolve_field_path(
@@ -61,6 +61,6 @@ def _parse_quoted_name(tokens: list[str], at: int) -> str:
 
 
 def _unescape_char(match: re.Match[str]) -> str:
-    if match[1] not in _ESCAPED:
+    if match[1] not in _ESCAPE_TO_CHAR:
         raise ValueError(f"invalid string literal: invalid escape char {match[0]}")
-    return _ESCAPED[match[1]]
+    return _ESCAPE_TO_CHAR[match[1]]

@@ -38,7 +38,7 @@ from kube.apimachinery.serializer import (
 from kube.base.cost import charge_loop_work_budget
 from kube.base.on_demand import cached_property
 
-_GO_MAP: Final = "map[string]interface {}"
+_GO_MAP_TYPE_NAME: Final = "map[string]interface {}"
 
 
 class CustomObjectHandler(ObjectHandler):
@@ -157,7 +157,7 @@ class CustomObjectHandler(ObjectHandler):
         tree = decoded.object
         if not isinstance(tree, dict):
             raise DecodeError(
-                f"json: cannot unmarshal {json_type_name(tree)} into Go value of type {_GO_MAP}"
+                f"json: cannot unmarshal {json_type_name(tree)} into Go value of type {_GO_MAP_TYPE_NAME}"
             )
         kind, api_version = (_pop_string(tree, name) for name in ("kind", "apiVersion"))
         given = tree.pop("metadata", None)

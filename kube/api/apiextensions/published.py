@@ -11,9 +11,9 @@ from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.serializer import encode
 
 _INT_OR_STRING: Final = [{"type": "integer"}, {"type": "string"}]
-_PRESERVE: Final = "x-kubernetes-preserve-unknown-fields"
-_EMBEDDED: Final = "x-kubernetes-embedded-resource"
-_NOT_IN_V2: Final = ("allOf", "anyOf", "oneOf", "not", "default", "externalDocs", "$schema")
+_PRESERVE_UNKNOWN_FIELDS: Final = "x-kubernetes-preserve-unknown-fields"
+_EMBEDDED_RESOURCE: Final = "x-kubernetes-embedded-resource"
+_KEYWORDS_OMITTED_FROM_V2: Final = ("allOf", "anyOf", "oneOf", "not", "default", "externalDocs", "$schema")
 
 
 def build_crd_openapi_schema(version: CustomResourceDefinitionVersion, builder: SchemaBuilder) -> Schema:
@@ -40,7 +40,7 @@ def _rewrite_for_openapi(schema: Schema, builder: SchemaBuilder) -> None:
     for name in ("items", "additionalProperties"):
         if isinstance(part := schema.get(name), dict):
             _rewrite_for_openapi(part, builder)
-    if schema.get(_EMBEDDED) and (builder.v3 or not schema.get(_PRESERVE)):
+    if schema.get(_EMBEDDED_RESOURCE) and (builder.v3 or not schema.get(_PRESERVE_UNKNOWN_FIELDS)):
         _add_type_and_object_meta(schema, builder)
         schema["required"] = list(dict.fromkeys((*schema.get("required", ()), "kind", "apiVersion")))
 
@@ -62,10 +62,10 @@ def _unfold_int_or_string(schema: Schema) -> None:
 
 def _strip_keywords_for_v2(schema: Schema) -> None:
     """Removes the schema keywords that OpenAPI v2 clients would misinterpret."""
-    gone: list[str] = [name for name in _NOT_IN_V2 if name in schema]
+    gone: list[str] = [name for name in _KEYWORDS_OMITTED_FROM_V2 if name in schema]
     if schema.get("nullable"):
         gone += ("type", "nullable", "items", "properties")
-    if schema.get(_PRESERVE):
+    if schema.get(_PRESERVE_UNKNOWN_FIELDS):
         gone += ("items", "properties")
         if schema.get("type") == "object":
             gone.append("type")

@@ -18,14 +18,14 @@ from kube.api.validation_base.field import Field
 from kube.apimachinery.field import FieldError
 from kube.cel.ranges import UNLIMITED
 from kube.cel.schema.names import escape_property_name
-from kube.cel.schema.types import MAX_REQUEST
+from kube.cel.schema.types import MAX_REQUEST_BYTES
 from kube.cel.types import Kind, Type
 
 MAX_COST_PER_RULE: Final = 10_000_000
 MAX_COST_PER_SCHEMA: Final = 100_000_000
 _REASONS: Final = ("FieldValueDuplicate", "FieldValueForbidden", "FieldValueInvalid", "FieldValueRequired")
 _LINE_BREAK: Final = re.compile("[\n\r]")
-_SHOWN: Final = 4
+_MAX_EXPENSIVE_RULES_SHOWN: Final = 4
 """The number of most expensive rules that are reported when the total cost exceeds the limit."""
 
 
@@ -42,7 +42,7 @@ def validate_rules(schema: JSONSchemaProps, field: Field, ruled: set[int], fault
         field.add_error(error)
     if findings.total > MAX_COST_PER_SCHEMA:
         detail = "contributed to estimated rule cost total exceeding cost limit for entire OpenAPIv3 schema"
-        for _, at in sorted(findings.expensive, key=lambda entry: -entry[0])[:_SHOWN]:
+        for _, at in sorted(findings.expensive, key=lambda entry: -entry[0])[:_MAX_EXPENSIVE_RULES_SHOWN]:
             at.forbidden(detail)
         subject = "x-kubernetes-validations estimated rule cost total for entire OpenAPIv3 schema"
         field.forbidden(_cost_exceeded_message(subject, findings.total, MAX_COST_PER_SCHEMA))
@@ -104,7 +104,7 @@ class _SchemaNodeContext:
             field.internal_error(ValueError(f"internal error: {error}: {reason}"))
             return
         # If the number of values is unbounded, assume the most that fit into one request.
-        count = MAX_REQUEST // (declared.min_size + 1) if self.count is None else self.count
+        count = MAX_REQUEST_BYTES // (declared.min_size + 1) if self.count is None else self.count
         for place, source in field.iter_items(self.schema.x_kubernetes_validations):
             self._validate_rule(
                 Rule(source, declared, unavailable_cel_functions(field.features)), place, count

@@ -28,8 +28,10 @@ from kube.cel.values import NONE, Optional
 BUDGET: Final = 10_000_000
 """The total cost limit for evaluating all rules on one object."""
 
-_LONGEST_MESSAGE: Final = 5 * 1024
-_EXHAUSTED: Final = "due to running out of cost budget, no further validation rules will be run"
+_MAX_MESSAGE_BYTES: Final = 5 * 1024
+_BUDGET_EXHAUSTED_MESSAGE: Final = (
+    "due to running out of cost budget, no further validation rules will be run"
+)
 
 
 class RuleValidator:
@@ -174,7 +176,7 @@ class _RuleEvaluator:
 
     def run(self) -> None:
         if self.budget.left <= 0:
-            self._abort_validation(f"validation failed {_EXHAUSTED}")
+            self._abort_validation(f"validation failed {_BUDGET_EXHAUSTED_MESSAGE}")
         for rule in self.node.validation_rules:
             try:
                 program = rule.program
@@ -197,7 +199,7 @@ class _RuleEvaluator:
         except EvaluationError as error:
             holds, cost, failure = True, error.cost, error
         if not self.budget.spend(cost):
-            self._abort_validation(f"validation failed {_EXHAUSTED}")
+            self._abort_validation(f"validation failed {_BUDGET_EXHAUSTED_MESSAGE}")
         if failure:
             self._report_evaluation_error(failure, rule.source)
         return bool(holds)
@@ -242,7 +244,7 @@ class _RuleEvaluator:
         if stopped:
             found.report_invalid(kind, detail)
         else:
-            _REPORTS.get(source.reason or "", Field.report_invalid)(found, value, detail)
+            _ERROR_REPORTERS_BY_REASON.get(source.reason or "", Field.report_invalid)(found, value, detail)
         if not rule.uses_old_self and self.place.is_unchanged():
             at.warn(str(found.errors[0]), with_path=False)
         else:
@@ -267,14 +269,14 @@ class _RuleEvaluator:
         except EvaluationError as error:
             cost, failure = error.cost, error
         if not self.budget.spend(cost):
-            raise _BudgetExceededError(f"messageExpression evaluation failed {_EXHAUSTED}")
+            raise _BudgetExceededError(f"messageExpression evaluation failed {_BUDGET_EXHAUSTED_MESSAGE}")
         if isinstance(failure, CostExceeded):
             reason = (
                 "no further validation rules will be run due to call cost exceeds limit for messageExpression"
             )
             raise _BudgetExceededError(f'{reason}: "{rule.source.message_expression}"')
         text = str(text).strip()
-        return text if len(text.encode()) <= _LONGEST_MESSAGE and "\n" not in text else ""
+        return text if len(text.encode()) <= _MAX_MESSAGE_BYTES and "\n" not in text else ""
 
     def _report_invalid(self, detail: str) -> None:
         self.field.report_invalid(self.node.schema.type, detail)
@@ -284,7 +286,7 @@ class _RuleEvaluator:
         raise _BudgetExceededError
 
 
-_REPORTS: Final[dict[str, Callable[[Field, object, str], None]]] = {
+_ERROR_REPORTERS_BY_REASON: Final[dict[str, Callable[[Field, object, str], None]]] = {
     "FieldValueDuplicate": lambda field, value, _: field.duplicate(value),
     "FieldValueForbidden": lambda field, _, detail: field.forbidden(detail),
     "FieldValueRequired": lambda field, _, detail: field.required(detail),

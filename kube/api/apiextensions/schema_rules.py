@@ -21,7 +21,7 @@ _EMPTY: Final = JSONSchemaProps()
 _TYPES: Final = ("array", "boolean", "integer", "number", "object", "string")
 _LIST_TYPES: Final = ("atomic", "set", "map")
 _MAP_TYPES: Final = ("atomic", "granular")
-_UNSUPPORTED: Final = {
+_UNSUPPORTED_KEYWORDS: Final = {
     "id": "id",
     "additional_items": "additionalItems",
     "pattern_properties": "patternProperties",
@@ -29,13 +29,13 @@ _UNSUPPORTED: Final = {
     "dependencies": "dependencies",
     "ref": "$ref",
 }
-_UNSUPPORTED_OF: Final = attrgetter(*_UNSUPPORTED)
-_NOT_AT_ROOT: Final = (
+_GET_UNSUPPORTED_KEYWORDS: Final = attrgetter(*_UNSUPPORTED_KEYWORDS)
+_KEYWORDS_FORBIDDEN_AT_ROOT: Final = (
     "additional_items", "additional_properties", "all_of", "any_of", "default", "definitions", "dependencies", "enum",
     "id", "max_properties", "min_properties", "not_", "nullable", "one_of", "pattern_properties", "ref", "schema", "x_kubernetes_embedded_resource", "x_kubernetes_int_or_string",
     "x_kubernetes_list_map_keys", "x_kubernetes_list_type", "x_kubernetes_map_type",
 )  # fmt: skip
-_AT_ROOT: Final = (
+_ROOT_KEYWORDS_MESSAGE: Final = (
     "only [Description Type Format Title Maximum ExclusiveMaximum Minimum ExclusiveMinimum MaxLength MinLength Pattern "
     "MaxItems MinItems UniqueItems MultipleOf Required Items Properties ExternalDocs Example XPreserveUnknownFields "
     "XValidations] fields are allowed at the root of the schema if the status subresource is enabled"
@@ -60,8 +60,8 @@ def validate_schema(
         if schema.type not in ("", "object"):
             detail = 'only "object" is allowed as the type at the root of the schema if the status subresource is enabled'
             field.child("type").report_invalid(schema.type, detail)
-        elif any(getattr(schema, name) != getattr(_EMPTY, name) for name in _NOT_AT_ROOT):
-            field.report_invalid(schema, _AT_ROOT)
+        elif any(getattr(schema, name) != getattr(_EMPTY, name) for name in _KEYWORDS_FORBIDDEN_AT_ROOT):
+            field.report_invalid(schema, _ROOT_KEYWORDS_MESSAGE)
     if schema.nullable:
         field.child("nullable").forbidden("nullable cannot be true at the root")
     checked = len(field.errors)
@@ -69,7 +69,7 @@ def validate_schema(
         validate_defaults(schema, field, is_root=True)
     is_typed = not has_errors_since(checked)
     faulty: set[int] = set()
-    _validate_subschema(schema, field, faulty, _ROOT)
+    _validate_subschema(schema, field, faulty, _ROOT_POSITION)
     if ruled := _find_schemas_with_rules(schema):
         import_off_loop("kube.api.apiextensions.rule_definitions")
         from kube.api.apiextensions.rule_definitions import validate_rules  # noqa: PLC0415  # importing CEL takes 100 ms
@@ -122,7 +122,7 @@ class _SchemaPosition(NamedTuple):
 
     def for_map_values(self) -> _SchemaPosition:
         if not self.is_in_metadata:
-            return _INSIDE
+            return _NESTED_POSITION
         return self._replace(why_no_default="inside additionalProperties applying to object metadata")
 
     def for_property(self, name: str, schema: JSONSchemaProps) -> _SchemaPosition:
@@ -131,11 +131,11 @@ class _SchemaPosition(NamedTuple):
             return _SchemaPosition(
                 False, True, f"in top-level {name}" if self.is_root else self.why_no_default
             )
-        return _INSIDE if self.is_root else self
+        return _NESTED_POSITION if self.is_root else self
 
 
-_ROOT: Final = _SchemaPosition(is_root=True)
-_INSIDE: Final = _SchemaPosition()
+_ROOT_POSITION: Final = _SchemaPosition(is_root=True)
+_NESTED_POSITION: Final = _SchemaPosition()
 
 
 def _validate_subschema(
@@ -146,8 +146,8 @@ def _validate_subschema(
     field.child("type").check_enum(schema.type or None, _TYPES, named=False)
     if place.why_no_default and schema.default is not NO_RAW:
         field.child("default").forbidden(f"must not be set {place.why_no_default}")
-    if _UNSUPPORTED_OF(schema) != _UNSUPPORTED_OF(_EMPTY):
-        for attribute, name in _UNSUPPORTED.items():
+    if _GET_UNSUPPORTED_KEYWORDS(schema) != _GET_UNSUPPORTED_KEYWORDS(_EMPTY):
+        for attribute, name in _UNSUPPORTED_KEYWORDS.items():
             if getattr(schema, attribute) != getattr(_EMPTY, attribute):
                 field.child(name).forbidden(f"{name} is not supported")
     if schema.type == "null":
@@ -180,7 +180,7 @@ def _iter_subschemas(
     schema: JSONSchemaProps, field: Field, place: _SchemaPosition
 ) -> Iterator[tuple[JSONSchemaProps, Field, _SchemaPosition]]:
     """Yields the direct subschemas, including those under not, allOf, oneOf and anyOf, in upstream's order."""
-    inside = _INSIDE if place.is_root else place
+    inside = _NESTED_POSITION if place.is_root else place
     if isinstance(schema.additional_properties, JSONSchemaProps):
         yield schema.additional_properties, field.child("additionalProperties"), place.for_map_values()
     if schema.properties:

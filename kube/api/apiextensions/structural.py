@@ -20,12 +20,12 @@ Level = Literal["root", "item", "field"]
 
 _EMPTY: Final = JSONSchemaProps()
 _INT_OR_STRING: Final = (JSONSchemaProps(type="integer"), JSONSchemaProps(type="string"))
-_WITHOUT_TYPE: Final = {
+_MISSING_TYPE_MESSAGES: Final = {
     "root": "must not be empty at the root",
     "item": "must not be empty for specified array items",
     "field": "must not be empty for specified object fields",
 }
-_NOT_WITHIN: Final = {
+_FORBIDDEN_IN_COMBINATORS: Final = {
     "empty": ("type", "title", "description", "x_kubernetes_list_map_keys", "x_kubernetes_validations"),
     "undefined": ("additional_properties", "default", "x_kubernetes_list_type", "x_kubernetes_map_type"),
     "false": (
@@ -95,7 +95,7 @@ def _validate_type(schema: JSONSchemaProps, level: Level, field: Field) -> None:
     elif not (
         schema.type or schema.x_kubernetes_int_or_string or schema.x_kubernetes_preserve_unknown_fields
     ):
-        field.child("type").required(_WITHOUT_TYPE[level])
+        field.child("type").required(_MISSING_TYPE_MESSAGES[level])
     if level == "root" and schema.type not in ("", "object"):
         field.child("type").report_invalid(schema.type, "must be object at the root")
 
@@ -151,7 +151,7 @@ def _validate_composed_subschema(
         _validate_composed_subschema(schema.items, field.child("items"))
     for name, part in schema.properties.items():
         _validate_composed_subschema(part, field.child("properties").key(name))
-    for word, attributes in _NOT_WITHIN.items():
+    for word, attributes in _FORBIDDEN_IN_COMBINATORS.items():
         for at, value in field.iter_members(schema, *attributes):
             if value and value is not NO_RAW:
                 at.forbidden(f"must be {word} to be structural")

@@ -20,9 +20,9 @@ from kube.base.cost import charge_loop_work_budget
 
 _INT32: Final = range(-(2**31), 2**31)
 _INT64: Final = range(-(2**63), 2**63)
-_BEYOND_FLOAT32: Final = 2**128 - 2**103
+_FLOAT32_OVERFLOW_THRESHOLD: Final = 2**128 - 2**103
 """The smallest number that rounds to infinity as a float32."""
-_KINDS: Final[Mapping[type, str]] = {
+_JSON_TYPE_NAMES: Final[Mapping[type, str]] = {
     str: "string",
     bool: "boolean",
     int: "integer",
@@ -122,7 +122,7 @@ def _validate_value_type(value: JsonTree, schema: StructuralSchema, path: str, e
             return 1
         _report_wrong_type(path, ",".join(types), "null", errors)
         return 0
-    name = _KINDS[kind]
+    name = _JSON_TYPE_NAMES[kind]
     if name in types or (kind is int and "number" in types):
         return 1
     if schema.format:
@@ -206,7 +206,7 @@ def _check_number(value: float, schema: StructuralSchema, path: str, errors: Sch
 def _is_out_of_range(value: float, schema: StructuralSchema) -> bool:
     if schema.types == ("integer",):
         return int(value) not in (_INT32 if schema.format == "int32" else _INT64) or value != int(value)
-    return schema.format == "float" and abs(value) >= _BEYOND_FLOAT32
+    return schema.format == "float" and abs(value) >= _FLOAT32_OVERFLOW_THRESHOLD
 
 
 def _is_multiple(value: float, factor: float) -> bool:

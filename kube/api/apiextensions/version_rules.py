@@ -41,7 +41,7 @@ def validate_versions(versions: Versions, field: Field, known: Versions) -> None
         if version.schema is None or version.schema.open_api_v3_schema is None:
             at.child("schema", "openAPIV3Schema").required()
     for at, version in field.iter_items(versions):
-        at.child("name").check_and_join_complaints(version.name, names.check_dns1035_label)
+        at.child("name").check_and_join_errors(version.name, names.check_dns1035_label)
         _validate_deprecation(version, at.child("deprecationWarning"))
         for attribute, (name, _, validate) in _VERSION_ATTRIBUTES.items():
             if attribute not in shared:

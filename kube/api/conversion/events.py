@@ -9,7 +9,7 @@ from msgspec.structs import asdict
 
 from kube.api.types import core_v1, events_v1
 
-_NAMES: Final = {
+_CORE_TO_EVENTS_V1_FIELDS: Final = {
     **{
         name: name
         for name in ("metadata", "event_time", "reporting_instance", "action", "reason", "related", "type")
@@ -26,9 +26,13 @@ because its type differs.
 
 def to_events_v1(event: core_v1.Event) -> events_v1.Event:
     series = None if event.series is None else events_v1.EventSeries(**asdict(event.series))
-    return events_v1.Event(series=series, **{new: getattr(event, old) for old, new in _NAMES.items()})
+    return events_v1.Event(
+        series=series, **{new: getattr(event, old) for old, new in _CORE_TO_EVENTS_V1_FIELDS.items()}
+    )
 
 
 def from_events_v1(event: events_v1.Event) -> core_v1.Event:
     series = None if event.series is None else core_v1.EventSeries(**asdict(event.series))
-    return core_v1.Event(series=series, **{old: getattr(event, new) for old, new in _NAMES.items()})
+    return core_v1.Event(
+        series=series, **{old: getattr(event, new) for old, new in _CORE_TO_EVENTS_V1_FIELDS.items()}
+    )

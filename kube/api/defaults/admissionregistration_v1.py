@@ -14,28 +14,28 @@ from kube.apimachinery.meta.v1 import LabelSelector
 
 WEBHOOK_TIMEOUT: Final = 10
 """The default webhook timeout, in seconds."""
-_EVERYTHING: Final = LabelSelector()
+_MATCH_ALL_SELECTOR: Final = LabelSelector()
 _RULE: Final = make_field_defaulter(scope="*")
 _WEBHOOK: Final = {
     "failure_policy": "Fail",
     "match_policy": "Equivalent",
-    "namespace_selector": _EVERYTHING,
-    "object_selector": _EVERYTHING,
+    "namespace_selector": _MATCH_ALL_SELECTOR,
+    "object_selector": _MATCH_ALL_SELECTOR,
     "timeout_seconds": WEBHOOK_TIMEOUT,
     "rules": _RULE,
     "client_config": make_field_defaulter(service=make_field_defaulter(port=443)),
 }
-_MATCH: Final = make_field_defaulter(
+_MATCH_RESOURCES_DEFAULTER: Final = make_field_defaulter(
     match_policy="Equivalent",
-    namespace_selector=_EVERYTHING,
-    object_selector=_EVERYTHING,
+    namespace_selector=_MATCH_ALL_SELECTOR,
+    object_selector=_MATCH_ALL_SELECTOR,
     resource_rules=_RULE,
     exclude_resource_rules=_RULE,
 )
 _POLICY: Final = make_field_defaulter(
-    spec=make_field_defaulter(failure_policy="Fail", match_constraints=_MATCH)
+    spec=make_field_defaulter(failure_policy="Fail", match_constraints=_MATCH_RESOURCES_DEFAULTER)
 )
-_BINDING: Final = make_field_defaulter(spec=make_field_defaulter(match_resources=_MATCH))
+_BINDING: Final = make_field_defaulter(spec=make_field_defaulter(match_resources=_MATCH_RESOURCES_DEFAULTER))
 
 DEFAULTS: Final[Mapping[type, Default]] = {
     admission.MutatingAdmissionPolicy: _POLICY,

@@ -19,7 +19,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 
 ROLLING_UPDATE: Final = "RollingUpdate"
 REVISION_HISTORY: Final = 10
-_RETAIN: Final = apps_v1.StatefulSetPersistentVolumeClaimRetentionPolicy(
+_RETAIN_PVCS_POLICY: Final = apps_v1.StatefulSetPersistentVolumeClaimRetentionPolicy(
     when_deleted="Retain", when_scaled="Retain"
 )
 
@@ -41,7 +41,7 @@ def _make_strategy_defaulter(empty: Any, **defaults: Any) -> Default:
     return default_strategy
 
 
-_SET_STRATEGY: Final = _make_strategy_defaulter(
+_STATEFULSET_STRATEGY_DEFAULTER: Final = _make_strategy_defaulter(
     apps_v1.RollingUpdateStatefulSetStrategy(), partition=0, max_unavailable=1
 )
 
@@ -50,7 +50,11 @@ def _default_stateful_set_strategy(strategy: apps_v1.StatefulSetUpdateStrategy) 
     """Defaults a StatefulSet's update strategy. If the user set ``type`` but not ``rollingUpdate``, the
     strategy is left unchanged.
     """
-    return strategy if strategy.type and strategy.rolling_update is None else _SET_STRATEGY(strategy)
+    return (
+        strategy
+        if strategy.type and strategy.rolling_update is None
+        else _STATEFULSET_STRATEGY_DEFAULTER(strategy)
+    )
 
 
 TEMPLATE_GENERATION: Final = "deprecated.daemonset.template.generation"
@@ -94,7 +98,7 @@ DEFAULTS: Final[Mapping[type, Default]] = {
         spec=make_field_defaulter(
             pod_management_policy="OrderedReady",
             update_strategy=_default_stateful_set_strategy,
-            persistent_volume_claim_retention_policy=_RETAIN,
+            persistent_volume_claim_retention_policy=_RETAIN_PVCS_POLICY,
             replicas=1,
             revision_history_limit=REVISION_HISTORY,
             template=default_pod_template_spec,

@@ -18,12 +18,12 @@ PERIOD: Final = 15
 
 _TARGET: Final = v2.MetricTarget(type="Utilization", average_utilization=CPU_UTILIZATION)
 _CPU: Final = v2.MetricSpec(type="Resource", resource=v2.ResourceMetricSource(name="cpu", target=_TARGET))
-_DOUBLE: Final = v2.HPAScalingPolicy(type="Percent", value=100, period_seconds=PERIOD)
-_FOUR: Final = v2.HPAScalingPolicy(type="Pods", value=4, period_seconds=PERIOD)
+_HUNDRED_PERCENT_POLICY: Final = v2.HPAScalingPolicy(type="Percent", value=100, period_seconds=PERIOD)
+_FOUR_PODS_POLICY: Final = v2.HPAScalingPolicy(type="Pods", value=4, period_seconds=PERIOD)
 SCALE_UP: Final = v2.HPAScalingRules(
-    stabilization_window_seconds=0, select_policy="Max", policies=(_FOUR, _DOUBLE)
+    stabilization_window_seconds=0, select_policy="Max", policies=(_FOUR_PODS_POLICY, _HUNDRED_PERCENT_POLICY)
 )
-SCALE_DOWN: Final = v2.HPAScalingRules(select_policy="Max", policies=(_DOUBLE,))
+SCALE_DOWN: Final = v2.HPAScalingRules(select_policy="Max", policies=(_HUNDRED_PERCENT_POLICY,))
 """The default rules for scaling down. The stabilization window is left unset, so that the HPA controller's
 own setting applies.
 """

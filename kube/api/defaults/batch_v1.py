@@ -17,15 +17,22 @@ from kube.api.defaults.pod import default_pod_template_spec
 from kube.api.types.batch_v1 import CronJob, Job, JobSpec
 
 BACKOFF_LIMIT: Final = 6
-UNLIMITED: Final = 2**31 - 1
+UNLIMITED_BACKOFF_LIMIT: Final = 2**31 - 1
 """The default backoffLimit of a Job that sets backoffLimitPerIndex."""
 
 _FAILURE_POLICY: Final = make_field_defaulter(
     rules=make_field_defaulter(on_pod_conditions=make_field_defaulter(status="True"))
 )
-_PARTS: Final = {"template": default_pod_template_spec, "pod_failure_policy": _FAILURE_POLICY}
+_NESTED_FIELD_DEFAULTERS: Final = {
+    "template": default_pod_template_spec,
+    "pod_failure_policy": _FAILURE_POLICY,
+}
 _SPEC: Final = make_field_defaulter(
-    **_PARTS, parallelism=1, completion_mode="NonIndexed", suspend=False, manual_selector=False
+    **_NESTED_FIELD_DEFAULTERS,
+    parallelism=1,
+    completion_mode="NonIndexed",
+    suspend=False,
+    manual_selector=False,
 )
 
 
@@ -43,7 +50,9 @@ def _default_job_spec(spec: JobSpec) -> Any:
     if spec.parallelism is None and spec.completions is None:
         changes["completions"] = 1
     if spec.backoff_limit is None:
-        changes["backoff_limit"] = BACKOFF_LIMIT if spec.backoff_limit_per_index is None else UNLIMITED
+        changes["backoff_limit"] = (
+            BACKOFF_LIMIT if spec.backoff_limit_per_index is None else UNLIMITED_BACKOFF_LIMIT
+        )
     if spec.pod_replacement_policy is None:
         changes["pod_replacement_policy"] = (
             "TerminatingOrFailed" if spec.pod_failure_policy is None else "Failed"
@@ -58,7 +67,7 @@ DEFAULTS: Final[Mapping[type, Default]] = {
             suspend=False,
             successful_jobs_history_limit=3,
             failed_jobs_history_limit=1,
-            job_template=make_field_defaulter(spec=make_field_defaulter(**_PARTS)),
+            job_template=make_field_defaulter(spec=make_field_defaulter(**_NESTED_FIELD_DEFAULTERS)),
         )
     ),
     Job: default_job,

@@ -71,11 +71,11 @@ def default_replication_controller(
     return replace(controller, spec=replace(spec, **changes)) if changes else controller
 
 
-_LIMIT_LISTS: Final = ("max", "min", "default", "default_request", "max_limit_request_ratio")
+_LIMIT_RANGE_ITEM_FIELDS: Final = ("max", "min", "default", "default_request", "max_limit_request_ratio")
 
 
 def _default_limit_range_item(item: v1.LimitRangeItem) -> v1.LimitRangeItem:
-    lists = {name: getattr(item, name) for name in _LIMIT_LISTS}
+    lists = {name: getattr(item, name) for name in _LIMIT_RANGE_ITEM_FIELDS}
     filled = {name: default_resource_list(each) for name, each in lists.items()}
     if item.type == "Container":
         filled["default"] = _fill_missing_quantities(filled["default"], filled["max"])

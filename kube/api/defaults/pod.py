@@ -34,7 +34,7 @@ from kube.base.cache import memoize_recent_calls
 
 TERMINATION_GRACE_PERIOD: Final = 30
 DEFAULT_SCHEDULER: Final = "default-scheduler"
-_NO_CONTEXT: Final = v1.PodSecurityContext()
+_EMPTY_SECURITY_CONTEXT: Final = v1.PodSecurityContext()
 
 
 def default_pod(pod: v1.Pod) -> v1.Pod:
@@ -83,7 +83,7 @@ def default_pod_spec(spec: v1.PodSpec) -> v1.PodSpec:
     if not spec.restart_policy:
         changes["restart_policy"] = "Always"
     if spec.security_context is None:
-        changes["security_context"] = _NO_CONTEXT
+        changes["security_context"] = _EMPTY_SECURITY_CONTEXT
     if spec.termination_grace_period_seconds is None:
         changes["termination_grace_period_seconds"] = TERMINATION_GRACE_PERIOD
     if not spec.scheduler_name:

@@ -20,13 +20,13 @@ from kube.api.types.resource_v1 import (
 
 EXACT_COUNT: Final = "ExactCount"
 _TOLERATIONS: Final = make_field_defaulter(tolerations=make_field_defaulter(operator="Equal"))
-_EXACT: Final = make_field_defaulter(allocation_mode=EXACT_COUNT)
+_ALLOCATION_MODE_DEFAULTER: Final = make_field_defaulter(allocation_mode=EXACT_COUNT)
 
 
 def _apply_device_request_defaults(
     request: ExactDeviceRequest | DeviceSubRequest,
 ) -> ExactDeviceRequest | DeviceSubRequest:
-    request = _EXACT(_TOLERATIONS(request))
+    request = _ALLOCATION_MODE_DEFAULTER(_TOLERATIONS(request))
     return request if request.count or request.allocation_mode != EXACT_COUNT else replace(request, count=1)
 
 

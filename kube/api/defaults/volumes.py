@@ -35,7 +35,7 @@ default_claim_spec: Final = make_field_defaulter(
     resources=make_field_defaulter(limits=default_resource_list, requests=default_resource_list),
     volume_mode=FILESYSTEM,
 )
-_WITH_MODE: Final = make_field_defaulter(default_mode=DEFAULT_MODE)
+_FILE_MODE_DEFAULTER: Final = make_field_defaulter(default_mode=DEFAULT_MODE)
 default_field_ref: Final = make_field_defaulter(api_version="v1")
 _DOWNWARD_FILE: Final = make_field_defaulter(field_ref=default_field_ref)
 
@@ -65,9 +65,9 @@ def _default_image_volume_source(source: v1.ImageVolumeSource) -> v1.ImageVolume
     )
 
 
-SOURCES: Final[Mapping[str, Default]] = {
-    "secret": _WITH_MODE,
-    "config_map": _WITH_MODE,
+SOURCE_DEFAULTERS: Final[Mapping[str, Default]] = {
+    "secret": _FILE_MODE_DEFAULTER,
+    "config_map": _FILE_MODE_DEFAULTER,
     "projected": make_field_defaulter(
         sources=_default_volume_projection,
         default_mode=DEFAULT_MODE,
@@ -78,7 +78,7 @@ SOURCES: Final[Mapping[str, Default]] = {
     **SHARED_SOURCE_DEFAULTS,
 }
 
-_COMMON: Final = ("config_map", "secret", "projected")
+_MOST_COMMON_SOURCES: Final = ("config_map", "secret", "projected")
 _ALL_SOURCES: Final = tuple(name for name in v1.Volume.__struct_fields__ if name != "name")
 
 
@@ -88,16 +88,16 @@ def default_volume(volume: v1.Volume) -> v1.Volume:
     """
     if volume.empty_dir is not None or volume.persistent_volume_claim is not None:
         return volume
-    for name in _COMMON:
+    for name in _MOST_COMMON_SOURCES:
         source = getattr(volume, name)
         if source is not None:
-            filled = SOURCES[name](source)
+            filled = SOURCE_DEFAULTERS[name](source)
             return volume if filled is source else replace(volume, **{name: filled})
     return _default_other_volume_sources(volume)
 
 
 def _default_other_volume_sources(volume: v1.Volume) -> v1.Volume:
-    for name, default in SOURCES.items():
+    for name, default in SOURCE_DEFAULTERS.items():
         source = getattr(volume, name)
         if source is not None and (filled := default(source)) is not source:
             return replace(volume, **{name: filled})

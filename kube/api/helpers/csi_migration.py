@@ -14,7 +14,7 @@ class MigratedPlugin(Struct, frozen=True):
     source: str
 
 
-MIGRATED: Final = (
+MIGRATED_PLUGINS: Final = (
     MigratedPlugin("kubernetes.io/aws-ebs", "ebs.csi.aws.com", "aws_elastic_block_store"),
     MigratedPlugin("kubernetes.io/azure-disk", "disk.csi.azure.com", "azure_disk"),
     MigratedPlugin("kubernetes.io/azure-file", "file.csi.azure.com", "azure_file"),
@@ -23,15 +23,15 @@ MIGRATED: Final = (
     MigratedPlugin("kubernetes.io/portworx-volume", "pxd.portworx.com", "portworx_volume"),
     MigratedPlugin("kubernetes.io/vsphere-volume", "csi.vsphere.vmware.com", "vsphere_volume"),
 )
-DRIVERS: Final = {plugin.name: plugin.driver for plugin in MIGRATED}
+DRIVERS: Final = {plugin.name: plugin.driver for plugin in MIGRATED_PLUGINS}
 
-_SOURCES: Final = attrgetter(*(plugin.source for plugin in MIGRATED))
-_NONE: Final = (None,) * len(MIGRATED)
+_GET_IN_TREE_SOURCES: Final = attrgetter(*(plugin.source for plugin in MIGRATED_PLUGINS))
+_NO_SOURCE_SET: Final = (None,) * len(MIGRATED_PLUGINS)
 
 
 def migrated_plugin(volume: Any) -> MigratedPlugin | None:
     """Returns the migrated plugin for a pod's volume or a PersistentVolume's spec, or None."""
-    found = _SOURCES(volume)
-    if found == _NONE:
+    found = _GET_IN_TREE_SOURCES(volume)
+    if found == _NO_SOURCE_SET:
         return None
-    return next(plugin for plugin, source in zip(MIGRATED, found, strict=True) if source is not None)
+    return next(plugin for plugin, source in zip(MIGRATED_PLUGINS, found, strict=True) if source is not None)

@@ -16,7 +16,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 
 _OLD_ZONE_LABEL: Final = "failure-domain.beta.kubernetes.io/zone"
 _UNSPECIFIED: Final = "UNSPECIFIED"
-_ACCOUNT: Final = re.compile("azure-storage-account-(.+)-secret")
+_AZURE_ACCOUNT_SECRET_PATTERN: Final = re.compile("azure-storage-account-(.+)-secret")
 _PORTWORX_SECRET: Final = ("openstorage.io/auth-secret-name", "openstorage.io/auth-secret-namespace")
 
 _Fields = dict[str, Any] | None
@@ -47,7 +47,7 @@ def _translate_azure_file(share: Any, volume: v1.PersistentVolume) -> _Fields:
     namespace = getattr(share, "secret_namespace", None) or (
         metadata.namespace if reference is None else reference.namespace
     )
-    found = _ACCOUNT.search(share.secret_name)
+    found = _AZURE_ACCOUNT_SECRET_PATTERN.search(share.secret_name)
     account = share.secret_name if found is None else found.group(1)
     group = metadata.annotations.get("kubernetes.io/azure-file-resource-group", "")
     return {

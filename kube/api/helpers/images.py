@@ -12,7 +12,7 @@ from kube.base.cache import memoize
 
 DEFAULT_TAG: Final = "latest"
 DEFAULT_DOMAIN: Final = "docker.io"
-_OFFICIAL: Final = "library/"
+_OFFICIAL_IMAGE_PREFIX: Final = "library/"
 _NAME_MAX: Final = 255
 
 _DOMAIN_PART: Final = "(?:[a-zA-Z0-9]|[a-zA-Z0-9][a-zA-Z0-9-]*[a-zA-Z0-9])"
@@ -24,7 +24,7 @@ _REFERENCE: Final = re.compile(
     r"(?:@(?P<digest>[A-Za-z][A-Za-z0-9]*(?:[-_+.][A-Za-z][A-Za-z0-9]*)*:[0-9a-fA-F]{32,}))?",
     re.ASCII,
 )
-_IDENTIFIER: Final = re.compile("[a-f0-9]{64}")
+_IMAGE_ID_PATTERN: Final = re.compile("[a-f0-9]{64}")
 
 
 class ImageName(NamedTuple):
@@ -42,7 +42,7 @@ def parse_image_name(image: str) -> ImageName | None:
     """Parses and normalizes an image reference, or returns None if it is malformed. The tag defaults to
     ``latest`` unless there is a digest.
     """
-    if _IDENTIFIER.fullmatch(image):
+    if _IMAGE_ID_PATTERN.fullmatch(image):
         return None
     domain, slash, rest = image.partition("/")
     if not slash or not ("." in domain or ":" in domain or domain == "localhost" or domain.lower() != domain):
@@ -50,7 +50,7 @@ def parse_image_name(image: str) -> ImageName | None:
     if domain == "index.docker.io":
         domain = DEFAULT_DOMAIN
     if domain == DEFAULT_DOMAIN and "/" not in rest:
-        rest = f"{_OFFICIAL}{rest}"
+        rest = f"{_OFFICIAL_IMAGE_PREFIX}{rest}"
     match = _REFERENCE.fullmatch(f"{domain}/{rest}")
     if match is None or len(match["name"]) - len(domain) - 1 > _NAME_MAX:
         return None

@@ -12,8 +12,8 @@ INVALID_SINCE: Final = "kubernetes.io/legacy-token-invalid-since"
 """The label on a token Secret that holds the date when the token became invalid, such as 2026-12-23."""
 
 TRACKING_NAMESPACE: Final = "kube-system"
-TRACKING: Final = "kube-apiserver-legacy-service-account-token-tracking"
-SINCE: Final = "since"
+TRACKING_CONFIG_MAP_NAME: Final = "kube-apiserver-legacy-service-account-token-tracking"
+TRACKING_SINCE_KEY: Final = "since"
 """The key in the tracking ConfigMap that holds the date on which tracking began."""
 
 

@@ -32,7 +32,7 @@ MIRROR_POD_ANNOTATION: Final = "kubernetes.io/config.mirror"
 CONFIG_SOURCE_ANNOTATION: Final = "kubernetes.io/config.source"
 DELETION_COST_ANNOTATION: Final = "controller.kubernetes.io/pod-deletion-cost"
 
-_COST: Final = re.compile("-[0-9]+|[1-9][0-9]*|0", re.ASCII)
+_DELETION_COST_PATTERN: Final = re.compile("-[0-9]+|[1-9][0-9]*|0", re.ASCII)
 
 
 def with_condition(status: v1.PodStatus, condition: v1.PodCondition, now: Time) -> v1.PodStatus:
@@ -106,7 +106,7 @@ def deletion_cost(annotations: Mapping[str, str]) -> int | None:
     text = annotations.get(DELETION_COST_ANNOTATION)
     if text is None:
         return 0
-    if not _COST.fullmatch(text) or not -(2**31) <= int(text) < 2**31:
+    if not _DELETION_COST_PATTERN.fullmatch(text) or not -(2**31) <= int(text) < 2**31:
         return None
     return int(text)
 

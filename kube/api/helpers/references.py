@@ -9,7 +9,7 @@ from kube.api.helpers.pods import iter_all_containers
 from kube.api.helpers.volumes import iter_pod_pvcs
 from kube.api.types.core_v1 import PersistentVolume, Pod, Volume
 
-_WITH_SECRET: Final = ("cephfs", "cinder", "flex_volume", "rbd", "scale_io", "iscsi", "storageos")
+_SOURCES_WITH_SECRET_REF: Final = ("cephfs", "cinder", "flex_volume", "rbd", "scale_io", "iscsi", "storageos")
 """The kinds of volumes that have a ``secretRef``."""
 _CSI_SECRETS: Final = ("node_publish_secret_ref", "node_stage_secret_ref", "node_expand_secret_ref")
 
@@ -42,7 +42,7 @@ def _volume_secret_names(volume: Volume) -> Iterator[str]:
         if volume.csi.node_publish_secret_ref is not None:
             yield volume.csi.node_publish_secret_ref.name
     else:
-        for kind in _WITH_SECRET:
+        for kind in _SOURCES_WITH_SECRET_REF:
             held = getattr(volume, kind)
             if held is not None and held.secret_ref is not None:
                 yield held.secret_ref.name
@@ -87,7 +87,7 @@ def pv_secret_refs(volume: PersistentVolume) -> Iterator[tuple[str, str]]:
     home = spec.claim_ref.namespace if spec.claim_ref is not None else ""
     if spec.azure_file is not None:
         yield spec.azure_file.secret_namespace or home, spec.azure_file.secret_name
-    sources = [getattr(spec, kind) for kind in _WITH_SECRET]
+    sources = [getattr(spec, kind) for kind in _SOURCES_WITH_SECRET_REF]
     references = [source.secret_ref for source in sources if source is not None]
     if spec.csi is not None:
         references += [getattr(spec.csi, name) for name in _CSI_SECRETS]
@@ -110,24 +110,24 @@ def find_api_object_reference(pod: Pod) -> str:
     if spec.resource_claims:
         return "resourceclaims"
     for volume in spec.volumes:
-        for kind, name in _REFERENCES.items():
+        for kind, name in _RESOURCES_BY_VOLUME_SOURCE.items():
             if getattr(volume, kind) is not None:
                 return name
         if volume.projected is not None:
             for source in volume.projected.sources:
-                for kind, name in _PROJECTED.items():
+                for kind, name in _RESOURCES_BY_PROJECTED_SOURCE.items():
                     if getattr(source, kind) is not None:
                         return name
     return ""
 
 
-_REFERENCES: Final = {
+_RESOURCES_BY_VOLUME_SOURCE: Final = {
     "csi": "csidrivers (via CSI volumes)",
     "glusterfs": "endpoints (via glusterFS volumes)",
     "persistent_volume_claim": "persistentvolumeclaims",
     "ephemeral": "persistentvolumeclaims (via ephemeral volumes)",
 }
-_PROJECTED: Final = {
+_RESOURCES_BY_PROJECTED_SOURCE: Final = {
     "service_account_token": "serviceaccounts (via projected volumes)",
     "cluster_trust_bundle": "clustertrustbundles",
     "pod_certificate": "podcertificates",

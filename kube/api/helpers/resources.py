@@ -21,8 +21,8 @@ from kube.apimachinery.quantity import Quantity, QuantityFormat, format_quantity
 Amounts = dict[str, int]
 Quantities = Mapping[str, Quantity]
 
-_NOTHING: Final[Quantities] = {}
-_BYTES: Final = frozenset({"memory", "ephemeral-storage", "storage"})
+_NO_QUANTITIES: Final[Quantities] = {}
+_RESOURCES_MEASURED_IN_BYTES: Final = frozenset({"memory", "ephemeral-storage", "storage"})
 
 
 def to_amounts(quantities: Quantities) -> Amounts:
@@ -37,7 +37,7 @@ def to_quantities(values: Mapping[str, int]) -> dict[str, Quantity]:
     for name, value in values.items():
         style = (
             QuantityFormat.BINARY_SI
-            if name in _BYTES or is_huge_page_resource(name)
+            if name in _RESOURCES_MEASURED_IN_BYTES or is_huge_page_resource(name)
             else QuantityFormat.DECIMAL_SI
         )
         result[name] = Quantity(format_quantity(value, style))
@@ -49,7 +49,7 @@ def add_amounts(total: Amounts, more: Mapping[str, int]) -> None:
         total[name] = total.get(name, 0) + value
 
 
-def raise_amounts_to_max(total: Amounts, other: Mapping[str, int]) -> None:
+def merge_max_amounts(total: Amounts, other: Mapping[str, int]) -> None:
     for name, value in other.items():
         if name not in total or value > total[name]:
             total[name] = value
@@ -89,8 +89,8 @@ def _add_init_container_resources(
             used = sidecars
         else:
             add_amounts(used, sidecars)
-        raise_amounts_to_max(peak, used)
-    raise_amounts_to_max(total, peak)
+        merge_max_amounts(peak, used)
+    merge_max_amounts(total, peak)
 
 
 def _spec_requests(container: v1.Container) -> Quantities:
@@ -162,7 +162,7 @@ def _container_requests(pod: v1.Pod, use_status: bool, non_missing: Mapping[str,
         status = statuses.get(container.name)
         if status is not None and status.allocated_resources:
             return status.allocated_resources
-        return _NOTHING if infeasible else container.resources.requests
+        return _NO_QUANTITIES if infeasible else container.resources.requests
 
     def actuated_requests(container: v1.Container) -> Quantities:
         status = statuses.get(container.name)
@@ -177,13 +177,13 @@ def _container_requests(pod: v1.Pod, use_status: bool, non_missing: Mapping[str,
             spec, _wrap_reader_with_default_requests(_spec_requests, non_missing)
         )
     )
-    raise_amounts_to_max(
+    merge_max_amounts(
         total,
         sum_effective_container_resources(
             spec, _wrap_reader_with_default_requests(actuated_requests, non_missing)
         ),
     )
-    raise_amounts_to_max(
+    merge_max_amounts(
         total,
         sum_effective_container_resources(
             spec, _wrap_reader_with_default_requests(allocated_requests, non_missing)
@@ -210,10 +210,10 @@ def pod_limits(pod: v1.Pod) -> Amounts:
         status = statuses.get(container.name)
         if status is not None and status.resources is not None and status.resources.limits:
             return status.resources.limits
-        return _NOTHING if infeasible else container.resources.limits
+        return _NO_QUANTITIES if infeasible else container.resources.limits
 
     total = {} if infeasible else container_limits(spec)
-    raise_amounts_to_max(total, sum_effective_container_resources(spec, actuated_limits))
+    merge_max_amounts(total, sum_effective_container_resources(spec, actuated_limits))
     if spec.resources is not None and is_pod_level_resources_set(spec):
         _apply_pod_level_resources(total, to_amounts(spec.resources.limits))
     if spec.overhead:

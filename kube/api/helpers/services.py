@@ -18,7 +18,7 @@ CLUSTER_IP_NONE: Final = "None"
 
 DEFAULT_CIDR: Final = "10.96.0.0/12"
 """The default Service CIDR, the same as kubeadm's."""
-RANGE_FINALIZER: Final = "networking.k8s.io/service-cidr-finalizer"
+SERVICE_CIDR_FINALIZER: Final = "networking.k8s.io/service-cidr-finalizer"
 """The finalizer that keeps a ServiceCIDR while Services have addresses in its range."""
 
 NO_LOAD_BALANCER: Final = "NoLoadBalancer"

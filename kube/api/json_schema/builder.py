@@ -38,7 +38,7 @@ _SCALARS: Final[Mapping[str, Schema]] = {
     "Duration": {"type": "string"},
     "interface": {},
 }
-_ZEROS: Final[Mapping[str, Any]] = {
+_GO_ZERO_VALUES: Final[Mapping[str, Any]] = {
     "string": "",
     "bool": False,
     "int": 0,
@@ -46,20 +46,24 @@ _ZEROS: Final[Mapping[str, Any]] = {
     "int64": 0,
     "float64": 0,
 }
-_NAMED: Final[Mapping[str, str]] = {
+_DEFINITIONS_BY_TYPE_NAME: Final[Mapping[str, str]] = {
     "Quantity": QUANTITY,
     "IntOrString": INT_OR_STRING,
     "Time": f"{META}.Time",
     "MicroTime": f"{META}.MicroTime",
 }
-_RAW: Final[Mapping[str, str]] = {"RawExtension": RAW_EXTENSION, "FieldsV1": FIELDS_V1, "JSON": _JSON}
+_RAW_JSON_DEFINITIONS: Final[Mapping[str, str]] = {
+    "RawExtension": RAW_EXTENSION,
+    "FieldsV1": FIELDS_V1,
+    "JSON": _JSON,
+}
 """Maps Go types with a custom JSON encoding to the names of their OpenAPI definitions."""
 
-_ANY: Final = (
+_ANY_VALUE_DEFINITIONS: Final = (
     _JSON,
     *(f"{_JSON}SchemaPropsOr{other}" for other in ("Array", "Bool", "StringArray")),
 )
-_SPECIAL: Final[Mapping[str, Schema]] = {
+_CUSTOM_ENCODING_SCHEMAS: Final[Mapping[str, Schema]] = {
     QUANTITY: {"oneOf": [{"type": "string"}, {"type": "number"}]},
     INT_OR_STRING: {"format": "int-or-string", "oneOf": [{"type": "integer"}, {"type": "string"}]},
     f"{META}.Time": {"type": "string", "format": "date-time"},
@@ -67,15 +71,15 @@ _SPECIAL: Final[Mapping[str, Schema]] = {
     RAW_EXTENSION: {"type": "object"},
     FIELDS_V1: {"type": "object"},
     PATCH: {"type": "object"},
-    **{name: {} for name in _ANY},
+    **{name: {} for name in _ANY_VALUE_DEFINITIONS},
 }
-_SPECIAL_V2: Final[Mapping[str, Schema]] = {
+_CUSTOM_ENCODING_SCHEMAS_V2: Final[Mapping[str, Schema]] = {
     QUANTITY: {"type": "string"},
     INT_OR_STRING: {"type": "string", "format": "int-or-string"},
 }
 """Overrides for OpenAPI v2, which has no ``oneOf``."""
 
-_ALWAYS: Final = frozenset(("scalar-always", "slice-always", "map-always", "pointer-or-null"))
+_ALWAYS_ENCODED: Final = frozenset(("scalar-always", "slice-always", "map-always", "pointer-or-null"))
 _ZERO_DEFAULTS: Final = frozenset(("scalar-always",))
 
 
@@ -86,7 +90,9 @@ def _version_info() -> Schema:
     return {"type": "object", "required": list(required), "properties": properties}
 
 
-CONVENTIONS: Final = "https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md"
+API_CONVENTIONS_URL: Final = (
+    "https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md"
+)
 
 
 class SchemaBuilder:
@@ -153,7 +159,7 @@ class SchemaBuilder:
         return self._metadata_schema("ListMeta", "Standard list metadata", "types-kinds")
 
     def _metadata_schema(self, kind: str, text: str, section: str) -> Schema:
-        described = f"{text}. More info: {CONVENTIONS}#{section}"
+        described = f"{text}. More info: {API_CONVENTIONS_URL}#{section}"
         return self._wrap_ref_in_all_of(
             {**self.build_ref_and_register(("meta/v1", kind)), "description": described}
         )
@@ -169,13 +175,17 @@ class SchemaBuilder:
         if name == VERSION_INFO:
             body = _version_info()
         else:
-            body = dict(_SPECIAL[name] if self.v3 else _SPECIAL_V2.get(name, _SPECIAL[name]))
+            body = dict(
+                _CUSTOM_ENCODING_SCHEMAS[name]
+                if self.v3
+                else _CUSTOM_ENCODING_SCHEMAS_V2.get(name, _CUSTOM_ENCODING_SCHEMAS[name])
+            )
         return _add_description(body, self._texts.for_type(name).description)
 
     def _build_definition(self, package: str, name: str) -> Schema:
         key = f"{package}.{name}"
         full = definition_name(package, name)
-        if full in _SPECIAL:
+        if full in _CUSTOM_ENCODING_SCHEMAS:
             return self._build_special_definition(full)
         texts = self._texts.for_type(full)
         is_kind = schema.is_kind(package, name)
@@ -238,10 +248,12 @@ class SchemaBuilder:
     def _schema_for_named_type(self, field: Field, kind: GoType) -> Schema:
         if kind.is_struct:
             return self.build_ref_and_register((kind.package, kind.name))
-        if kind.name in _NAMED:
-            return self.build_ref_and_register(_NAMED[kind.name])
+        if kind.name in _DEFINITIONS_BY_TYPE_NAME:
+            return self.build_ref_and_register(_DEFINITIONS_BY_TYPE_NAME[kind.name])
         if kind.name == "Raw":
-            return self.build_ref_and_register(_RAW[field.go_type.rpartition(".")[2].strip("*[]")])
+            return self.build_ref_and_register(
+                _RAW_JSON_DEFINITIONS[field.go_type.rpartition(".")[2].strip("*[]")]
+            )
         body = dict(_SCALARS[kind.name])
         if self.v3 and field.enum and self._has_enums:
             body["enum"] = sorted(field.enum)
@@ -261,7 +273,7 @@ def _add_description(body: Schema, text: str) -> Schema:
 
 
 def _required_field_names(key: str, fields: Iterable[Field]) -> set[str]:
-    names = {field.json for field in fields if field.presence in _ALWAYS}
+    names = {field.json for field in fields if field.presence in _ALWAYS_ENCODED}
     names |= set(ALSO_REQUIRED.get(key, "").split())
     return names - set(NOT_REQUIRED.get(key, "").split())
 
@@ -293,7 +305,9 @@ def _zero_value_default_keyword(kind: GoType, body: Schema) -> Schema:
     if kind.is_struct:
         fields = schema.fields_of(kind.package, kind.name)
         return {} if _required_field_names(f"{kind.package}.{kind.name}", fields) else {"default": {}}
-    return {"default": _ZEROS[kind.name]} if kind.name in _ZEROS and "enum" not in body else {}
+    return (
+        {"default": _GO_ZERO_VALUES[kind.name]} if kind.name in _GO_ZERO_VALUES and "enum" not in body else {}
+    )
 
 
 def _field_default(field: Field, body: Schema) -> Schema:

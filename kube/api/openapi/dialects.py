@@ -4,9 +4,9 @@ from collections.abc import Iterable
 from typing import Any, Final
 
 from kube.api.json_schema.builder import Schema, SchemaBuilder
-from kube.api.openapi.operations import TEXT, Operation, Parameter, PathItem
+from kube.api.openapi.operations import PLAIN_TEXT_SCHEMA_KEY, Operation, Parameter, PathItem
 
-_TOKEN: Final = {
+_BEARER_TOKEN_SCHEME: Final = {
     "BearerToken": {
         "type": "apiKey",
         "name": "authorization",
@@ -14,7 +14,7 @@ _TOKEN: Final = {
         "description": "Bearer token, ``Bearer <token>``.",
     }
 }
-_REASONS: Final = {200: "OK", 201: "Created", 202: "Accepted"}
+_HTTP_REASON_PHRASES: Final = {200: "OK", 201: "Created", 202: "Accepted"}
 
 
 def build_document(version: str, items: Iterable[PathItem], builder: SchemaBuilder) -> dict[str, Any]:
@@ -28,9 +28,14 @@ def build_document(version: str, items: Iterable[PathItem], builder: SchemaBuild
         "security": [{"BearerToken": []}],
     }
     if builder.v3:
-        components = {"schemas": builder.definitions(), "securitySchemes": _TOKEN}
+        components = {"schemas": builder.definitions(), "securitySchemes": _BEARER_TOKEN_SCHEME}
         return {"openapi": "3.0.0", **common, "components": components}
-    return {"swagger": "2.0", **common, "definitions": builder.definitions(), "securityDefinitions": _TOKEN}
+    return {
+        "swagger": "2.0",
+        **common,
+        "definitions": builder.definitions(),
+        "securityDefinitions": _BEARER_TOKEN_SCHEME,
+    }
 
 
 def _render_path_item(item: PathItem, builder: SchemaBuilder) -> dict[str, Any]:
@@ -45,10 +50,12 @@ def _render_path_item(item: PathItem, builder: SchemaBuilder) -> dict[str, Any]:
 def _render_operation(operation: Operation, builder: SchemaBuilder) -> dict[str, Any]:
     responses: dict[str, Any] = {}
     for code, key in operation.responses:
-        schema: Schema = {"type": "string"} if key == TEXT else builder.build_ref_and_register(key)
+        schema: Schema = (
+            {"type": "string"} if key == PLAIN_TEXT_SCHEMA_KEY else builder.build_ref_and_register(key)
+        )
         content = {"content": {kind: {"schema": schema} for kind in operation.produces}}
         responses[str(code)] = {
-            "description": _REASONS[code],
+            "description": _HTTP_REASON_PHRASES[code],
             **(content if builder.v3 else {"schema": schema}),
         }
     found: dict[str, Any] = {

@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Struct
 
 from kube.api.descriptions import OpenAPITypeDescriptions, load_descriptions
-from kube.api.json_schema.builder import CONVENTIONS, SchemaBuilder
+from kube.api.json_schema.builder import API_CONVENTIONS_URL, SchemaBuilder
 from kube.api.openapi import dialects, foreign, gnostic, operations
 from kube.api.openapi.foreign import ExtensionServerDocument
 from kube.api.openapi.operations import PathItem, build_resource_path_items, resource_schema_keys
@@ -23,7 +23,7 @@ V2_PROTOBUF: Final = "application/com.github.proto-openapi.spec.v2.v1.0+protobuf
 can't parse ``@`` in a Content-Type.
 """
 
-_FORMAT: Final = b"4"
+_DOCUMENT_FORMAT_VERSION: Final = b"4"
 """Increment this whenever the generated documents change for the same input, to invalidate client caches."""
 
 
@@ -180,7 +180,7 @@ class OpenAPIDocumentBuilder:
         reference = builder.add_prebuilt_definition(
             name, {**row.build_openapi_schema(builder), kinds: [kind]}
         )
-        text = f"List of {row.plural}. More info: {CONVENTIONS}"
+        text = f"List of {row.plural}. More info: {API_CONVENTIONS_URL}"
         items = {"type": "array", "items": reference, "description": text}
         builder.add_prebuilt_definition(
             list_name,
@@ -221,7 +221,7 @@ class OpenAPIDocumentBuilder:
 
     def _hash_document_inputs(self, path: str) -> str:
         """Hashes a document's inputs, so that the index can be served without building the documents."""
-        digest = sha512(_FORMAT)
+        digest = sha512(_DOCUMENT_FORMAT_VERSION)
         for part in (path, self._version, self._has_enums, self._texts().source):
             digest.update(msgspec.json.encode(part))
         for row in self._resources_for_path(path):

@@ -15,7 +15,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import enforce_body_limits
 from kube.apimachinery.serializer import ensure_decoder
 
-_MACHINERY: Final = "io.k8s.apimachinery."
+_APIMACHINERY_PREFIX: Final = "io.k8s.apimachinery."
 """The name prefix of the OpenAPI definitions that are identical on every server."""
 _REFERENCE: Final = "#/definitions/"
 _PARAMETER: Final = "#/parameters/"
@@ -124,7 +124,11 @@ def merge_group_version_documents(document: dict[str, Any], part: Mapping[str, A
     """
     definitions, names = document["definitions"], {}
     for name, definition in part["definitions"].items():
-        if name in definitions and not name.startswith(_MACHINERY) and definitions[name] != definition:
+        if (
+            name in definitions
+            and not name.startswith(_APIMACHINERY_PREFIX)
+            and definitions[name] != definition
+        ):
             names[name] = next(
                 free for number in range(2, 10_000) if (free := f"{name}_v{number}") not in definitions
             )

@@ -27,13 +27,13 @@ PATCH_TYPES: Final = (
     "application/strategic-merge-patch+json",
     "application/apply-patch+yaml",
 )
-STRATEGIC: Final = "application/strategic-merge-patch+json"
+STRATEGIC_MERGE_PATCH_TYPE: Final = "application/strategic-merge-patch+json"
 """The media type of strategic merge patches. Custom resources don't support them, because their schemas have
 no patch strategies.
 """
 ANY_TYPES: Final = ("*/*",)
 LOG_TYPES: Final = ("text/plain", *JSON_TYPES)
-TEXT: Final = "string"
+PLAIN_TEXT_SCHEMA_KEY: Final = "string"
 """Marks a response as plain text, where other responses name a schema."""
 
 _STATUS: Final = ("meta/v1", "Status")
@@ -82,17 +82,17 @@ def _query_parameters(*rows: tuple[str, str, str]) -> tuple[Parameter, ...]:
 PRETTY: Final = Parameter("pretty", "query", "string", "If true, the output is indented.")
 NAMESPACE: Final = Parameter("namespace", "path", "string", "Namespace of the object.")
 _DRY_RUN: Final = ("dryRun", "string", "All: the request is processed, but nothing is stored.")
-_MANAGER: Final = (
+_FIELD_MANAGER_PARAMETER: Final = (
     "fieldManager",
     "string",
     "Name of who makes the change; at most 128 printable characters.",
 )
-_VALIDATION: Final = (
+_FIELD_VALIDATION_PARAMETER: Final = (
     "fieldValidation",
     "string",
     "What unknown and duplicate fields lead to: Ignore, Warn (the default) or Strict.",
 )
-WRITE: Final = _query_parameters(_DRY_RUN, _MANAGER, _VALIDATION)
+WRITE_PARAMETERS: Final = _query_parameters(_DRY_RUN, _FIELD_MANAGER_PARAMETER, _FIELD_VALIDATION_PARAMETER)
 FORCE: Final = _query_parameters(
     ("force", "boolean", "Takes over fields that others manage; for apply patches only.")
 )
@@ -107,7 +107,7 @@ DELETE: Final = _query_parameters(
     ("orphanDependents", "boolean", "Deprecated in favour of propagationPolicy."),
     ("propagationPolicy", "string", "What happens to dependents: Orphan, Background or Foreground."),
 )
-SELECT: Final = _query_parameters(
+SELECTION_PARAMETERS: Final = _query_parameters(
     ("continue", "string", "Token of the previous page."),
     ("fieldSelector", "string", "Restricts the objects by their fields."),
     ("labelSelector", "string", "Restricts the objects by their labels."),
@@ -121,8 +121,10 @@ WATCH: Final = _query_parameters(
     ("allowWatchBookmarks", "boolean", "Asks for events that only have the current version."),
     ("watch", "boolean", "Stream of changes instead of a list."),
 )
-LIST: Final = tuple(sorted((*SELECT, *WATCH), key=lambda parameter: parameter.name))
-DELETE_COLLECTION: Final = tuple(sorted((*SELECT, *DELETE), key=lambda parameter: parameter.name))
+LIST: Final = tuple(sorted((*SELECTION_PARAMETERS, *WATCH), key=lambda parameter: parameter.name))
+DELETE_COLLECTION: Final = tuple(
+    sorted((*SELECTION_PARAMETERS, *DELETE), key=lambda parameter: parameter.name)
+)
 
 _ITEM_VERBS: Final = {
     "get": ("get", "read", "get"),
@@ -164,7 +166,7 @@ class _ResourcePathBuilder:
         self._group = operation_id_group(row.group, row.version)
         self._tag = operation_tag(row.group, row.version)
         self._scope = "Namespaced" if row.namespaced else ""
-        patches = [kind for kind in PATCH_TYPES if not (row.is_custom and kind == STRATEGIC)]
+        patches = [kind for kind in PATCH_TYPES if not (row.is_custom and kind == STRATEGIC_MERGE_PATCH_TYPE)]
         self._patches = tuple(patches)
         self._name = Parameter("name", "path", "string", f"Name of the {row.kind}.")
 
@@ -254,7 +256,9 @@ class _ResourcePathBuilder:
             "patch": PATCH,
             "delete": _DELETE_OPTIONS,
         }
-        parameters = {"get": (), "delete": DELETE, "patch": (*WRITE, *FORCE)}.get(verb, WRITE)
+        parameters = {"get": (), "delete": DELETE, "patch": (*WRITE_PARAMETERS, *FORCE)}.get(
+            verb, WRITE_PARAMETERS
+        )
         return Operation(
             method=method,
             id=f"{word}{self._group}{suffix}",
@@ -316,7 +320,7 @@ class _ResourcePathBuilder:
             parameters=query_parameters_for_options_type(package, subresource.options),
             consumes=ANY_TYPES,
             produces=LOG_TYPES,
-            responses=((200, TEXT),),
+            responses=((200, PLAIN_TEXT_SCHEMA_KEY),),
         )
 
     def _connect_paths(self, subresource: Subresource, path: str) -> Iterator[PathItem]:
@@ -334,7 +338,7 @@ class _ResourcePathBuilder:
                     kind=(subresource.group, subresource.version, subresource.kind),
                     consumes=ANY_TYPES,
                     produces=ANY_TYPES,
-                    responses=((200, TEXT),),
+                    responses=((200, PLAIN_TEXT_SCHEMA_KEY),),
                 )
                 for method in subresource.methods
             )

@@ -9,7 +9,7 @@ from typing import Any, Final
 _DEFINITION: Final = "#/definitions/"
 _PARAMETER_FIELDS: Final = ("name", "in", "description", "required")
 """The fields that stay on a parameter in v3. All other fields move into its schema."""
-_CHANGED: Final = ("consumes", "produces", "schemes", "parameters", "responses")
+_V2_OPERATION_KEYS_TO_CONVERT: Final = ("consumes", "produces", "schemes", "parameters", "responses")
 
 
 def convert_to_v3(part: Mapping[str, Any]) -> dict[str, Any]:
@@ -52,7 +52,7 @@ def _convert_operation(operation: Mapping[str, Any]) -> dict[str, Any]:
     def content_by_media_type(schema: Any, types: str) -> dict[str, Any]:
         return {kind: {"schema": _rewrite_refs(schema)} for kind in operation.get(types) or ("*/*",)}
 
-    found = {key: value for key, value in operation.items() if key not in _CHANGED}
+    found = {key: value for key, value in operation.items() if key not in _V2_OPERATION_KEYS_TO_CONVERT}
     parameters = operation.get("parameters", ())
     if own := [_convert_parameter(each) for each in parameters if each["in"] != "body"]:
         found["parameters"] = own

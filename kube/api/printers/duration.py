@@ -11,7 +11,7 @@ HOUR: Final = 60 * MINUTE
 DAY: Final = 24 * HOUR
 YEAR: Final = 365 * DAY
 
-_SCALE: Final = (
+_UNITS_BY_DURATION: Final = (
     (2 * MINUTE, 1, "s", 0, ""),
     (10 * MINUTE, MINUTE, "m", 1, "s"),
     (3 * HOUR, MINUTE, "m", 0, ""),
@@ -33,7 +33,7 @@ def human_duration(seconds: float) -> str:
     whole = int(seconds)
     if whole < 0:
         return "<invalid>" if whole < -1 else "0s"
-    for below, unit, name, rest_unit, rest_name in _SCALE:
+    for below, unit, name, rest_unit, rest_name in _UNITS_BY_DURATION:
         if whole < below:
             rest = whole % unit // rest_unit if rest_unit else 0
             return f"{whole // unit}{name}{rest}{rest_name}" if rest else f"{whole // unit}{name}"

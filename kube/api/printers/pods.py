@@ -23,7 +23,7 @@ NODE_LOST: Final = "NodeLost"
 """The status reason that the node lifecycle controller gives to pods of an unreachable node."""
 SCHEDULING_GATED: Final = "SchedulingGated"
 
-_FINISHED: Final = {
+_ROW_CONDITIONS_BY_PHASE: Final = {
     "Succeeded": TableRowCondition(
         type="Completed", status="True", reason="Succeeded", message="The pod has completed successfully."
     ),
@@ -165,7 +165,7 @@ def _pod_table_cells(pod: v1.Pod, now: float) -> Cells:
 
 
 def _row_conditions(pod: v1.Pod) -> tuple[TableRowCondition, ...]:
-    finished = _FINISHED.get(pod.status.phase)
+    finished = _ROW_CONDITIONS_BY_PHASE.get(pod.status.phase)
     return (finished,) if finished else ()
 
 

@@ -51,8 +51,8 @@ def _migration_status(obj: StorageVersionMigration) -> str:
 
 
 _CAPACITY: Final = ("Capacity", "Size of the volume.")
-_MODES: Final = ("Access Modes", "How the volume may be mounted.")
-_CLASSES: Final = (
+_ACCESS_MODES_HEADER: Final = ("Access Modes", "How the volume may be mounted.")
+_CLASS_NAME_COLUMNS: Final = (
     build_column(
         "StorageClass",
         "Class of the volume.",
@@ -108,7 +108,7 @@ PRINTERS: Final[Printers] = {
     ("", "PersistentVolume"): make_table_printer(
         NAME,
         build_column(*_CAPACITY, lambda obj: obj.spec.capacity.get("storage", "0")),
-        build_column(*_MODES, lambda obj: _format_access_modes(obj.spec.access_modes)),
+        build_column(*_ACCESS_MODES_HEADER, lambda obj: _format_access_modes(obj.spec.access_modes)),
         build_column(
             "Reclaim Policy",
             "What happens to the volume when its claim is deleted.",
@@ -120,7 +120,7 @@ PRINTERS: Final[Printers] = {
             "Namespace and name of the claim that is bound to it.",
             lambda obj: f"{claim.namespace}/{claim.name}" if (claim := obj.spec.claim_ref) else "",
         ),
-        *_CLASSES,
+        *_CLASS_NAME_COLUMNS,
         build_column("Reason", "Why the phase is Failed.", "status.reason"),
         AGE,
         _VOLUME_MODE,
@@ -133,9 +133,10 @@ PRINTERS: Final[Printers] = {
             *_CAPACITY, _blank_cell_unless_pvc_bound(lambda obj: obj.status.capacity.get("storage", "0"))
         ),
         build_column(
-            *_MODES, _blank_cell_unless_pvc_bound(lambda obj: _format_access_modes(obj.status.access_modes))
+            *_ACCESS_MODES_HEADER,
+            _blank_cell_unless_pvc_bound(lambda obj: _format_access_modes(obj.status.access_modes)),
         ),
-        *_CLASSES,
+        *_CLASS_NAME_COLUMNS,
         AGE,
         _VOLUME_MODE,
     ),

@@ -51,7 +51,7 @@ def _build_selector_column(value: Callable[[Any], str]) -> Column:
 
 
 _CONTAINERS: Final = _container_columns(attrgetter("spec.template"))
-_TEMPLATE: Final = (
+_TEMPLATE_COLUMNS: Final = (
     *_CONTAINERS,
     _build_selector_column(lambda obj: format_label_selector(obj.spec.selector)),
 )
@@ -187,7 +187,7 @@ PRINTERS: Final[Printers] = {
         *_CONTAINERS,
         _build_selector_column(_deployment_selector),
     ),
-    ("apps", "ReplicaSet"): make_table_printer(NAME, *_REPLICAS, AGE, *_TEMPLATE),
+    ("apps", "ReplicaSet"): make_table_printer(NAME, *_REPLICAS, AGE, *_TEMPLATE_COLUMNS),
     ("", "ReplicationController"): make_table_printer(
         NAME,
         *_REPLICAS,
@@ -219,7 +219,7 @@ PRINTERS: Final[Printers] = {
             lambda obj: format_labels(obj.spec.template.spec.node_selector),
         ),
         AGE,
-        *_TEMPLATE,
+        *_TEMPLATE_COLUMNS,
     ),
     ("apps", "StatefulSet"): make_table_printer(NAME, _READY, AGE, *_CONTAINERS),
     ("apps", "ControllerRevision"): printer_with_name_and_age(
@@ -232,7 +232,7 @@ PRINTERS: Final[Printers] = {
         build_column("Completions", "Pods that succeeded out of those asked for.", _format_job_completions),
         build_time_column("Duration", "How long the job has run, or ran.", _job_duration),
         AGE,
-        *_TEMPLATE,
+        *_TEMPLATE_COLUMNS,
     ),
     ("batch", "CronJob"): make_table_printer(
         NAME,

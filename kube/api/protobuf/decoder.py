@@ -19,7 +19,7 @@ from kube.apimachinery.time import format_duration, micro_from_seconds, time_fro
 from kube.base.wire.protowire import Value, WireError, decode_varint, iter_fields, to_signed
 
 _MAX_DEPTH: Final = 100
-_MAX_HELD: Final = 32 << 20
+_MAX_BYTES_IN_MEMORY: Final = 32 << 20
 """The memory limit for decoding one object, in bytes. It is needed because a nested message is copied once
 per nesting level.
 """
@@ -89,7 +89,7 @@ def _expect_int(value: Value) -> int:
 def _decode_message(data: bytes, package: str, name: str, walk: _DecodeState) -> dict[str, Any]:
     """Decodes a message into a JSON object, inlining the fields of embedded structs."""
     size = len(data)
-    if walk.depth > _MAX_DEPTH or walk.held > _MAX_HELD:
+    if walk.depth > _MAX_DEPTH or walk.held > _MAX_BYTES_IN_MEMORY:
         raise DecodeError("exceeded max depth")
     walk.depth += 1
     walk.held += size
@@ -164,14 +164,14 @@ def _make_field_setter(field: Field) -> _FieldSetter:
         return set_wrapped_list
     if wrappers != ("[]",):
         return set_value
-    return append_numbers if kind.name in _NUMBERS else append_element
+    return append_numbers if kind.name in _VARINT_TYPES else append_element
 
 
 def _decoder_for_type(kind: GoType) -> _Reader:
     if not kind.is_struct:
         return _SCALARS[kind.name]
     package, name = kind.package, kind.name
-    special = _SPECIAL.get((package, name))
+    special = _CUSTOM_DECODERS.get((package, name))
     if special is not None:
         return lambda value, walk: special(_expect_bytes(value), walk)
     return lambda value, walk: _decode_message(_expect_bytes(value), package, name, walk)
@@ -219,7 +219,7 @@ def _decode_double(value: Value, _: _DecodeState) -> float:
     return float(number)
 
 
-_NUMBERS: Final = frozenset({"int", "int32", "int64", "bool"})
+_VARINT_TYPES: Final = frozenset({"int", "int32", "int64", "bool"})
 
 _SCALARS: Final[dict[str, _Reader]] = {
     "string": lambda value, _: _expect_bytes(value).decode(),
@@ -237,11 +237,11 @@ _SCALARS: Final[dict[str, _Reader]] = {
     "Raw": _decode_raw_extension,
 }
 
-_PROPS: Final = ("apiextensions/v1", "JSONSchemaProps")
+_JSON_SCHEMA_PROPS_TYPE: Final = ("apiextensions/v1", "JSONSchemaProps")
 
 
 def _decode_schema(value: Value, walk: _DecodeState) -> dict[str, Any]:
-    return _decode_message(_expect_bytes(value), *_PROPS, walk)
+    return _decode_message(_expect_bytes(value), *_JSON_SCHEMA_PROPS_TYPE, walk)
 
 
 def _decode_nested_json_schema(parts: list[tuple[int, Value]], walk: _DecodeState) -> Any:
@@ -265,7 +265,7 @@ def _decode_schema_or_strings(value: bytes, walk: _DecodeState) -> Any:
     return names or _decode_nested_json_schema(parts, walk)
 
 
-_SPECIAL: Final[dict[tuple[str, str], Callable[[bytes, _DecodeState], Any]]] = {
+_CUSTOM_DECODERS: Final[dict[tuple[str, str], Callable[[bytes, _DecodeState], Any]]] = {
     ("apiextensions/v1", "JSONSchemaPropsOrArray"): _decode_schema_or_array,
     ("apiextensions/v1", "JSONSchemaPropsOrBool"): _decode_schema_or_bool,
     ("apiextensions/v1", "JSONSchemaPropsOrStringArray"): _decode_schema_or_strings,

@@ -14,7 +14,7 @@ from kube.apimachinery.serializer import decode
 from kube.base.cache import memoize
 from kube.base.wire.protowire import BYTES, encode_bytes_field, encode_string_field, encode_varint, field_tag
 
-_NO_CONTENT: Final = b"\x1a\x00\x22\x00"
+_ENVELOPE_SUFFIX: Final = b"\x1a\x00\x22\x00"
 """The end of a `runtime.Unknown`: its empty contentEncoding and contentType."""
 
 
@@ -25,7 +25,7 @@ def encode_message(obj: Any) -> bytes:
 
 def wrap_in_envelope(api_version: str, kind: str, raw: bytes) -> bytes:
     """Wraps an encoded message in the magic bytes and a `runtime.Unknown`."""
-    return b"".join((_envelope_prefix(api_version, kind), encode_varint(len(raw)), raw, _NO_CONTENT))
+    return b"".join((_envelope_prefix(api_version, kind), encode_varint(len(raw)), raw, _ENVELOPE_SUFFIX))
 
 
 def json_to_protobuf(data: bytes) -> bytes:
@@ -43,7 +43,9 @@ def encode_list_prefix_and_suffix(head: bytes, size: int) -> tuple[bytes, bytes]
     ``size`` the total size of the items.
     """
     api_version, kind, raw = _json_to_message(head)
-    return b"".join((_envelope_prefix(api_version, kind), encode_varint(len(raw) + size), raw)), _NO_CONTENT
+    return b"".join(
+        (_envelope_prefix(api_version, kind), encode_varint(len(raw) + size), raw)
+    ), _ENVELOPE_SUFFIX
 
 
 def encode_watch_event(type_: str, obj: bytes) -> bytes:

@@ -28,7 +28,7 @@ LATIN_1: Final = "latin-1"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _SECOND: Final = timedelta(seconds=1)
 _CACHED_VARINTS: Final = 4096
-_IN_EVERY_POD: Final = ("ProjectedVolumeSource", "Toleration")
+_TYPES_WITH_CACHED_ENCODING: Final = ("ProjectedVolumeSource", "Toleration")
 """The types whose encodings are cached, because admission gives nearly all pods identical values."""
 _WIRE_TYPES: Final = {"bool": VARINT, "int": VARINT, "int32": VARINT, "int64": VARINT, "float64": FIXED64}
 
@@ -61,11 +61,11 @@ class _ProtobufEncoderCache(dict[type[Any], Encoder]):
             "E": self,
             "utf_8": _encode_utf8_as_latin1,
             "double": _encode_double,
-            **_SPECIAL,
+            **_CUSTOM_ENCODERS,
         }
         exec(compile(source, f"<protobuf {cls.__name__}>", "exec"), scope)  # noqa: S102  # generated from fields.tsv only
         encoder: Encoder = scope["encode"]
-        if cls.__name__ in _IN_EVERY_POD:
+        if cls.__name__ in _TYPES_WITH_CACHED_ENCODING:
             encoder = memoize_recent_calls(encoder)
         self[cls] = encoder
         return encoder
@@ -140,7 +140,7 @@ def _generate_value_code(target: str, number: int, kind: GoType) -> list[str]:
         return [f'{target} += f"{_tag_literal(number, wire_type)}{{{content}}}"']
     if kind.name == "string":
         conversion = "if not value.isascii(): value = utf_8(value)"
-    elif kind.name in _SPECIAL:
+    elif kind.name in _CUSTOM_ENCODERS:
         conversion = f"value = {kind.name}(value)"
     else:
         conversion = "value = E[value.__class__](value)"
@@ -216,7 +216,7 @@ def _encode_schema_or_strings(value: Any) -> str:
 
 
 _V: Final = _VarintCache()
-_SPECIAL: Final[Mapping[str, Encoder]] = {
+_CUSTOM_ENCODERS: Final[Mapping[str, Encoder]] = {
     "byte": lambda value: value.decode(LATIN_1),
     "Quantity": lambda value: f"\x0a{_V[len(value)]}{value}",
     "Time": _encode_time,

@@ -14,17 +14,17 @@ from kube.api.helpers.resource_names import (
     EXTENDED_RESOURCE_CLAIM_ANNOTATION,
     REQUESTS_PREFIX,
 )
-from kube.api.helpers.resources import Amounts, add_amounts, raise_amounts_to_max
+from kube.api.helpers.resources import Amounts, add_amounts, merge_max_amounts
 from kube.apimachinery.meta.accessor import controller_of, is_controlled_by
 
 if TYPE_CHECKING:
     from kube.api.types.core_v1 import Pod
     from kube.api.types.resource_v1 import DeviceClass, ResourceClaim
 
-DEVICES: Final = ".deviceclass.resource.k8s.io/devices"
+DEVICE_QUOTA_SUFFIX: Final = ".deviceclass.resource.k8s.io/devices"
 _MAX_DEVICES_PER_CLAIM: Final = 32
 """The maximum number of devices per ResourceClaim. A request with allocationMode All is charged this many devices."""
-_ONE: Final = 10**9
+_ONE_IN_NANO_UNITS: Final = 10**9
 
 
 class ExtendedResourceInfo(Struct, frozen=True):
@@ -64,11 +64,13 @@ def device_quota_usage(claim: "ResourceClaim", extended: ExtendedResourceInfo) -
         most: Amounts = {}
         for each in wanted:
             count = _MAX_DEVICES_PER_CLAIM if each.allocation_mode == "All" else each.count
-            raise_amounts_to_max(most, {f"{each.device_class_name}{DEVICES}": count * _ONE})
+            merge_max_amounts(
+                most, {f"{each.device_class_name}{DEVICE_QUOTA_SUFFIX}": count * _ONE_IN_NANO_UNITS}
+            )
         add_amounts(used, most)
     more: Amounts = {}
     for device_class, resource in extended.resources.items():
-        if devices := used.get(device_class + DEVICES):
+        if devices := used.get(device_class + DEVICE_QUOTA_SUFFIX):
             add_amounts(more, dict.fromkeys(_device_quota_resource_names(device_class, resource), devices))
     for name, value in more.items():
         if (left := value - extended.charged.get(name, 0)) > 0:

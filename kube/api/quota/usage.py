@@ -23,7 +23,7 @@ from kube.api.helpers.resources import (
     to_amounts,
 )
 from kube.api.helpers.volumes import get_pvc_storage_class_name
-from kube.api.quota.devices import DEVICES, UNKNOWN, ExtendedResourceInfo, device_quota_usage
+from kube.api.quota.devices import DEVICE_QUOTA_SUFFIX, UNKNOWN, ExtendedResourceInfo, device_quota_usage
 from kube.api.resources import Resource
 from kube.api.types import core_v1 as v1
 from kube.apimachinery.quantity import Quantity, QuantityFormat, from_nano, quantity_format
@@ -31,17 +31,21 @@ from kube.apimachinery.time import to_seconds
 
 V = TypeVar("V")
 
-ONE: Final = 10**9
+ONE_IN_NANO_UNITS: Final = 10**9
 _REQUESTS: Final = "requests."
 _LIMITS: Final = "limits."
-_COMPUTE: Final = ("cpu", "memory", "ephemeral-storage")
+_COMPUTE_RESOURCES: Final = ("cpu", "memory", "ephemeral-storage")
 _POD_RESOURCES: Final = frozenset(
-    ("count/pods", "pods", *(prefix + name for prefix in ("", _REQUESTS, _LIMITS) for name in _COMPUTE))
+    (
+        "count/pods",
+        "pods",
+        *(prefix + name for prefix in ("", _REQUESTS, _LIMITS) for name in _COMPUTE_RESOURCES),
+    )
 )
-_MUST_BE_SET: Final = frozenset(
+_MANDATORY_IF_UNDER_QUOTA: Final = frozenset(
     prefix + name for prefix in ("", _REQUESTS, _LIMITS) for name in ("cpu", "memory")
 )
-_COUNTED_BY_NAME: Final = frozenset(
+_LEGACY_OBJECT_COUNT_RESOURCES: Final = frozenset(
     (
         "configmaps",
         "resourcequotas",
@@ -67,9 +71,9 @@ def compute_object_quota_usage(
     resource: Resource, obj: Any, now: float, extended: ExtendedResourceInfo = UNKNOWN
 ) -> Amounts:
     """Returns an object's quota usage at the time ``now``, by quota resource name."""
-    used: Amounts = {object_count_quota_name(resource): ONE}
-    if not resource.group and resource.plural in _COUNTED_BY_NAME:
-        used[resource.plural] = ONE
+    used: Amounts = {object_count_quota_name(resource): ONE_IN_NANO_UNITS}
+    if not resource.group and resource.plural in _LEGACY_OBJECT_COUNT_RESOURCES:
+        used[resource.plural] = ONE_IN_NANO_UNITS
     if isinstance(obj, v1.Pod):
         add_amounts(used, pod_usage(obj, now))
     elif isinstance(obj, v1.Service):
@@ -86,7 +90,10 @@ def pod_usage(pod: v1.Pod, now: float) -> Amounts:
     overdue = quota_release_time(pod)
     if is_phase_terminal(pod.status.phase) or (overdue is not None and now > overdue):
         return {}
-    return {"pods": ONE, **_key_amounts_by_quota_name(pod_requests(pod, use_status=True), pod_limits(pod))}
+    return {
+        "pods": ONE_IN_NANO_UNITS,
+        **_key_amounts_by_quota_name(pod_requests(pod, use_status=True), pod_limits(pod)),
+    }
 
 
 def quota_release_time(pod: v1.Pod) -> float | None:
@@ -114,7 +121,7 @@ def declared_quantities(obj: Any) -> Mapping[str, Quantity]:
 
 def _key_amounts_by_quota_name(requests: Mapping[str, V], limits: Mapping[str, V]) -> dict[str, V]:
     used: dict[str, V] = {}
-    for name in _COMPUTE:
+    for name in _COMPUTE_RESOURCES:
         if name in requests:
             used[name] = used[_REQUESTS + name] = requests[name]
         if name in limits:
@@ -131,27 +138,27 @@ def _service_quota_usage(service: v1.Service) -> Amounts:
     spec = service.spec
     used: Amounts = {}
     if spec.type == "NodePort":
-        used["services.nodeports"] = len(spec.ports) * ONE
+        used["services.nodeports"] = len(spec.ports) * ONE_IN_NANO_UNITS
     elif spec.type == "LoadBalancer":
-        used["services.loadbalancers"] = ONE
+        used["services.loadbalancers"] = ONE_IN_NANO_UNITS
         if spec.allocate_load_balancer_node_ports is False:
             ports = sum(1 for port in spec.ports if port.node_port)
         else:
             ports = len(spec.ports)
-        used["services.nodeports"] = ports * ONE
+        used["services.nodeports"] = ports * ONE_IN_NANO_UNITS
     return used
 
 
 def _pvc_usage(claim: v1.PersistentVolumeClaim) -> Amounts:
     """Returns a PVC's quota usage. During a resize, the larger of the requested and allocated sizes counts."""
     sizes = [
-        -(-size // ONE) * ONE
+        -(-size // ONE_IN_NANO_UNITS) * ONE_IN_NANO_UNITS
         for held in (claim.spec.resources.requests, claim.status.allocated_resources)
         if (size := to_amounts(held).get("storage")) is not None
     ]
     used: Amounts = dict.fromkeys(_storage_quota_names(claim), max(sizes)) if sizes else {}
     if storage_class := get_pvc_storage_class_name(claim):
-        used[f"{storage_class}{_CLASS_SUFFIX}persistentvolumeclaims"] = ONE
+        used[f"{storage_class}{_CLASS_SUFFIX}persistentvolumeclaims"] = ONE_IN_NANO_UNITS
     return used
 
 
@@ -190,12 +197,12 @@ def matching_quota_names(
             )
         )
     own = {object_count_quota_name(resource)}
-    if name_of in _COUNTED_BY_NAME:
+    if name_of in _LEGACY_OBJECT_COUNT_RESOURCES:
         own.add(name_of)
     if name_of == "services":
         own |= {"services.nodeports", "services.loadbalancers"}
     if is_resource_claim(resource):
-        own |= {name for name in names if name.endswith(DEVICES)} | extended.quota_names()
+        own |= {name for name in names if name.endswith(DEVICE_QUOTA_SUFFIX)} | extended.quota_names()
     if name_of == "persistentvolumeclaims":
         own |= {"requests.storage", *(name for name in names if _CLASS_SUFFIX in name)}
     return sorted(name for name in own if name in names)
@@ -210,7 +217,7 @@ def describe_missing_resources(pod: v1.Pod, restricted: Iterable[str]) -> str:
     """
     if is_pod_level_resources_set(pod.spec):
         return ""
-    required = _MUST_BE_SET.intersection(restricted)
+    required = _MANDATORY_IF_UNDER_QUOTA.intersection(restricted)
     lacking: dict[str, list[str]] = {}
     for container in (*pod.spec.containers, *pod.spec.init_containers):
         for name in required - _declared_quota_names(container):

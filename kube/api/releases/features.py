@@ -16,8 +16,8 @@ from msgspec import Struct
 from kube.base.cache import memoize
 from kube.base.version import KUBERNETES_VERSIONS
 
-GANG_GATES: Final = ("GenericWorkload", "GangScheduling")
-GANG_VERSION: Final = "scheduling.k8s.io/v1beta1"
+GANG_SCHEDULING_GATES: Final = ("GenericWorkload", "GangScheduling")
+POD_GROUP_API_VERSION: Final = "scheduling.k8s.io/v1beta1"
 _DEPENDENCIES: Final = {
     "CompositePodGroup": ("GenericWorkload", "TopologyAwareWorkloadScheduling"),
     "DRADeviceCompatibilityGroups": ("DRAPartitionableDevices",),
@@ -65,7 +65,7 @@ def _read_release_table() -> Iterator[FeatureSpec]:
         )
 
 
-CHANGES: Final = {change.name: change for change in _read_release_table()}
+FEATURE_SPECS: Final = {change.name: change for change in _read_release_table()}
 
 
 class EnabledFeatureGates(frozenset[str]):
@@ -86,13 +86,13 @@ class EnabledFeatureGates(frozenset[str]):
         return f"v{self.version}.0"
 
     def disabled_features(self) -> list[FeatureSpec]:
-        return [change for name, change in CHANGES.items() if name not in self]
+        return [change for name, change in FEATURE_SPECS.items() if name not in self]
 
 
 @cache
 def _default_features(version: str) -> EnabledFeatureGates:
     return EnabledFeatureGates(
-        name for name, change in CHANGES.items() if change.is_enabled_by_default(version)
+        name for name, change in FEATURE_SPECS.items() if change.is_enabled_by_default(version)
     )
 
 
@@ -110,26 +110,26 @@ def resolve_features(
     defaults, chosen = _default_features(version or LATEST.version), dict(gates or {})
     for name, is_on in chosen.items():
         _validate_gate_setting(name, defaults.version, is_on=is_on)
-    gangs = {chosen[name] for name in GANG_GATES if name in chosen}
-    if runtime_config and GANG_VERSION in runtime_config:
-        gangs.add(runtime_config[GANG_VERSION])
+    gangs = {chosen[name] for name in GANG_SCHEDULING_GATES if name in chosen}
+    if runtime_config and POD_GROUP_API_VERSION in runtime_config:
+        gangs.add(runtime_config[POD_GROUP_API_VERSION])
     elif runtime_config and not gangs and defaults is LATEST:
         gangs.add(runtime_config.get("api/beta", runtime_config.get("api/all", False)))
     if len(gangs) > 1:
         raise ValueError(
-            f"{' and '.join(GANG_GATES)} must agree with each other, and with {GANG_VERSION} in the runtime config"
+            f"{' and '.join(GANG_SCHEDULING_GATES)} must agree with each other, and with {POD_GROUP_API_VERSION} in the runtime config"
         )
     if True in gangs:
         if defaults is not LATEST:
             raise ValueError(
-                f"PodGroups ({GANG_VERSION}, {GANG_GATES[0]}) need Kubernetes {LATEST.version} here"
+                f"PodGroups ({POD_GROUP_API_VERSION}, {GANG_SCHEDULING_GATES[0]}) need Kubernetes {LATEST.version} here"
             )
         # The runtime config alone enables all beta features of PodGroups.
-        if chosen.keys().isdisjoint(GANG_GATES):
+        if chosen.keys().isdisjoint(GANG_SCHEDULING_GATES):
             chosen.setdefault("DRAWorkloadResourceClaims", True)
-        chosen |= dict.fromkeys(GANG_GATES, True)
+        chosen |= dict.fromkeys(GANG_SCHEDULING_GATES, True)
     found = (
-        EnabledFeatureGates(name for name in CHANGES if chosen.get(name, name in defaults))
+        EnabledFeatureGates(name for name in FEATURE_SPECS if chosen.get(name, name in defaults))
         if chosen
         else defaults
     )
@@ -147,11 +147,11 @@ def resolve_features(
 
 
 def _validate_gate_setting(name: str, version: str, *, is_on: bool) -> None:
-    gate = CHANGES.get(name)
+    gate = FEATURE_SPECS.get(name)
     if gate is None or gate.effect == "release":
         from difflib import get_close_matches  # noqa: PLC0415  # only for this message
 
-        hint = "".join(f": did you mean {near}?" for near in get_close_matches(name, CHANGES, 1))
+        hint = "".join(f": did you mean {near}?" for near in get_close_matches(name, FEATURE_SPECS, 1))
         raise ValueError(f"there is no gate {name} here{hint}")
     state = gate.state_in_version(version)
     if state in ("-", "gone"):
@@ -173,7 +173,7 @@ def fields_added_after_version(version: str) -> frozenset[str]:
     """Returns the API fields that were introduced after this version."""
     return frozenset(
         name
-        for change in CHANGES.values()
+        for change in FEATURE_SPECS.values()
         if change.state_in_version(version) == "-"
         for name in change.fields
     )

@@ -14,10 +14,10 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.serializer import DecodeResult
 from kube.base.cache import memoize
 
-_IMAGE: Final = "core/v1.Volume.image"
+_IMAGE_VOLUME_FIELD: Final = "core/v1.Volume.image"
 _RESTART_POLICY: Final = "core/v1.Container.restartPolicy"
-_GROUP_CLAIMS: Final = "scheduling/v1beta1.PodGroupSpec.resourceClaims"
-_RECURSIVE: Final = "JSONSchemaProps"
+_POD_GROUP_CLAIMS_FIELD: Final = "scheduling/v1beta1.PodGroupSpec.resourceClaims"
+_SKIPPED_RECURSIVE_TYPE: Final = "JSONSchemaProps"
 _MAX_NESTING: Final = 2
 """The depth to which types that contain themselves are searched. Validation rejects CompositePodGroup
 templates that are nested more deeply.
@@ -55,7 +55,9 @@ def _build_field_tree(
     if key not in known:
         known[key] = ()
         found = []
-        for field in () if package == "meta/v1" or name == _RECURSIVE else schema.fields_of(package, name):
+        for field in (
+            () if package == "meta/v1" or name == _SKIPPED_RECURSIVE_TYPE else schema.fields_of(package, name)
+        ):
             full, kind = f"{key[0]}.{field.json}", field.type
             nested = min(depth + 1, _MAX_NESTING) if kind.name == name else 0
             inner = (
@@ -114,7 +116,7 @@ def _find_set_fields(obj: Any, steps: tuple[_FieldNode, ...], path: str) -> Iter
 
 
 def _drop_gated_fields(obj: Any, steps: tuple[_FieldNode, ...], names: Collection[str]) -> Any:
-    if _IMAGE in names and hasattr(obj, "ephemeral_containers"):
+    if _IMAGE_VOLUME_FIELD in names and hasattr(obj, "ephemeral_containers"):
         obj = _without_image_volumes(obj)
     if _RESTART_POLICY in names and hasattr(obj, "ephemeral_containers"):
         obj, names = _drop_container_restart_policies(obj), {*names} - {_RESTART_POLICY}
@@ -183,7 +185,9 @@ class FieldMatcher:
     def drop_from(self, obj: Any, old: Any = None) -> Any:
         """Returns ``obj`` without these fields, except for any that ``old`` already uses."""
         kept = set() if old is None else {name for name, _ in _find_set_fields(old, self._steps, "")}
-        if _GROUP_CLAIMS in kept:  # keep the status field too, or the controller could not record its claims
+        if (
+            _POD_GROUP_CLAIMS_FIELD in kept
+        ):  # keep the status field too, or the controller could not record its claims
             kept.add("scheduling/v1beta1.PodGroupStatus.resourceClaimStatuses")
         return _drop_gated_fields(
             obj, self._steps, {name for name, _ in _find_set_fields(obj, self._steps, "")}.difference(kept)

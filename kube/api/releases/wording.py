@@ -16,7 +16,7 @@ from kube.apimachinery.field import aggregate_error_messages
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import StatusCause
 
-_ERRORS: Final = (
+_ERROR_REWORDINGS: Final = (
     ("1.37", r"validRange\.default(: .*: default is less than min)", r"validRange.min\1"),
     ("1.37", r"validRange\.default(: .*: default is more than max)", r"validRange.max\1"),
     ("1.36", r"maxReplicas: Required value: must be set and greater than 0", "maxReplicas: Invalid value: 0: must be greater than 0"),
@@ -51,7 +51,7 @@ _ERRORS: Final = (
 """Each entry is (the release or feature gate that changed a message, a pattern for the new message, the old
 wording). The newest changes come first.
 """
-_WARNINGS: Final = (
+_WARNINGS_ADDED_BY_RELEASE: Final = (
     (
         "ExcludeAdmissionWebhookVirtualResources",
         "is excluded from admission webhooks; this rule will have no effect",
@@ -66,21 +66,23 @@ _WARNINGS: Final = (
 )
 """Each entry is (the release or gate that added a warning, a substring of that warning)."""
 _REASONS: Final = {"Invalid value": "FieldValueInvalid", "Required value": "FieldValueRequired", "Forbidden": "FieldValueForbidden"}  # fmt: skip
-_ODD_ADDRESS: Final = re.compile(r'(non-standard (?:IP address|CIDR value) "[^"]*") is invalid')
-_VALUE: Final = re.compile(
+_NON_STANDARD_IP_WARNING_RE: Final = re.compile(
+    r'(non-standard (?:IP address|CIDR value) "[^"]*") is invalid'
+)
+_ERROR_WITH_JSON_VALUE_RE: Final = re.compile(
     r"(?:Invalid value|Duplicate value|Unsupported value|Not found): (?=\{|\[(?!\]\w)|null)"
 )
 
 
 def adapt_warnings_to_version(warnings: list[str], features: EnabledFeatureGates) -> list[str]:
-    later = [part for release, part in _WARNINGS if release not in features]
+    later = [part for release, part in _WARNINGS_ADDED_BY_RELEASE if release not in features]
     kept = [text for text in warnings if not any(part in text for part in later)]
     if "1.36" in features:
         return kept
     if "GitRepoVolumeDriver" in features:  # this gate can only be on before 1.36
         kept = [text.removesuffix(", and disabled by default in v1.33+") for text in kept]
     return [
-        _ODD_ADDRESS.sub(r"\1 will be considered invalid in a future Kubernetes release", text)
+        _NON_STANDARD_IP_WARNING_RE.sub(r"\1 will be considered invalid in a future Kubernetes release", text)
         for text in kept
     ]
 
@@ -111,7 +113,7 @@ def _join_causes(causes: tuple[StatusCause, ...]) -> str:
 
 def _reword_cause(cause: StatusCause, features: EnabledFeatureGates, *, is_custom: bool) -> StatusCause:
     text = given = f"{cause.field}: {cause.message}"
-    for release, pattern, before in _ERRORS:
+    for release, pattern, before in _ERROR_REWORDINGS:
         # For a custom resource, reword only the errors in metadata. Its other errors come from the CRD's
         # schema.
         if release not in features and (not is_custom or cause.field.startswith("metadata")):
@@ -124,7 +126,7 @@ def _reword_cause(cause: StatusCause, features: EnabledFeatureGates, *, is_custo
         )
         reason = _REASONS.get(message.partition(":")[0], cause.reason)
         cause = StatusCause(reason=reason, message=message, field=field)
-    if "1.34" not in features and (label := _VALUE.match(cause.message)):
+    if "1.34" not in features and (label := _ERROR_WITH_JSON_VALUE_RE.match(cause.message)):
         try:
             value, end = json.JSONDecoder().raw_decode(cause.message, label.end())
             shown = _format_go_value(value, is_untyped=is_custom and not cause.field.startswith("metadata"))

@@ -16,7 +16,7 @@ CREATE: Final = ("create",)
 READ_WRITE: Final = ("get", "patch", "update")
 
 ALL_METHODS: Final[tuple[Method, ...]] = ("DELETE", "GET", "HEAD", "OPTIONS", "PATCH", "POST", "PUT")
-STREAM: Final[tuple[Method, ...]] = ("GET", "POST")
+STREAMING_HTTP_METHODS: Final[tuple[Method, ...]] = ("GET", "POST")
 
 EVENT_TTL: Final = 3600
 """Seconds that an event lives after its last write (``--event-ttl``)."""
@@ -125,7 +125,7 @@ def _build_proxy_subresource(kind: str) -> _SubresourceTemplate:
 
 
 def _streaming_subresource(name: str, kind: str) -> _SubresourceTemplate:
-    return _SubresourceTemplate(name=name, kind=kind, verbs=("create", "get"), methods=STREAM)
+    return _SubresourceTemplate(name=name, kind=kind, verbs=("create", "get"), methods=STREAMING_HTTP_METHODS)
 
 
 def _build_subresource(group: str, version: str, kind: str, sub: _SubresourceTemplate) -> Subresource:

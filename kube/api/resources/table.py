@@ -7,7 +7,7 @@ from functools import cache
 from msgspec import Struct
 from msgspec.structs import replace
 
-from kube.api.releases.features import GANG_VERSION, EnabledFeatureGates
+from kube.api.releases.features import POD_GROUP_API_VERSION, EnabledFeatureGates
 from kube.api.resources.builtin import BUILTIN, GROUPS, PRIORITIES
 from kube.api.resources.record import Resource
 from kube.apimachinery.version import version_priority
@@ -230,7 +230,9 @@ def build_builtin_resource_table(runtime_config: Mapping[str, bool] | None = Non
 
 def stored_resources_table(features: EnabledFeatureGates) -> ResourceTable:
     """Returns a table of all resources that an API server with these features stores, including unserved ones."""
-    return build_builtin_resource_table({GANG_VERSION: True} if "GenericWorkload" in features else None)
+    return build_builtin_resource_table(
+        {POD_GROUP_API_VERSION: True} if "GenericWorkload" in features else None
+    )
 
 
 def make_is_resource_served_check(

@@ -17,19 +17,19 @@ from kube.api.validation.selectors import validate_label_selector
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
-from kube.cel.syntax.words import WORDS
+from kube.cel.syntax.words import RESERVED_AND_KEYWORDS
 from kube.cel.types import BOOL, NULL, STRING
 
 Spec = admission.ValidatingAdmissionPolicySpec | admission.MutatingAdmissionPolicySpec
 
 MAX_AUDIT_ANNOTATIONS: Final = 20
-MAX_VALUE_EXPRESSION: Final = 5 * 1024
+MAX_VALUE_EXPRESSION_BYTES: Final = 5 * 1024
 _REASONS: Final = ("Forbidden", "Invalid", "RequestEntityTooLarge")
 _ACTIONS: Final = ("Audit", "Deny", "Warn")
 _NOT_FOUND_ACTIONS: Final = ("Deny", "Allow")
 _IDENTIFIER: Final = re.compile(r"[_a-zA-Z][_a-zA-Z0-9]*")
-_AT_LEAST_ONE: Final = "validations or auditAnnotations must contain at least one item"
-_EXCLUSIVE: Final = "name and selector are mutually exclusive"
+_NO_VALIDATIONS_MESSAGE: Final = "validations or auditAnnotations must contain at least one item"
+_NAME_AND_SELECTOR_MESSAGE: Final = "name and selector are mutually exclusive"
 
 
 def validate_policy(policy: admission.ValidatingAdmissionPolicy, field: Field) -> None:
@@ -100,8 +100,8 @@ def _validate_spec(policy: admission.ValidatingAdmissionPolicy, old: Spec | None
     spec = policy.spec
     expressions = validate_shared_spec(spec, old, field)
     if not spec.validations and not spec.audit_annotations:
-        field.child("validations").required(_AT_LEAST_ONE)
-        field.child("auditAnnotations").required(_AT_LEAST_ONE)
+        field.child("validations").required(_NO_VALIDATIONS_MESSAGE)
+        field.child("auditAnnotations").required(_NO_VALIDATIONS_MESSAGE)
     for at, validation in field.child("validations").iter_items(spec.validations):
         _validate_validation(validation, expressions, at)
     _validate_annotations(policy, expressions, field.child("auditAnnotations"))
@@ -116,9 +116,9 @@ def _validate_param_kind(kind: admission.ParamKind, field: Field) -> None:
         at.report_invalid(text, f"unexpected GroupVersion string: {text}")
     else:
         if group:
-            at.check_and_join_complaints(group, names.check_dns1123_subdomain)
+            at.check_and_join_errors(group, names.check_dns1123_subdomain)
         if version:
-            at.check_and_join_complaints(version, names.check_dns1035_label)
+            at.check_and_join_errors(version, names.check_dns1035_label)
         else:
             at.report_invalid(text, "version must be specified")
     field.require_attributes(kind, "kind")
@@ -139,7 +139,7 @@ def _validate_match_resources(match: admission.MatchResources, field: Field) -> 
 def _validate_variable(variable: admission.Variable, expressions: ExpressionValidator, field: Field) -> None:
     if not variable.name.strip():
         field.child("name").required("name is not specified")
-    elif not _IDENTIFIER.fullmatch(variable.name) or variable.name in WORDS:
+    elif not _IDENTIFIER.fullmatch(variable.name) or variable.name in RESERVED_AND_KEYWORDS:
         field.child("name").report_invalid(variable.name, "must be a valid CEL identifier")
     if not variable.expression.strip():
         field.child("expression").required("expression is not specified")
@@ -183,8 +183,8 @@ def _validate_annotations(
         expression, place = annotation.value_expression.strip(), annotation_field.child("valueExpression")
         if not expression:
             place.required("valueExpression is not specified")
-        elif names.exceeds_bytes(expression, MAX_VALUE_EXPRESSION):
-            place.required(f"must not exceed {MAX_VALUE_EXPRESSION} bytes in length")
+        elif names.exceeds_bytes(expression, MAX_VALUE_EXPRESSION_BYTES):
+            place.required(f"must not exceed {MAX_VALUE_EXPRESSION_BYTES} bytes in length")
         else:
             expressions.check(expression, (STRING, NULL), place, shown=annotation.value_expression)
         at.check_unique(annotation.key, seen)
@@ -213,10 +213,10 @@ def _validate_param_ref(ref: admission.ParamRef, field: Field) -> None:
     if name:
         field.child("name").check(name, names.check_path_segment_name)
     if name and selector is not None:
-        field.child("name").forbidden(_EXCLUSIVE)
+        field.child("name").forbidden(_NAME_AND_SELECTOR_MESSAGE)
     validate_label_selector(selector, field.child("selector"))
     if name and selector is not None:
-        field.child("selector").forbidden(_EXCLUSIVE)
+        field.child("selector").forbidden(_NAME_AND_SELECTOR_MESSAGE)
     if not name and selector is None:
         field.required("one of name or selector must be specified")
     field.child("parameterNotFoundAction").require_one_of(

@@ -23,7 +23,7 @@ MATCH_POLICIES: Final = ("Equivalent", "Exact")
 MAX_MATCH_CONDITIONS: Final = 64
 _OPERATIONS: Final = ("*", "CONNECT", "CREATE", "DELETE", "UPDATE")
 _SCOPES: Final = ("*", "Cluster", "Namespaced")
-_URL_FORM: Final = "; desired format: https://host[/path]"
+_URL_FORMAT_HINT: Final = "; desired format: https://host[/path]"
 
 
 def validate_rule(
@@ -133,7 +133,7 @@ def validate_review_versions(versions: Sequence[str], field: Field, *, needs_kno
 def validate_kind(kind: str, field: Field) -> None:
     if kind:
         prefix = "may have mixed case, but should otherwise match: "
-        field.check_and_join_complaints(kind, lambda text: names.check_dns1035_label(text.lower()), prefix)
+        field.check_and_join_errors(kind, lambda text: names.check_dns1035_label(text.lower()), prefix)
 
 
 def validate_client_config(
@@ -151,12 +151,12 @@ def _validate_url(text: str, field: Field) -> None:
     try:
         url = parse_url(text)
     except UrlError as error:
-        field.required(f"url must be a valid URL: {error}{_URL_FORM}")
+        field.required(f"url must be a valid URL: {error}{_URL_FORMAT_HINT}")
         return
     if url.scheme != "https":
-        field.report_invalid(url.scheme, f"'https' is the only allowed URL scheme{_URL_FORM}")
+        field.report_invalid(url.scheme, f"'https' is the only allowed URL scheme{_URL_FORMAT_HINT}")
     if not url.host:
-        field.report_invalid(url.host, f"host must be specified{_URL_FORM}")
+        field.report_invalid(url.host, f"host must be specified{_URL_FORMAT_HINT}")
     if url.user is not None:
         field.report_invalid(":".join(url.user), "user information is not permitted in the URL")
     if url.fragment:
@@ -173,7 +173,7 @@ def _validate_service(
     if not service.name:
         field.child("namespace").required()
     port = 443 if service.port is None else service.port
-    field.child("port").check_and_join_complaints(port, names.check_port_number, "port is not valid: ")
+    field.child("port").check_and_join_errors(port, names.check_port_number, "port is not valid: ")
     if service.path and service.path != "/":
         _validate_url_path(service.path, field.child("path"))
 

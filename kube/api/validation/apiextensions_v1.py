@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from kube.api.apiextensions.approval import APPROVED, get_approval_status
+from kube.api.apiextensions.approval import API_APPROVED_ANNOTATION, get_approval_status
 from kube.api.apiextensions.conditions import get_conversion_webhook_ca_bundle
 from kube.api.apiextensions.version_rules import validate_shared_attributes, validate_versions
 from kube.api.types import apiextensions_v1
@@ -27,7 +27,7 @@ from kube.apimachinery.names import Complaints
 
 _SCOPES: Final = ("Cluster", "Namespaced")
 _STRATEGIES: Final = ("None", "Webhook")
-_NOT_WEBHOOK: Final = "should not be set when strategy is not set to Webhook"
+_WEBHOOK_ONLY_MESSAGE: Final = "should not be set when strategy is not set to Webhook"
 
 
 def validate_crd(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
@@ -111,11 +111,11 @@ def _validate_status(definition: apiextensions_v1.CustomResourceDefinition, fiel
 def _validate_approval(definition: apiextensions_v1.CustomResourceDefinition, field: Field) -> None:
     """Checks that a CRD in a protected Kubernetes API group has a valid approval annotation."""
     state, text = get_approval_status(definition)
-    at = field.child("metadata", "annotations").key(APPROVED)
+    at = field.child("metadata", "annotations").key(API_APPROVED_ANNOTATION)
     if state == "MissingAnnotation":
         at.required(text)
     elif state == "InvalidAnnotation":
-        at.report_invalid(definition.metadata.annotations[APPROVED], text)
+        at.report_invalid(definition.metadata.annotations[API_APPROVED_ANNOTATION], text)
 
 
 def _validate_pruning(spec: apiextensions_v1.CustomResourceDefinitionSpec, field: Field) -> None:
@@ -133,12 +133,12 @@ def _validate_spec(
     at = field.child("group")
     if not spec.group:
         at.required()
-    elif at.check_and_join_complaints(spec.group, names.check_dns1123_subdomain) and "." not in spec.group:
+    elif at.check_and_join_errors(spec.group, names.check_dns1123_subdomain) and "." not in spec.group:
         at.report_invalid(spec.group, "should be a domain with at least one dot")
     field.child("scope").require_one_of(spec.scope, _SCOPES, named=False)
     validate_versions(spec.versions, field.child("versions"), known)
     if spec.versions and spec.versions[0].name:  # upstream also validates the legacy spec.version
-        field.child("version").check_and_join_complaints(spec.versions[0].name, names.check_dns1035_label)
+        field.child("version").check_and_join_errors(spec.versions[0].name, names.check_dns1035_label)
     field.child("names").require_attributes(spec.names, "plural", "singular", "kind", "list_kind")
     _validate_names(spec.names, field.child("names"))
     validate_shared_attributes(spec.versions, field, known)
@@ -153,12 +153,12 @@ def _validate_spec(
 def _validate_names(given: apiextensions_v1.CustomResourceDefinitionNames, field: Field) -> None:
     for at, name in field.iter_members(given, "plural", "singular"):
         if name:
-            at.check_and_join_complaints(name, names.check_dns1035_label)
+            at.check_and_join_errors(name, names.check_dns1035_label)
     for at, name in field.iter_members(given, "kind", "list_kind"):
         validate_kind(name, at)
     for wire, listed in (("shortNames", given.short_names), ("categories", given.categories)):
         for at, name in field.child(wire).iter_items(listed):
-            at.check_and_join_complaints(name, names.check_dns1035_label)
+            at.check_and_join_errors(name, names.check_dns1035_label)
         if wire == "shortNames" and given.kind and given.kind == given.list_kind:
             field.child("listKind").report_invalid(given.list_kind, "kind and listKind may not be the same")
 
@@ -179,9 +179,9 @@ def _validate_conversion(conversion: apiextensions_v1.CustomResourceConversion, 
             validate_review_versions(webhook.conversion_review_versions, versions)
         return
     if webhook is not None and webhook.client_config is not None:
-        client.forbidden(_NOT_WEBHOOK)
+        client.forbidden(_WEBHOOK_ONLY_MESSAGE)
     if webhook is not None and webhook.conversion_review_versions:
-        versions.forbidden(_NOT_WEBHOOK)
+        versions.forbidden(_WEBHOOK_ONLY_MESSAGE)
 
 
 RULES: Final[Mapping[type, KindValidators]] = {

@@ -47,7 +47,7 @@ def _validate_valid_values(
             at.report_invalid(amount, f"option is larger than capacity value: {capacity}")
 
     def format_key(amount: Quantity) -> str:
-        return _format_decimal(_compared_value(amount, field))
+        return _format_decimal(_to_comparable_nano_units(amount, field))
 
     validate_list(options, field, validate_value, most=_MAX_VALID_VALUES, key=format_key)
     if len(options) > _MAX_VALID_VALUES or not any(
@@ -77,7 +77,7 @@ def _validate_range(
             field.child("default").report_invalid(default, f"default is more than max: {most}")
     given = {"default": default, "min": least, "max": most, "step": step}
     amounts = {name: amount for name, amount in given.items() if amount is not None}
-    is_fractional = any(_compared_value(amount, field) % NANO for amount in amounts.values())
+    is_fractional = any(_to_comparable_nano_units(amount, field) % NANO for amount in amounts.values())
     if (is_fractional and not _validate_amounts(amounts, _milli_value_error, field)) or step is None:
         return
     at, first = field.child("step"), add(least, step)
@@ -87,13 +87,13 @@ def _validate_range(
     if compare_quantities(first, capacity) > 0:
         at.report_invalid(step, f"one step {first} is larger than capacity value: {capacity}")
     if is_fractional or _validate_amounts(amounts, _integer_value_error, field):
-        start, stride = _compared_value(least, field), _compared_value(step, field)
+        start, stride = _to_comparable_nano_units(least, field), _to_comparable_nano_units(step, field)
         for amount in (default, most):
-            if amount is not None and (_compared_value(amount, field) - start) % stride:
+            if amount is not None and (_to_comparable_nano_units(amount, field) - start) % stride:
                 at.report_invalid(amount, f"value is not a multiple of a given step ({step}) from ({least})")
 
 
-def _compared_value(amount: Quantity, field: Field) -> int:
+def _to_comparable_nano_units(amount: Quantity, field: Field) -> int:
     """Returns the amount to use in comparisons, in nano-units. If the DRAFractionalCapacityRange gate is off,
     the amount is first rounded away from zero to whole units.
     """

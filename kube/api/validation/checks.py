@@ -16,7 +16,7 @@ Validator = Callable[[Any, Field], None]
 
 NOT_POSITIVE: Final = "must be greater than zero"
 NOT_INTEGER: Final = "must be an integer"
-FILE_MODE: Final = "must be a number between 0 and 0777 (octal), both inclusive"
+INVALID_FILE_MODE_MESSAGE: Final = "must be a number between 0 and 0777 (octal), both inclusive"
 MAX_INT32: Final = 2**31 - 1
 
 _CACHE_SIZE: Final = 16384
@@ -62,7 +62,7 @@ def get_service_name_validator(field: Field) -> Callable[..., Any]:
 
 def validate_file_mode(mode: int | None, field: Field) -> None:
     if mode is not None and not 0 <= mode <= 0o777:
-        field.report_invalid(mode, FILE_MODE)
+        field.report_invalid(mode, INVALID_FILE_MODE_MESSAGE)
 
 
 # IP address validation, which follows upstream's StrictIPCIDRValidation.
@@ -71,8 +71,8 @@ _NOT_AN_IP: Final = "must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::fff
 _NOT_A_CIDR: Final = "must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)"
 _LEADING_ZEROS: Final = re.compile(r"(?<![0-9a-fA-F:])0+(?=[0-9])")
 
-_BYTE: Final = "(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])"
-_PLAIN_IPV4: Final = re.compile(rf"(?:{_BYTE}\.){{3}}{_BYTE}", re.ASCII)
+_IPV4_OCTET_PATTERN: Final = "(?:25[0-5]|2[0-4][0-9]|1[0-9]{2}|[1-9]?[0-9])"
+_PLAIN_IPV4: Final = re.compile(rf"(?:{_IPV4_OCTET_PATTERN}\.){{3}}{_IPV4_OCTET_PATTERN}", re.ASCII)
 
 IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
 

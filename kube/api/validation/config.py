@@ -22,7 +22,7 @@ _COST_PER_KEY: Final = 20
 """The cost of validating one key, in `kube.base.cost` units."""
 
 _IMMUTABLE: Final = "field is immutable when `immutable` is set"
-_JSON_KEYS: Final = {
+_JSON_KEY_BY_SECRET_TYPE: Final = {
     "kubernetes.io/dockercfg": ".dockercfg",
     "kubernetes.io/dockerconfigjson": ".dockerconfigjson",
 }
@@ -77,7 +77,7 @@ def validate_secret(secret: Secret, field: Field) -> None:
             if not secret.metadata.annotations.get(legacy_tokens.ACCOUNT_NAME):
                 field.child("metadata", "annotations").key(legacy_tokens.ACCOUNT_NAME).required()
         case "kubernetes.io/dockercfg" | "kubernetes.io/dockerconfigjson":
-            _validate_json(secret, _JSON_KEYS[secret.type], field.child("data"))
+            _validate_json(secret, _JSON_KEY_BY_SECRET_TYPE[secret.type], field.child("data"))
         case "kubernetes.io/basic-auth":
             if "username" not in secret.data and "password" not in secret.data:
                 field.child("data").key("username").required()
@@ -99,7 +99,7 @@ def _validate_json(secret: Secret, key: str, field: Field) -> None:
         field.key(key).report_invalid("<secret contents redacted>", fault)
 
 
-_GO_KINDS: Final = {str: "string", bool: "bool", int: "number", float: "number", list: "array"}
+_GO_JSON_TYPE_NAMES: Final = {str: "string", bool: "bool", int: "number", float: "number", list: "array"}
 
 
 def _json_object_error(content: bytes) -> str:
@@ -112,7 +112,7 @@ def _json_object_error(content: bytes) -> str:
         return f"invalid character {error.doc[error.pos]!r} looking for beginning of value"
     if value is None or isinstance(value, dict):
         return ""
-    return f"json: cannot unmarshal {_GO_KINDS[type(value)]} into Go value of type map[string]interface {{}}"
+    return f"json: cannot unmarshal {_GO_JSON_TYPE_NAMES[type(value)]} into Go value of type map[string]interface {{}}"
 
 
 def validate_secret_update(new: Secret, old: Secret, field: Field) -> None:

@@ -13,10 +13,10 @@ from kube.api.types import core_v1 as v1
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 
-_HEALTHS: Final = ("Healthy", "Unhealthy", "Unknown")
+_RESOURCE_HEALTH_VALUES: Final = ("Healthy", "Unhealthy", "Unknown")
 _MESSAGE_MAX: Final = 1024
 _MAX_LINUX_ID: Final = 2**32 - 1
-_NOT_REQUESTED: Final = (
+_RESOURCE_NOT_REQUESTED_MESSAGE: Final = (
     "must match the extended resource name of an entry in spec.initContainers.resources.requests or "
     "spec.containers.resources.requests"
 )
@@ -79,7 +79,7 @@ def _validate_resource_status(
             field.child("name").report_invalid(status.name, detail)
     seen: set[str] = set()
     for at, resource in field.child("resources").iter_items(status.resources):
-        at.check_enum_members(resource, health=_HEALTHS)
+        at.check_enum_members(resource, health=_RESOURCE_HEALTH_VALUES)
         if resource.message == "":
             at.child("message").required("must be non-empty if specified")
         elif resource.message is not None and len(resource.message.encode()) > _MESSAGE_MAX:
@@ -115,7 +115,7 @@ def validate_extended_claim(
             detail = "must match the name of an entry in spec.initContainers.name or spec.containers.name"
             at.child("containerName").report_invalid(mapping.container_name, detail)
         elif mapping.resource_name not in container.resources.requests:
-            at.child("resourceName").report_invalid(mapping.resource_name, _NOT_REQUESTED)
+            at.child("resourceName").report_invalid(mapping.resource_name, _RESOURCE_NOT_REQUESTED_MESSAGE)
         field.child("requestName").check(mapping.request_name, names.check_dns1123_label)
         if mapping in status.request_mappings[:i]:
             at.child("containerName").duplicate(mapping.container_name)

@@ -33,8 +33,8 @@ _EXIT_CODES_MAX: Final = 255
 _RESIZABLE: Final = ("cpu", "memory")
 _RESIZE_POLICIES: Final = ("NotRequired", "RestartContainer")
 _HOOKS_AND_PROBES: Final = ("lifecycle", "liveness_probe", "readiness_probe", "startup_probe")
-_NOT_FOR_INIT: Final = "may not be set for init containers without restartPolicy=Always"
-_NOT_FOR_EPHEMERAL: Final = "cannot be set for an Ephemeral Container"
+_FORBIDDEN_IN_INIT_MESSAGE: Final = "may not be set for init containers without restartPolicy=Always"
+_FORBIDDEN_IN_EPHEMERAL_MESSAGE: Final = "cannot be set for an Ephemeral Container"
 
 
 class PodValidationContext(Struct, frozen=True, gc=False):
@@ -99,14 +99,16 @@ def validate_init_containers(
             _validate_hooks_and_probes(container, pod, at)
             continue
         for value_field, _ in at.non_null_members(container, *_HOOKS_AND_PROBES):
-            value_field.forbidden(_NOT_FOR_INIT)
+            value_field.forbidden(_FORBIDDEN_IN_INIT_MESSAGE)
         for policy_field, policy in at.child("resizePolicy").iter_items(container.resize_policy):
             if policy.restart_policy == "RestartContainer" and "1.36" in field.features:
-                policy_field.child("restartPolicy").report_invalid(policy.restart_policy, _NO_RESTART_OF_INIT)
+                policy_field.child("restartPolicy").report_invalid(
+                    policy.restart_policy, _INIT_RESIZE_POLICY_MESSAGE
+                )
 
 
-_NO_RESTART_OF_INIT: Final = "must not be set to 'RestartContainer' for non-sidecar initContainers"
-_EPHEMERAL_FORBIDDEN: Final = (
+_INIT_RESIZE_POLICY_MESSAGE: Final = "must not be set to 'RestartContainer' for non-sidecar initContainers"
+_FIELDS_FORBIDDEN_IN_EPHEMERAL: Final = (
     *("ports", "resources", "resize_policy", "restart_policy", "restart_policy_rules"),
     *("liveness_probe", "readiness_probe", "startup_probe", "lifecycle"),
 )
@@ -125,14 +127,14 @@ def validate_ephemeral_containers(
         target = container.target_container_name
         if target and target not in others:
             at.child("targetContainerName").not_found(target)
-        for given_field, given in at.iter_members(container, *_EPHEMERAL_FORBIDDEN):
+        for given_field, given in at.iter_members(container, *_FIELDS_FORBIDDEN_IN_EPHEMERAL):
             if given not in _EMPTY_VALUES:
-                given_field.forbidden(_NOT_FOR_EPHEMERAL)
+                given_field.forbidden(_FORBIDDEN_IN_EPHEMERAL_MESSAGE)
         for mount_at, mount in at.child("volumeMounts").iter_items(container.volume_mounts):
             if mount.sub_path:
-                mount_at.child("subPath").forbidden(_NOT_FOR_EPHEMERAL)
+                mount_at.child("subPath").forbidden(_FORBIDDEN_IN_EPHEMERAL_MESSAGE)
             if mount.sub_path_expr:
-                mount_at.child("subPathExpr").forbidden(_NOT_FOR_EPHEMERAL)
+                mount_at.child("subPathExpr").forbidden(_FORBIDDEN_IN_EPHEMERAL_MESSAGE)
 
 
 def _validate_container_common(container: AnyContainer, pod: PodValidationContext, field: Field) -> None:

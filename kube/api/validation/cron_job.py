@@ -21,7 +21,7 @@ NAME_MAX: Final = 52
 """The maximum length of a CronJob's name. It leaves room for the 11-character suffix of Job names: ``-`` and
 the scheduled time in minutes.
 """
-_ZONE_PART: Final = re.compile(r"[A-Za-z.\-_0-9+]{1,14}")
+_TIME_ZONE_SEGMENT_RE: Final = re.compile(r"[A-Za-z.\-_0-9+]{1,14}")
 _CONCURRENCY: Final = ("Allow", "Forbid", "Replace")
 
 
@@ -80,7 +80,7 @@ def _validate_time_zone(name: str, field: Field) -> None:
         field.report_invalid(name, "timeZone must be nil or non-empty string")
         return
     for part in name.split("/"):
-        if part in (".", "..") or part.startswith("-") or not _ZONE_PART.fullmatch(part):
+        if part in (".", "..") or part.startswith("-") or not _TIME_ZONE_SEGMENT_RE.fullmatch(part):
             field.report_invalid(name, f"unknown time zone {name}")
             return
     if name.lower() == "local":

@@ -21,7 +21,7 @@ from kube.apimachinery import names
 from kube.apimachinery.quantity import parse_quantity
 
 NODE_ID_MAX: Final = 256
-_GROUP_POLICIES: Final = ("File", "None", "ReadWriteOnceWithFSType")
+_FS_GROUP_POLICIES: Final = ("File", "None", "ReadWriteOnceWithFSType")
 _LIFECYCLE_MODES: Final = ("Persistent", "Ephemeral")
 _MIN_UPDATE_PERIOD: Final = 10
 
@@ -49,7 +49,7 @@ def _validate_driver_spec(spec: storage_v1.CSIDriverSpec, field: Field) -> None:
     ):
         if flag is None:
             field.child(name).required()
-    field.check_enum_members(spec, fs_group_policy=_GROUP_POLICIES)
+    field.check_enum_members(spec, fs_group_policy=_FS_GROUP_POLICIES)
     _validate_token_requests(spec.token_requests, field.child("tokenRequests"))
     for mode in spec.volume_lifecycle_modes:
         field.child("volumeLifecycleModes").check_enum(mode, _LIFECYCLE_MODES)

@@ -26,7 +26,7 @@ _MAX_POOL_NAME_LENGTH: Final = 253
 _MAX_IDENTIFIER_LENGTH: Final = 32
 _MAX_CONDITIONS: Final = 4
 _IDENTIFIER: Final = "[A-Za-z_][A-Za-z0-9_]*"
-_IS_IDENTIFIER: Final = re.compile(_IDENTIFIER)
+_IDENTIFIER_RE: Final = re.compile(_IDENTIFIER)
 _IDENTIFIER_ERROR: Final = names.regex_error(
     "a valid C identifier must start with alphabetic character or '_', followed by a string of alphanumeric characters or '_'",
     _IDENTIFIER,
@@ -92,7 +92,7 @@ def validate_fully_qualified_name(name: str, field: Field) -> None:
 
 def _validate_identifier(name: str, field: Field) -> None:
     field.check_max_bytes(name, _MAX_IDENTIFIER_LENGTH)
-    if not _IS_IDENTIFIER.fullmatch(name):
+    if not _IDENTIFIER_RE.fullmatch(name):
         field.report_invalid(name, _IDENTIFIER_ERROR)
 
 

@@ -13,11 +13,11 @@ import msgspec
 from kube.api.validation_base.internal_form import to_internal_form
 from kube.apimachinery.gofmt import escape_json_like_go
 
-_CONTEXT: Final = 3
+_CONTEXT_LINES: Final = 3
 _MAX_LINES: Final = 2_000
 """The maximum number of lines to compare, because diffing can take quadratic time."""
 
-_FIRST_LINE: Final = re.compile(r"([-+])(\d+)")
+_HUNK_START_LINE_RE: Final = re.compile(r"([-+])(\d+)")
 
 
 def format_object_diff(old: Any, new: Any) -> str:
@@ -28,10 +28,10 @@ def format_object_diff(old: Any, new: Any) -> str:
     before, after, start = _to_json_lines(old), _to_json_lines(new), 0
     if len(before) + len(after) > _MAX_LINES:
         pairs = enumerate(zip(before, after, strict=False))
-        start = max(next((at for at, (one, other) in pairs if one != other), 0) - _CONTEXT, 0)
+        start = max(next((at for at, (one, other) in pairs if one != other), 0) - _CONTEXT_LINES, 0)
         before, after = before[start : start + _MAX_LINES // 2], after[start : start + _MAX_LINES // 2]
     headers = 2
-    lines = islice(unified_diff(before, after, n=_CONTEXT), headers, None)
+    lines = islice(unified_diff(before, after, n=_CONTEXT_LINES), headers, None)
     return "".join(
         _shift_hunk_header(line, start) if start and line.startswith("@@") else line for line in lines
     )
@@ -39,7 +39,7 @@ def format_object_diff(old: Any, new: Any) -> str:
 
 def _shift_hunk_header(header: str, by: int) -> str:
     """Adds ``by`` to the line numbers in a hunk header such as ``@@ -1,7 +1,7 @@``."""
-    return _FIRST_LINE.sub(lambda match: f"{match[1]}{int(match[2]) + by}", header)
+    return _HUNK_START_LINE_RE.sub(lambda match: f"{match[1]}{int(match[2]) + by}", header)
 
 
 def _to_json_lines(value: Any) -> list[str]:

@@ -104,14 +104,14 @@ def validate_fully_qualified_domain_name(name: str, field: Field) -> None:
         field.required()
         return
     name = name.removesuffix(".")
-    if not field.check_and_join_complaints(name, names.check_dns1123_subdomain):
+    if not field.check_and_join_errors(name, names.check_dns1123_subdomain):
         return
     labels = name.split(".")
     if len(labels) < 2:
         field.report_invalid(name, "should be a domain with at least two segments separated by dots")
         return
     for label in labels:
-        if not field.check_and_join_complaints(label, names.check_dns1123_label):
+        if not field.check_and_join_errors(label, names.check_dns1123_label):
             return
 
 

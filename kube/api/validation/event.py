@@ -14,16 +14,16 @@ from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
 
-_COMPONENT: Final = "reportingComponent"
-_CONTROLLER: Final = "reportingController"
+_REPORTING_COMPONENT_FIELD: Final = "reportingComponent"
+_REPORTING_CONTROLLER_FIELD: Final = "reportingController"
 _MAX_FIELD_LENGTH: Final = 128
 _MAX_NOTE_LENGTH: Final = 1024
-_UNMATCHED: Final = "does not match event.namespace"
+_NAMESPACE_MISMATCH_MESSAGE: Final = "does not match event.namespace"
 
 
 def validate_event(event: Event, field: Field) -> None:
     """Validates an Event created through core/v1, where any valid path segment is allowed as the name."""
-    _validate_common_event_fields(event, _COMPONENT, field)
+    _validate_common_event_fields(event, _REPORTING_COMPONENT_FIELD, field)
     if not field.errors:
         validate_object_meta(event.metadata, True, names.check_path_segment_name, field, any_finalizer=True)
 
@@ -36,7 +36,7 @@ def _validate_common_event_fields(event: Event, reporter: str, field: Field) -> 
     else:
         matches = bool(about) or namespace in ("default", "kube-system")
     if not matches:
-        field.child("involvedObject", "namespace").report_invalid(about, _UNMATCHED)
+        field.child("involvedObject", "namespace").report_invalid(about, _NAMESPACE_MISMATCH_MESSAGE)
     if event.event_time is not None:
         _validate_reporting_fields(event, reporter, field)
     field.child("namespace").check(namespace, names.check_dns1123_subdomain)
@@ -57,7 +57,7 @@ def _validate_reporting_fields(event: Event, reporter: str, field: Field) -> Non
 
 
 def validate_event_update(new: Event, old: Event, field: Field) -> None:
-    _validate_common_event_fields(new, _COMPONENT, field)
+    _validate_common_event_fields(new, _REPORTING_COMPONENT_FIELD, field)
     if not field.errors:
         validate_object_meta(new.metadata, True, names.check_path_segment_name, field, any_finalizer=True)
         validate_object_meta_update(new.metadata, old.metadata, field, any_finalizer=True)
@@ -65,7 +65,7 @@ def validate_event_update(new: Event, old: Event, field: Field) -> None:
 
 def validate_events_v1_event(event: Event, field: Field) -> None:
     """Validates an Event created through events.k8s.io/v1."""
-    _validate_common_event_fields(event, _CONTROLLER, field)
+    _validate_common_event_fields(event, _REPORTING_CONTROLLER_FIELD, field)
     validate_object_meta(event.metadata, True, names.name_is_dns_subdomain, field)
     _validate_series(event, field)
     if event.event_time is None:
@@ -108,7 +108,7 @@ _IMMUTABLE: Final = (
 
 def validate_events_v1_update(new: Event, old: Event, field: Field) -> None:
     """Validates an Event update through events.k8s.io/v1. Only the series may change."""
-    _validate_common_event_fields(new, _CONTROLLER, field)
+    _validate_common_event_fields(new, _REPORTING_CONTROLLER_FIELD, field)
     validate_object_meta_update(new.metadata, old.metadata, field)
     if new.series != old.series:
         _validate_series(new, field)

@@ -28,13 +28,13 @@ COMPLETIONS_SOFT_LIMIT: Final = 100_000
 """Above this number of completions, a Job with backoffLimitPerIndex must set maxFailedIndexes, and has lower
 limits on maxFailedIndexes and parallelism.
 """
-_MANY_COMPLETIONS_LIMIT: Final = 10_000
+_LARGE_JOB_PARALLELISM_LIMIT: Final = 10_000
 _MANAGED_BY_MAX: Final = 63
 _MODES: Final = ("NonIndexed", job_policies.INDEXED)
-_RESTARTS: Final = ("OnFailure", "Never")
+_RESTART_POLICIES: Final = ("OnFailure", "Never")
 _GENERATED_LABELS: Final = ("batch.kubernetes.io/controller-uid", "batch.kubernetes.io/job-name")
 _LEGACY_LABELS: Final = ("controller-uid", "job-name")
-_NOT_INDEXED: Final = "requires indexed completion mode"
+_REQUIRES_INDEXED_MESSAGE: Final = "requires indexed completion mode"
 
 
 def validate_job(job: Job, field: Field, old: Job | None = None) -> None:
@@ -108,7 +108,7 @@ def validate_job_spec(spec: JobSpec, accepted: PodTemplateSpec | None, field: Fi
     if spec.success_policy is not None:
         at = field.child("successPolicy")
         if spec.completion_mode != job_policies.INDEXED:
-            at.report_invalid(spec.success_policy, _NOT_INDEXED)
+            at.report_invalid(spec.success_policy, _REQUIRES_INDEXED_MESSAGE)
         elif spec.completions is not None:
             job_policies.validate_success_policy(spec.success_policy, spec.completions, at)
     job_policies.validate_pod_replacement_policy(spec, field.child("podReplacementPolicy"))
@@ -130,7 +130,7 @@ def _validate_completion_mode(spec: JobSpec, field: Field) -> None:
         _validate_indexed_job(spec, field)
     elif mode is None or mode == "NonIndexed":
         for at, limit in field.non_null_members(spec, "backoff_limit_per_index", "max_failed_indexes"):
-            at.report_invalid(limit, _NOT_INDEXED)
+            at.report_invalid(limit, _REQUIRES_INDEXED_MESSAGE)
 
 
 def _validate_indexed_job(spec: JobSpec, field: Field) -> None:
@@ -150,9 +150,9 @@ def _validate_indexed_job(spec: JobSpec, field: Field) -> None:
     if failed is None:
         at.required(f"must be specified when completions is above {COMPLETIONS_SOFT_LIMIT}")
     for name, number in (("parallelism", parallelism), ("maxFailedIndexes", failed)):
-        if number is not None and number > _MANY_COMPLETIONS_LIMIT:
+        if number is not None and number > _LARGE_JOB_PARALLELISM_LIMIT:
             detail = (
-                f"must be less than or equal to {_MANY_COMPLETIONS_LIMIT} when completions are above "
+                f"must be less than or equal to {_LARGE_JOB_PARALLELISM_LIMIT} when completions are above "
                 f"{COMPLETIONS_SOFT_LIMIT} and used with backoff limit per index"
             )
             field.child(name).report_invalid(number, detail)
@@ -162,8 +162,8 @@ def _validate_restart_policy(spec: JobSpec, field: Field) -> None:
     policy = spec.template.spec.restart_policy
     if policy in ("", "Always"):
         field.required('valid values: "OnFailure", "Never"')
-    elif policy not in _RESTARTS:
-        field.add_not_supported_error(policy, _RESTARTS)
+    elif policy not in _RESTART_POLICIES:
+        field.add_not_supported_error(policy, _RESTART_POLICIES)
     elif spec.pod_failure_policy is not None and policy != "Never":
         field.report_invalid(policy, 'only "Never" is supported when podFailurePolicy is specified')
 

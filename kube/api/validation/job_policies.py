@@ -24,7 +24,7 @@ MAX_SUCCEEDED_INDEXES: Final = 64 * 1024
 _ACTIONS: Final = ("Count", "FailIndex", "FailJob", "Ignore")
 _OPERATORS: Final = ("In", "NotIn")
 _CONDITION_STATUSES: Final = ("False", "True", "Unknown")
-_REPLACEMENTS: Final = ("Failed", "TerminatingOrFailed")
+_POD_REPLACEMENT_POLICIES: Final = ("Failed", "TerminatingOrFailed")
 _UNKNOWN_CONTAINER: Final = "must be one of the container or initContainer names in the pod template"
 
 
@@ -131,5 +131,5 @@ def _validate_success_rule(rule: batch_v1.SuccessPolicyRule, completions: int, f
 
 def validate_pod_replacement_policy(spec: batch_v1.JobSpec, field: Field) -> None:
     policy = spec.pod_replacement_policy
-    allowed = _REPLACEMENTS if spec.pod_failure_policy is None else ("Failed",)
+    allowed = _POD_REPLACEMENT_POLICIES if spec.pod_failure_policy is None else ("Failed",)
     field.check_enum(policy, allowed)

@@ -18,7 +18,7 @@ from kube.apimachinery.field import GoNamedString
 from kube.apimachinery.quantity import NANO, Quantity, parse_quantity
 
 _TYPES: Final = ("Pod", "Container", "PersistentVolumeClaim")
-_NOT_FOR_PODS: Final = "may not be specified when `type` is 'Pod'"
+_FORBIDDEN_FOR_POD_TYPE_MESSAGE: Final = "may not be specified when `type` is 'Pod'"
 
 
 def validate_limit_range(limit_range: LimitRange, field: Field) -> None:
@@ -53,7 +53,7 @@ def _validate_item(item: LimitRangeItem, field: Field) -> None:
     if item.type == "Pod":
         for name, given in (("default", default), ("defaultRequest", default_request)):
             if given:
-                field.child(name).forbidden(_NOT_FOR_PODS)
+                field.child(name).forbidden(_FORBIDDEN_FOR_POD_TYPE_MESSAGE)
         default = default_request = {}
     else:
         _validate_resource_names(item, default, field.child("default"))

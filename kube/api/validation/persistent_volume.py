@@ -17,7 +17,7 @@ from kube.api.validation.diff import format_object_diff
 from kube.api.validation.persistent_volume_claim import VOLUME_MODES, validate_access_modes
 from kube.api.validation.resources import validate_basic_quantity, validate_positive_quantity
 from kube.api.validation.selectors import validate_node_selector
-from kube.api.validation.volumes import ONE_TYPE
+from kube.api.validation.volumes import MULTIPLE_VOLUME_TYPES_MESSAGE
 from kube.api.validation_base.equality import semantic_equal
 from kube.api.validation_base.field import IMMUTABLE, Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
@@ -98,7 +98,7 @@ def _validate_source(spec: v1.PersistentVolumeSpec, volume_name: str, field: Fie
             continue
         given += 1
         if given > 1 and attribute != "flex_volume":
-            (field.child("cephFS") if attribute == "cephfs" else at).forbidden(ONE_TYPE)
+            (field.child("cephFS") if attribute == "cephfs" else at).forbidden(MULTIPLE_VOLUME_TYPES_MESSAGE)
             continue
         _VALIDATORS[attribute](source, field.child("persistentDisk") if "gce" in attribute else at)
         if attribute == "iscsi":

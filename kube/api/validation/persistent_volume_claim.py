@@ -26,7 +26,7 @@ from kube.apimachinery.quantity import Quantity, compare_quantities
 
 ACCESS_MODES: Final = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
 VOLUME_MODES: Final = ("Block", "Filesystem")
-_TARGET: Final = attrgetter("api_group", "kind", "name")
+_GET_GROUP_KIND_NAME: Final = attrgetter("api_group", "kind", "name")
 _RESIZE_STATUSES: Final = (
     "ControllerResizeInProgress",
     "ControllerResizeInfeasible",
@@ -80,7 +80,7 @@ def _validate_data_sources(spec: v1.PersistentVolumeClaimSpec, field: Field) -> 
     if reference.namespace:
         detail = "may not be specified when dataSourceRef.namespace is specified"
         field.report_invalid(str(field.child("dataSource")), detail)
-    elif _TARGET(source) != _TARGET(reference):
+    elif _GET_GROUP_KIND_NAME(source) != _GET_GROUP_KIND_NAME(reference):
         field.report_invalid(str(field.child("dataSource")), "must match dataSourceRef")
 
 

@@ -39,7 +39,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.base.cache import memoize_recent_calls
 
 _NO_METADATA: Final = ObjectMeta()
-_UPDATABLE: Final = (
+_MUTABLE_FIELD_DESCRIPTIONS: Final = (
     "`spec.containers[*].image`",
     "`spec.initContainers[*].image`",
     "`spec.activeDeadlineSeconds`",
@@ -118,7 +118,7 @@ def validate_pod_update(new: v1.Pod, old: v1.Pod, field: Field) -> None:
     if old.spec.scheduling_gates:
         masked = _mask_gated_pod_fields(masked, old.spec, field.child("spec"))
     if not semantic_equal(masked, old.spec):
-        allowed = ",".join(_UPDATABLE)
+        allowed = ",".join(_MUTABLE_FIELD_DESCRIPTIONS)
         detail = (
             f"pod updates may not change fields other than {allowed}\n{format_object_diff(old.spec, masked)}"
         )

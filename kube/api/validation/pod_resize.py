@@ -21,10 +21,14 @@ from kube.api.validation_base.metadata import validate_object_meta_update
 from kube.apimachinery.quantity import Quantity, parse_quantity
 
 _RESIZABLE: Final = ("cpu", "memory")
-_ONLY_RESIZABLE: Final = "only cpu and memory resources are mutable"
-_ONLY_RESIZABLE_INIT: Final = "only cpu and memory resources for init or sidecar containers are mutable"
-_POD_LEVEL: Final = "resize of pods with pod-level resources is forbidden when InPlacePodLevelResourcesVerticalScalingEnabled feature gate is disabled"
-_RESTARTS: Final = "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"
+_ONLY_CPU_MEMORY_MESSAGE: Final = "only cpu and memory resources are mutable"
+_ONLY_CPU_MEMORY_INIT_MESSAGE: Final = (
+    "only cpu and memory resources for init or sidecar containers are mutable"
+)
+_POD_LEVEL_DISABLED_MESSAGE: Final = "resize of pods with pod-level resources is forbidden when InPlacePodLevelResourcesVerticalScalingEnabled feature gate is disabled"
+_INIT_RESTART_POLICY_MESSAGE: Final = (
+    "non-sidecar init containers with a resize policy of RestartContainer cannot be resized"
+)
 
 
 def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
@@ -35,7 +39,9 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         _has_pod_level_resources(old.spec) or _has_pod_level_resources(new.spec)
     ):
         field.forbidden(
-            _POD_LEVEL if "1.35" in field.features else "pods with pod-level resources cannot be resized"
+            _POD_LEVEL_DISABLED_MESSAGE
+            if "1.35" in field.features
+            else "pods with pod-level resources cannot be resized"
         )
         return
     validate_object_meta_update(new.metadata, old.metadata, field)
@@ -69,7 +75,7 @@ def validate_pod_resize(new: v1.Pod, old: v1.Pod, field: Field) -> None:
         _validate_volumes(after.volumes, before.volumes, field.child("spec", "volumes"))
         masked = replace(masked, volumes=before.volumes)
     if not field.errors and not semantic_equal(masked, before):
-        field.child("spec").forbidden(_ONLY_RESIZABLE)
+        field.child("spec").forbidden(_ONLY_CPU_MEMORY_MESSAGE)
 
 
 def _resize_forbidden_reason(pod: v1.Pod) -> str:
@@ -119,18 +125,18 @@ def _validate_containers(new: v1.PodSpec, old: v1.PodSpec, masked: v1.PodSpec, f
             _forbid_resource_removal(after.resources, before.resources, "resource", at)
     for rest, before in zip(masked.containers, old.containers, strict=True):
         if not semantic_equal(rest, before):
-            field.forbidden(_ONLY_RESIZABLE)
+            field.forbidden(_ONLY_CPU_MEMORY_MESSAGE)
     for i, before in enumerate(old.init_containers):
         at, after = field.child("initContainers").index(i), new.init_containers[i]
         if not semantic_equal(masked.init_containers[i], before):
-            at.forbidden(_ONLY_RESIZABLE_INIT)
+            at.forbidden(_ONLY_CPU_MEMORY_INIT_MESSAGE)
         if not is_restartable_init_container(after) and not semantic_equal(after, before):
             if "InPlacePodVerticalScalingInitContainers" not in field.features:
                 field.forbidden("resources for non-sidecar init containers are immutable")
                 continue
             for policy in after.resize_policy:
                 if policy.restart_policy == "RestartContainer":
-                    at.forbidden(_RESTARTS)
+                    at.forbidden(_INIT_RESTART_POLICY_MESSAGE)
 
 
 def _validate_volumes(new: Sequence[v1.Volume], old: Sequence[v1.Volume], field: Field) -> None:
@@ -182,7 +188,7 @@ def _mask_pod_level_resources(
     if old is None and not (masked.requests or masked.limits or masked.claims):
         return None
     if not semantic_equal(masked, old):
-        field.forbidden(f"{_ONLY_RESIZABLE} at pod-level")
+        field.forbidden(f"{_ONLY_CPU_MEMORY_MESSAGE} at pod-level")
     return masked
 
 

@@ -12,7 +12,7 @@ from kube.api.validation import checks
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 
-_ONE_HANDLER: Final = "may not specify more than 1 handler type"
+_MULTIPLE_HANDLERS_MESSAGE: Final = "may not specify more than 1 handler type"
 _SCHEMES: Final = ("HTTP", "HTTPS")
 
 
@@ -72,7 +72,7 @@ def _validate_handler(
         case v1.SleepAction() if grace_period is not None:
             _validate_sleep(action.seconds, grace_period, at)
     for at, _ in given[1:]:
-        at.forbidden(_ONE_HANDLER)
+        at.forbidden(_MULTIPLE_HANDLERS_MESSAGE)
 
 
 def _validate_sleep(seconds: int, grace_period: int, field: Field) -> None:

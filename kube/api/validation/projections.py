@@ -22,11 +22,11 @@ _SOURCES: Final = (
     "cluster_trust_bundle",
     "pod_certificate",
 )
-_CONFLICT: Final = "conflicting duplicate paths"
+_DUPLICATE_PATH_MESSAGE: Final = "conflicting duplicate paths"
 _KEY_TYPES: Final = ("RSA3072", "RSA4096", "ECDSAP256", "ECDSAP384", "ECDSAP521", "ED25519")
-_CERTIFICATE_MIN: Final = 3600
-_CERTIFICATE_MAX: Final = 91 * 24 * 3600
-_KUBERNETES_CERTIFICATE_MAX: Final = 24 * 3600
+_MIN_CERT_LIFETIME_SECONDS: Final = 3600
+_MAX_CERT_LIFETIME_SECONDS: Final = 91 * 24 * 3600
+_MAX_KUBE_CERT_LIFETIME_SECONDS: Final = 24 * 3600
 
 
 def validate_secret(source: v1.SecretVolumeSource, field: Field) -> None:
@@ -125,7 +125,7 @@ def _register_unique_volume_path(target: str, bad_value: str, field: Field, take
     if not target:
         return
     if target in taken:
-        field.report_invalid(bad_value, _CONFLICT)
+        field.report_invalid(bad_value, _DUPLICATE_PATH_MESSAGE)
     taken.add(target)
 
 
@@ -175,9 +175,15 @@ def _validate_certificate(
     field.check_enum_members(certificate, named=False, key_type=_KEY_TYPES)
     if seconds is not None:
         at = field.child("maxExpirationSeconds")
-        most = _KUBERNETES_CERTIFICATE_MAX if signer.startswith("kubernetes.io/") else _CERTIFICATE_MAX
-        if seconds < _CERTIFICATE_MIN:
-            at.report_invalid(seconds, f"if provided, maxExpirationSeconds must be >= {_CERTIFICATE_MIN}")
+        most = (
+            _MAX_KUBE_CERT_LIFETIME_SECONDS
+            if signer.startswith("kubernetes.io/")
+            else _MAX_CERT_LIFETIME_SECONDS
+        )
+        if seconds < _MIN_CERT_LIFETIME_SECONDS:
+            at.report_invalid(
+                seconds, f"if provided, maxExpirationSeconds must be >= {_MIN_CERT_LIFETIME_SECONDS}"
+            )
         elif seconds > most:
             at.report_invalid(seconds, f"if provided, maxExpirationSeconds must be <= {most}")
     targets = (

@@ -7,7 +7,11 @@ from __future__ import annotations
 
 from kube.api.types import core_v1 as v1
 from kube.api.validation.pod_spec import validate_pod_template_spec
-from kube.api.validation.workload import MISMATCH, validate_long_running_template, validate_replica_counts
+from kube.api.validation.workload import (
+    SELECTOR_MISMATCH_MESSAGE,
+    validate_long_running_template,
+    validate_replica_counts,
+)
 from kube.api.validation_base.field import Field
 from kube.api.validation_base.metadata import validate_object_meta, validate_object_meta_update
 from kube.apimachinery import names
@@ -31,7 +35,7 @@ def _validate_spec(spec: v1.ReplicationControllerSpec, field: Field) -> None:
     else:
         labels = spec.template.metadata.labels
         if any(labels.get(key) != value for key, value in spec.selector.items()):
-            at.child("metadata", "labels").report_invalid(labels, MISMATCH)
+            at.child("metadata", "labels").report_invalid(labels, SELECTOR_MISMATCH_MESSAGE)
         validate_pod_template_spec(spec.template, at)
         validate_long_running_template(spec.template, "ReplicationController", at)
 

@@ -57,13 +57,13 @@ _SOURCES: Final = ("FromClaim", "FromClass")
 _UID: Final = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}")
 _UID_LENGTHS: Final = (36, 32, 38, 45)
 """The lengths of the UUID formats that Go's parser accepts: standard, without dashes, in braces, and as a URN."""
-_NO_REQUEST: Final = (
+_UNKNOWN_REQUEST_MESSAGE: Final = (
     "must be the name of a request in the claim or the name of a request and a subrequest separated by '/'"
 )
 _UNUSED_ATTRIBUTE: Final = (
     "must be referenced by at least one matchAttribute or distinctAttribute constraint targeting this request"
 )
-_ONE_KIND: Final = "exactly one of `exactly` or `firstAvailable` is required"
+_ONE_REQUEST_TYPE_MESSAGE: Final = "exactly one of `exactly` or `firstAvailable` is required"
 
 Requests = Mapping[str, frozenset[str]]
 """Maps each request name in a ResourceClaim to the names of its subrequests."""
@@ -181,13 +181,13 @@ def _validate_reference(name: str, requests: Requests, field: Field) -> None:
             field.check(part, names.check_dns1123_label)
         if request in requests and (not slash or alternative in requests[request]):
             return
-    field.report_invalid(name, _NO_REQUEST)
+    field.report_invalid(name, _UNKNOWN_REQUEST_MESSAGE)
 
 
 def _validate_request(request: v1.DeviceRequest, field: Field) -> None:
     field.child("name").check(request.name, names.check_dns1123_label)
     if request.exactly is not None and request.first_available:
-        field.report_invalid(None, f"{_ONE_KIND}, but multiple fields are set")
+        field.report_invalid(None, f"{_ONE_REQUEST_TYPE_MESSAGE}, but multiple fields are set")
     elif request.exactly is not None:
         _validate_request_fields(request.exactly, field.child("exactly"))
     elif request.first_available:
@@ -199,7 +199,7 @@ def _validate_request(request: v1.DeviceRequest, field: Field) -> None:
             key=lambda each: each.name,
         )
     else:
-        field.required(_ONE_KIND)
+        field.required(_ONE_REQUEST_TYPE_MESSAGE)
 
 
 def _validate_subrequest(request: v1.DeviceSubRequest, field: Field) -> None:

@@ -21,32 +21,32 @@ MAX_LIMITS: Final = 5_000
 controller blocks other tasks while it computes a quota's usage.
 """
 _POD_COUNT: Final = frozenset({"pods"})
-_COMPUTE: Final = frozenset(
+_COMPUTE_RESOURCES: Final = frozenset(
     {"cpu", "memory", "limits.cpu", "limits.memory", "requests.cpu", "requests.memory"}
 )
-_CLAIMS: Final = frozenset({"persistentvolumeclaims", "requests.storage"})
-_VALID_FOR: Final[Mapping[str, frozenset[str]]] = {
-    "Terminating": _POD_COUNT | _COMPUTE,
-    "NotTerminating": _POD_COUNT | _COMPUTE,
-    "NotBestEffort": _POD_COUNT | _COMPUTE,
-    "PriorityClass": _POD_COUNT | _COMPUTE,
-    "CrossNamespacePodAffinity": _POD_COUNT | _COMPUTE,
+_PVC_RESOURCES: Final = frozenset({"persistentvolumeclaims", "requests.storage"})
+_RESOURCES_BY_SCOPE: Final[Mapping[str, frozenset[str]]] = {
+    "Terminating": _POD_COUNT | _COMPUTE_RESOURCES,
+    "NotTerminating": _POD_COUNT | _COMPUTE_RESOURCES,
+    "NotBestEffort": _POD_COUNT | _COMPUTE_RESOURCES,
+    "PriorityClass": _POD_COUNT | _COMPUTE_RESOURCES,
+    "CrossNamespacePodAffinity": _POD_COUNT | _COMPUTE_RESOURCES,
     "BestEffort": _POD_COUNT,
-    "VolumeAttributesClass": _CLAIMS,
+    "VolumeAttributesClass": _PVC_RESOURCES,
 }
 """Maps each scope to the resources that a quota with that scope can limit."""
-_EXISTS_ONLY: Final = (
+_SCOPES_REQUIRING_EXISTS: Final = (
     "BestEffort",
     "NotBestEffort",
     "Terminating",
     "NotTerminating",
     "CrossNamespacePodAffinity",
 )
-_MUST_EXIST: Final = (
+_EXISTS_OPERATOR_MESSAGE: Final = (
     "must be 'Exists' when scope is any of ResourceQuotaScopeTerminating, ResourceQuotaScopeNotTerminating,"
     " ResourceQuotaScopeBestEffort, ResourceQuotaScopeNotBestEffort or ResourceQuotaScopeCrossNamespacePodAffinity"
 )
-_CONFLICTS: Final = (("BestEffort", "NotBestEffort"), ("Terminating", "NotTerminating"))
+_CONFLICTING_SCOPES: Final = (("BestEffort", "NotBestEffort"), ("Terminating", "NotTerminating"))
 
 
 def validate_resource_quota(quota: v1.ResourceQuota, field: Field) -> None:
@@ -78,7 +78,7 @@ def _validate_spec(spec: v1.ResourceQuotaSpec, field: Field, stored: int = 0) ->
     _validate_quantities(spec.hard, field.child("hard"))
     at = field.child("scopes")
     for scope in spec.scopes:
-        if scope not in _VALID_FOR:
+        if scope not in _RESOURCES_BY_SCOPE:
             at.report_invalid(spec.scopes, "unsupported scope")
         _validate_scope(scope, spec, at, spec.scopes)
     _reject_conflicting_scopes(spec.scopes, spec, at)
@@ -92,7 +92,7 @@ def _validate_spec(spec: v1.ResourceQuotaSpec, field: Field, stored: int = 0) ->
 
 
 def _validate_scope(scope: str, spec: v1.ResourceQuotaSpec, field: Field, shown: object) -> None:
-    valid = _VALID_FOR.get(scope)
+    valid = _RESOURCES_BY_SCOPE.get(scope)
     if valid is None:
         return
     for name in sorted(spec.hard):
@@ -101,7 +101,7 @@ def _validate_scope(scope: str, spec: v1.ResourceQuotaSpec, field: Field, shown:
 
 
 def _reject_conflicting_scopes(scopes: Sequence[str], spec: v1.ResourceQuotaSpec, field: Field) -> None:
-    for pair in _CONFLICTS:
+    for pair in _CONFLICTING_SCOPES:
         if all(scope in scopes for scope in pair):
             field.report_invalid(spec.scopes, "conflicting scopes")
 
@@ -110,11 +110,11 @@ def _validate_requirement(
     requirement: v1.ScopedResourceSelectorRequirement, spec: v1.ResourceQuotaSpec, field: Field
 ) -> None:
     scope, operator, values = requirement.scope_name, requirement.operator, requirement.values
-    if scope not in _VALID_FOR:
+    if scope not in _RESOURCES_BY_SCOPE:
         field.child("scopeName").report_invalid(scope, "unsupported scope", named=True)
     _validate_scope(scope, spec, field, spec.scope_selector)
-    if scope in _EXISTS_ONLY and operator != "Exists":
-        field.child("operator").report_invalid(operator, _MUST_EXIST)
+    if scope in _SCOPES_REQUIRING_EXISTS and operator != "Exists":
+        field.child("operator").report_invalid(operator, _EXISTS_OPERATOR_MESSAGE)
     match operator:
         case "In" | "NotIn":
             if not values:

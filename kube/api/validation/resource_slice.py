@@ -38,9 +38,9 @@ _MAX_CONSUMPTIONS: Final = 2
 _MAX_COUNTERS: Final = 32
 _MAX_VALUE_LENGTH: Final = 64
 _MAX_KEY_LENGTH: Final = 96
-_LISTS: Final = ("ints", "bools", "strings", "versions")
+_LIST_ATTRIBUTE_FIELDS: Final = ("ints", "bools", "strings", "versions")
 _NODE_SELECTION_FIELDS: Final = ("node_name", "node_selector", "all_nodes")
-_NAMES: Final = {
+_QUOTED_FIELD_NAMES: Final = {
     "node_name": "`nodeName`",
     "node_selector": "`nodeSelector`",
     "all_nodes": "`allNodes`",
@@ -116,7 +116,7 @@ def _uses_advanced_features(device: v1.Device) -> bool:
     return bool(
         device.taints
         or device.consumes_counters
-        or any(getattr(each, name) for each in device.attributes.values() for name in _LISTS)
+        or any(getattr(each, name) for each in device.attributes.values() for name in _LIST_ATTRIBUTE_FIELDS)
     )
 
 
@@ -137,7 +137,7 @@ def _validate_node_selection(value: Any, attributes: Sequence[str], field: Field
         if place is False:
             at.report_invalid(place, "must be either unset or set to true")
             continue
-        given.append(_NAMES[attribute])
+        given.append(_QUOTED_FIELD_NAMES[attribute])
         if attribute == "node_name":
             at.check(place, names.check_dns1123_subdomain)
         elif attribute == "node_selector":
@@ -156,7 +156,10 @@ def _validate_device(device: v1.Device, old: v1.Device | None, field: Field, *, 
         field.report_invalid(
             properties, f"the total number of attributes and capacities must not exceed {_MAX_PROPERTIES}"
         )
-    values = sum(sum(len(getattr(each, name)) for name in _LISTS) or 1 for each in device.attributes.values())
+    values = sum(
+        sum(len(getattr(each, name)) for name in _LIST_ATTRIBUTE_FIELDS) or 1
+        for each in device.attributes.values()
+    )
     if values > _MAX_VALUES:
         field.report_invalid(values, f"the total number of attribute values must not exceed {_MAX_VALUES}")
     _validate_map(device.attributes, field.child("attributes"), validate_qualified_name, _validate_attribute)

@@ -21,7 +21,7 @@ from kube.apimachinery.meta.v1 import LabelSelector
 
 EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _OPERATORS: Final = ("Equal", "Exists", "Lt", "Gt")
-_UNSATISFIABLE: Final = ("DoNotSchedule", "ScheduleAnyway")
+_WHEN_UNSATISFIABLE_VALUES: Final = ("DoNotSchedule", "ScheduleAnyway")
 _NODE_POLICIES: Final = ("Honor", "Ignore")
 _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 _PREFERRED: Final = "preferredDuringSchedulingIgnoredDuringExecution"
@@ -110,7 +110,7 @@ def validate_topology_spread_constraints(
             at.child("maxSkew").report_invalid(constraint.max_skew, checks.NOT_POSITIVE)
         if not constraint.topology_key:
             at.child("topologyKey").required("can not be empty")
-        at.child("whenUnsatisfiable").check_enum(constraint.when_unsatisfiable, _UNSATISFIABLE)
+        at.child("whenUnsatisfiable").check_enum(constraint.when_unsatisfiable, _WHEN_UNSATISFIABLE_VALUES)
         pair = (constraint.topology_key, constraint.when_unsatisfiable)
         if i < last[pair]:
             at.child("{topologyKey, whenUnsatisfiable}").duplicate(f"{{{pair[0]}, {pair[1]}}}")

@@ -29,8 +29,8 @@ _IMMUTABLE_FIELDS: Final = (
 """The fields that are immutable in PodGroups, PodGroup templates and a Job's ``spec.scheduling``. Not every
 type has all of these fields.
 """
-_SET: Final = "field cannot be set once created"
-_UNSET: Final = "field cannot be cleared once set"
+_CANNOT_SET_MESSAGE: Final = "field cannot be set once created"
+_CANNOT_CLEAR_MESSAGE: Final = "field cannot be cleared once set"
 
 _Template = v1beta1.PodGroupTemplate | v1beta1.CompositePodGroupTemplate
 _Parent = v1beta1.WorkloadSpec | v1beta1.CompositePodGroupTemplate
@@ -121,7 +121,9 @@ def _validate_policy_update(new: Any, old: Any, field: Field) -> None:
     if (new.basic is None) != (old.basic is None):
         field.child("basic").report_invalid(None, IMMUTABLE)
     if (new.gang is None) != (old.gang is None):
-        field.child("gang").report_invalid(None, _UNSET if new.gang is None else _SET)
+        field.child("gang").report_invalid(
+            None, _CANNOT_CLEAR_MESSAGE if new.gang is None else _CANNOT_SET_MESSAGE
+        )
     if new != old:
         _validate_policy(new, field)
 
@@ -274,12 +276,12 @@ def validate_job_scheduling_update(
     after, before = new.scheduling, old.scheduling
     if after is None or before is None:
         if after is not before:
-            field.report_invalid(None, _UNSET if after is None else _SET)
+            field.report_invalid(None, _CANNOT_CLEAR_MESSAGE if after is None else _CANNOT_SET_MESSAGE)
         return
     policy, held, at = after.scheduling_policy, before.scheduling_policy, field.child("schedulingPolicy")
     if policy is None or held is None:
         if policy is not held:
-            at.report_invalid(None, _UNSET if policy is None else _SET)
+            at.report_invalid(None, _CANNOT_CLEAR_MESSAGE if policy is None else _CANNOT_SET_MESSAGE)
     elif (policy.basic is None) != (held.basic is None) and not is_template:
         detail = "the basic/gang policy variant is immutable after creation; only schedulingPolicy.gang.minCount may be updated"
         at.report_invalid(None, detail)

@@ -14,8 +14,8 @@ from kube.api.validation_base.metadata import validate_labels
 from kube.apimachinery import names
 from kube.apimachinery.meta.v1 import FieldSelectorRequirement, LabelSelector, LabelSelectorRequirement
 
-_NO_VALUES: Final = "must be specified when `operator` is 'In' or 'NotIn'"
-_VALUES: Final = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
+_VALUES_REQUIRED_MESSAGE: Final = "must be specified when `operator` is 'In' or 'NotIn'"
+_VALUES_FORBIDDEN_MESSAGE: Final = "may not be specified when `operator` is 'Exists' or 'DoesNotExist'"
 _NOT_AN_OPERATOR: Final = "not a valid selector operator"
 
 
@@ -39,10 +39,10 @@ def validate_requirement(
     match requirement.operator:
         case "In" | "NotIn":
             if not requirement.values:
-                field.child("values").required(_NO_VALUES)
+                field.child("values").required(_VALUES_REQUIRED_MESSAGE)
         case "Exists" | "DoesNotExist":
             if requirement.values:
-                field.child("values").forbidden(_VALUES)
+                field.child("values").forbidden(_VALUES_FORBIDDEN_MESSAGE)
         case _:
             if not any_operator:
                 field.child("operator").report_invalid(requirement.operator, _NOT_AN_OPERATOR, named=True)

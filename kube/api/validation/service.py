@@ -29,13 +29,13 @@ from kube.apimachinery import names
 _AFFINITIES: Final = ("ClientIP", "None")
 _TYPES: Final = (CLUSTER_IP, EXTERNAL_NAME, LOAD_BALANCER, NODE_PORT)
 _TRAFFIC_POLICIES: Final = ("Cluster", "Local")
-_DISTRIBUTIONS: Final = ("PreferClose", "PreferSameZone", "PreferSameNode")
+_TRAFFIC_DISTRIBUTIONS: Final = ("PreferClose", "PreferSameZone", "PreferSameNode")
 _IP_MODES: Final = ("Proxy", "VIP")
 _AFFINITY_SECONDS_MAX: Final = 86400
 _TOPOLOGY_HINTS: Final = "service.kubernetes.io/topology-aware-hints"
 _TOPOLOGY_MODE: Final = "service.kubernetes.io/topology-mode"
 _SOURCE_RANGES: Final = "service.beta.kubernetes.io/load-balancer-source-ranges"
-_ONLY_LOAD_BALANCER: Final = "may only be used when `type` is 'LoadBalancer'"
+_LOAD_BALANCER_ONLY_MESSAGE: Final = "may only be used when `type` is 'LoadBalancer'"
 
 
 class _PortKey(msgspec.Struct, frozen=True, rename="pascal"):
@@ -159,17 +159,17 @@ def _validate_load_balancer_fields(service: v1.Service, field: Field) -> None:
     if ranges:
         at = field.child("spec", "LoadBalancerSourceRanges")
         if not balanced:
-            at.forbidden(_ONLY_LOAD_BALANCER)
+            at.forbidden(_LOAD_BALANCER_ONLY_MESSAGE)
         for text_field, text in at.iter_items(ranges):
             text_field.check(text.strip(), checks.legacy_cidr_validator(field))
     elif (annotation := service.metadata.annotations.get(_SOURCE_RANGES)) is not None:
         at = field.child("metadata", "annotations").key(_SOURCE_RANGES)
         if not balanced:
-            at.forbidden(_ONLY_LOAD_BALANCER)
+            at.forbidden(_LOAD_BALANCER_ONLY_MESSAGE)
         for text in annotation.strip().split(",") if annotation.strip() else ():
             at.check(text.strip(), checks.legacy_cidr_validator(field))
     if spec.allocate_load_balancer_node_ports is not None and not balanced:
-        field.child("spec", "allocateLoadBalancerNodePorts").forbidden(_ONLY_LOAD_BALANCER)
+        field.child("spec", "allocateLoadBalancerNodePorts").forbidden(_LOAD_BALANCER_ONLY_MESSAGE)
     if spec.allocate_load_balancer_node_ports is None and balanced:
         field.child("allocateLoadBalancerNodePorts").required()
 
@@ -183,7 +183,7 @@ def _validate_load_balancer_class(spec: v1.ServiceSpec, old: v1.ServiceSpec | No
     if spec.type == LOAD_BALANCER:
         field.check(given, names.check_label_key)
     else:
-        field.forbidden(_ONLY_LOAD_BALANCER)
+        field.forbidden(_LOAD_BALANCER_ONLY_MESSAGE)
 
 
 def _validate_external_traffic(service: v1.Service, field: Field) -> None:
@@ -208,9 +208,9 @@ def _validate_internal_traffic(spec: v1.ServiceSpec, field: Field) -> None:
     field.check_enum_members(
         spec,
         named=False,
-        traffic_distribution=_DISTRIBUTIONS
+        traffic_distribution=_TRAFFIC_DISTRIBUTIONS
         if "PreferSameTrafficDistribution" in field.features
-        else _DISTRIBUTIONS[:1],
+        else _TRAFFIC_DISTRIBUTIONS[:1],
     )
 
 

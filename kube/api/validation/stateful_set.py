@@ -25,8 +25,8 @@ from kube.apimachinery import names
 
 _EMPTY_SELECTOR: Final = "empty selector is invalid for statefulset"
 _POLICIES: Final = ("OrderedReady", "Parallel")
-_RETENTIONS: Final = ("Retain", "Delete")
-_UPDATABLE: Final = (
+_PVC_RETENTION_POLICIES: Final = ("Retain", "Delete")
+_MUTABLE_SPEC_FIELDS: Final = (
     "replicas",
     "ordinals",
     "template",
@@ -35,7 +35,7 @@ _UPDATABLE: Final = (
     "persistent_volume_claim_retention_policy",
     "min_ready_seconds",
 )
-_NOT_UPDATABLE: Final = (
+_IMMUTABLE_SPEC_MESSAGE: Final = (
     "updates to statefulset spec for fields other than 'replicas', 'ordinals', 'template', 'updateStrategy', "
     "'revisionHistoryLimit', 'persistentVolumeClaimRetentionPolicy' and 'minReadySeconds' are forbidden"
 )
@@ -49,9 +49,9 @@ def validate_stateful_set(stateful_set: apps_v1.StatefulSet, field: Field) -> No
 def validate_stateful_set_update(new: apps_v1.StatefulSet, old: apps_v1.StatefulSet, field: Field) -> None:
     validate_object_meta_update(new.metadata, old.metadata, field)
     _validate_spec(new.spec, old.spec, field.child("spec"))
-    kept = replace(new.spec, **{name: getattr(old.spec, name) for name in _UPDATABLE})
+    kept = replace(new.spec, **{name: getattr(old.spec, name) for name in _MUTABLE_SPEC_FIELDS})
     if not semantic_equal(kept, old.spec):
-        field.child("spec").forbidden(_NOT_UPDATABLE)
+        field.child("spec").forbidden(_IMMUTABLE_SPEC_MESSAGE)
 
 
 def _validate_spec(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec | None, field: Field) -> None:
@@ -65,7 +65,9 @@ def _validate_spec(spec: apps_v1.StatefulSetSpec, old: apps_v1.StatefulSetSpec |
     )
     _validate_strategy(spec.update_strategy, may_recreate, field.child("updateStrategy"))
     for at, retention in field.non_null_members(spec, "persistent_volume_claim_retention_policy"):
-        at.check_enum_members(retention, when_deleted=_RETENTIONS, when_scaled=_RETENTIONS)
+        at.check_enum_members(
+            retention, when_deleted=_PVC_RETENTION_POLICIES, when_scaled=_PVC_RETENTION_POLICIES
+        )
     field.check_non_negative_members(spec, "replicas", "min_ready_seconds")
     if spec.ordinals is not None:
         field.child("ordinals.start").check_non_negative(spec.ordinals.start)

@@ -21,9 +21,9 @@ from kube.apimachinery import names
 MAX_METADATA_SIZE: Final = 256 * 1024
 """The maximum total size of all keys and values, in bytes."""
 _MESSAGE_MAX: Final = 1024
-_ONE_SOURCE: Final = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
-_INLINE: Final = "in the context of inline volumes"
-_NOT_INLINE: Final = f"may not be specified {_INLINE}"
+_EXACTLY_ONE_SOURCE_MESSAGE: Final = "must specify exactly one of inlineVolumeSpec and persistentVolumeName"
+_INLINE_VOLUME_MESSAGE_SUFFIX: Final = "in the context of inline volumes"
+_FORBIDDEN_INLINE_MESSAGE: Final = f"may not be specified {_INLINE_VOLUME_MESSAGE_SUFFIX}"
 
 
 def validate_attachment(attachment: storage_v1.VolumeAttachment, field: Field) -> None:
@@ -50,9 +50,9 @@ def validate_attachment_update(
 def _validate_source(source: storage_v1.VolumeAttachmentSource, field: Field) -> None:
     name, inline = source.persistent_volume_name, source.inline_volume_spec
     if name is None and inline is None:
-        field.required(_ONE_SOURCE)
+        field.required(_EXACTLY_ONE_SOURCE_MESSAGE)
     elif name is not None and inline is not None:
-        field.forbidden(_ONE_SOURCE)
+        field.forbidden(_EXACTLY_ONE_SOURCE_MESSAGE)
     elif inline is not None:
         _validate_inline_volume(inline, field.child("inlineVolumeSpec"))
     elif not name:
@@ -63,21 +63,25 @@ def _validate_inline_volume(spec: PersistentVolumeSpec, field: Field) -> None:
     """Validates an inline volume spec, which must be a CSI volume and must not set any PVC binding fields."""
     for name, given in (("claimRef", spec.claim_ref is not None), ("capacity", bool(spec.capacity))):
         if given:
-            field.child(name).forbidden(_NOT_INLINE)
+            field.child(name).forbidden(_FORBIDDEN_INLINE_MESSAGE)
     if spec.csi is None:
-        field.child("csi").required(f"has to be specified {_INLINE}")
+        field.child("csi").required(f"has to be specified {_INLINE_VOLUME_MESSAGE_SUFFIX}")
     field.require_attributes(spec, "access_modes")
     validate_access_modes(spec.access_modes, field.child("accessModes"))
     if spec.persistent_volume_reclaim_policy not in ("", "Retain"):
-        field.child("persistentVolumeReclaimPolicy").forbidden(f"may only be Retain {_INLINE}")
+        field.child("persistentVolumeReclaimPolicy").forbidden(
+            f"may only be Retain {_INLINE_VOLUME_MESSAGE_SUFFIX}"
+        )
     if spec.node_affinity is not None:
-        field.child("nodeAffinity").forbidden(_NOT_INLINE)
+        field.child("nodeAffinity").forbidden(_FORBIDDEN_INLINE_MESSAGE)
     if spec.csi is not None:
         validate_persistent_csi(spec.csi, field.child("csi"))
     if spec.storage_class_name:
-        field.child("storageClassName").forbidden(_NOT_INLINE)
+        field.child("storageClassName").forbidden(_FORBIDDEN_INLINE_MESSAGE)
     if spec.volume_mode not in (None, "Filesystem"):
-        field.child("volumeMode").forbidden(f"may not specify volumeMode other than Filesystem {_INLINE}")
+        field.child("volumeMode").forbidden(
+            f"may not specify volumeMode other than Filesystem {_INLINE_VOLUME_MESSAGE_SUFFIX}"
+        )
 
 
 def _validate_status(status: storage_v1.VolumeAttachmentStatus, field: Field) -> None:

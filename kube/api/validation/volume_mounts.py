@@ -13,7 +13,7 @@ from kube.api.validation.checks import validate_local_descending_path
 from kube.api.validation_base.field import Field
 
 _PROPAGATIONS: Final = ("Bidirectional", "HostToContainer", "None")
-_RECURSIVE: Final = ("Disabled", "Enabled", "IfPossible")
+_RECURSIVE_READ_ONLY_MODES: Final = ("Disabled", "Enabled", "IfPossible")
 
 
 def validate_volume_mounts(
@@ -66,8 +66,8 @@ def _validate_propagation(propagation: str, context: v1.SecurityContext | None, 
 
 
 def _validate_recursive_read_only(mount: v1.VolumeMount, recursive: str, field: Field) -> None:
-    if recursive not in _RECURSIVE:
-        field.add_not_supported_error(recursive, _RECURSIVE)
+    if recursive not in _RECURSIVE_READ_ONLY_MODES:
+        field.add_not_supported_error(recursive, _RECURSIVE_READ_ONLY_MODES)
     elif recursive != "Disabled":
         if not mount.read_only:
             field.forbidden("may only be specified when readOnly is true")

@@ -20,7 +20,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import parse_quantity
 
 PULL_POLICIES: Final = ("Always", "IfNotPresent", "Never")
-ONE_TYPE: Final = "may not specify more than 1 volume type"
+MULTIPLE_VOLUME_TYPES_MESSAGE: Final = "may not specify more than 1 volume type"
 
 
 def _validate_empty_dir(source: v1.EmptyDirVolumeSource, field: Field) -> None:
@@ -54,7 +54,7 @@ _RULES: Final[Mapping[str, checks.Validator]] = {
     "ephemeral": _validate_ephemeral,
     "image": _validate_image,
 }
-_ORDER: Final = (
+_SOURCE_FIELDS_IN_ORDER: Final = (
     *("empty_dir", "host_path", "git_repo", "gce_persistent_disk", "aws_elastic_block_store", "secret"),
     *("nfs", "iscsi", "glusterfs", "flocker", "persistent_volume_claim", "rbd", "cinder", "cephfs"),
     *("quobyte", "downward_api", "fc", "flex_volume", "config_map", "azure_file", "vsphere_volume"),
@@ -64,10 +64,12 @@ _ORDER: Final = (
 """The volume sources, in upstream's order. The order matters because only the first source that is set gets
 validated.
 """
-_SOURCES: Final = attrgetter(*_ORDER)
-_NAMES: Final = dict(zip(v1.Volume.__struct_fields__, v1.Volume.__struct_encode_fields__, strict=True))
-_FIRST_SOURCE_NAMES: Final = _NAMES | {"gce_persistent_disk": "persistentDisk"}
-_EXTRA_SOURCE_NAMES: Final = _NAMES | {"cephfs": "cephFS", "downward_api": "downwarAPI"}
+_GET_VOLUME_SOURCES: Final = attrgetter(*_SOURCE_FIELDS_IN_ORDER)
+_JSON_FIELD_NAMES: Final = dict(
+    zip(v1.Volume.__struct_fields__, v1.Volume.__struct_encode_fields__, strict=True)
+)
+_FIRST_SOURCE_NAMES: Final = _JSON_FIELD_NAMES | {"gce_persistent_disk": "persistentDisk"}
+_EXTRA_SOURCE_NAMES: Final = _JSON_FIELD_NAMES | {"cephfs": "cephFS", "downward_api": "downwarAPI"}
 """The source names that upstream uses in error paths, including its typos."""
 
 
@@ -101,7 +103,7 @@ def _ephemeral_pvc_names(volumes: Sequence[v1.Volume], meta: ObjectMeta | None) 
 
 
 def _validate_source(volume: v1.Volume, meta: ObjectMeta | None, field: Field) -> None:
-    given = list(compress(_ORDER, _SOURCES(volume)))
+    given = list(compress(_SOURCE_FIELDS_IN_ORDER, _GET_VOLUME_SOURCES(volume)))
     if not given:
         field.required("must specify a volume type")
         return
@@ -112,6 +114,6 @@ def _validate_source(volume: v1.Volume, meta: ObjectMeta | None, field: Field) -
         for complaint in names.name_is_dns_subdomain(claim, False):
             field.child("name").report_invalid(volume.name, f"PVC name {quote(claim)}: {complaint}")
     for other in given[1:]:
-        field.child(_EXTRA_SOURCE_NAMES[other]).forbidden(ONE_TYPE)
+        field.child(_EXTRA_SOURCE_NAMES[other]).forbidden(MULTIPLE_VOLUME_TYPES_MESSAGE)
     if volume.iscsi is not None:
         volume_sources.validate_iscsi_portal(volume.iscsi, volume.name, field.child("name"), volume.name)

@@ -90,5 +90,5 @@ def validate_fully_qualified_name(name: str, field: Field) -> None:
     """Requires a domain name with at least three segments."""
     if not name:
         field.required()
-    elif field.check_and_join_complaints(name, names.check_dns1123_subdomain) and name.count(".") < 2:
+    elif field.check_and_join_errors(name, names.check_dns1123_subdomain) and name.count(".") < 2:
         field.report_invalid(name, "should be a domain with at least three segments separated by dots")

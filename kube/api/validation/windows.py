@@ -13,18 +13,18 @@ from kube.api.types import core_v1 as v1
 from kube.api.validation_base.field import Field
 from kube.apimachinery import names
 
-_SYSTEMS: Final = ("linux", "windows")
-_SPEC_MAX_KIB: Final = 64
+_OS_NAMES: Final = ("linux", "windows")
+_MAX_GMSA_SPEC_KIB: Final = 64
 _DOMAIN_MAX: Final = 256
 _USER_MAX: Final = 104
 
 # These patterns are rarely used, and compiling them here would slow down startup.
-_CONTROL: Final = r"[\x00-\x1f\x7f]"
+_CONTROL_CHAR_PATTERN: Final = r"[\x00-\x1f\x7f]"
 _NETBIOS: Final = r'[^\\/:*?"<>|.][^\\/:*?"<>|]{0,14}'
 _DNS_LABEL: Final = "[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?"
 _DNS: Final = rf"{_DNS_LABEL}(?:\.{_DNS_LABEL})*"
-_ONLY_DOTS: Final = "[. ]+"
-_NO_USER_CHARS: Final = r'["/\\:;|=,+*?<>@\[\]]'
+_ONLY_DOTS_OR_SPACES_PATTERN: Final = "[. ]+"
+_INVALID_USER_CHAR_PATTERN: Final = r'["/\\:;|=,+*?<>@\[\]]'
 
 
 def validate_windows_options(options: v1.WindowsSecurityContextOptions | None, field: Field) -> None:
@@ -35,8 +35,8 @@ def validate_windows_options(options: v1.WindowsSecurityContextOptions | None, f
         field.child("gmsaCredentialSpecName").check(name, names.check_dns1123_subdomain)
     if spec == "":
         field.child("gmsaCredentialSpec").report_invalid(spec, "gmsaCredentialSpec cannot be an empty string")
-    elif spec is not None and len(spec.encode()) > _SPEC_MAX_KIB * 1024:
-        detail = f"gmsaCredentialSpec size must be under {_SPEC_MAX_KIB} KiB"
+    elif spec is not None and len(spec.encode()) > _MAX_GMSA_SPEC_KIB * 1024:
+        detail = f"gmsaCredentialSpec size must be under {_MAX_GMSA_SPEC_KIB} KiB"
         field.child("gmsaCredentialSpec").report_invalid(spec, detail)
     field.check_non_default_attributes(options, run_as_user_name=_user_name_errors)
 
@@ -46,7 +46,7 @@ def _user_name_errors(text: str) -> list[str]:
     parts = text.split("\\")
     if not text:
         return ["runAsUserName cannot be an empty string"]
-    if re.search(_CONTROL, text):
+    if re.search(_CONTROL_CHAR_PATTERN, text):
         return ["runAsUserName cannot contain control characters"]
     if len(parts) > 2:
         return ["runAsUserName cannot contain more than one backslash"]
@@ -66,11 +66,11 @@ def _user_name_errors(text: str) -> list[str]:
             f"runAsUserName's User length must not be longer than {_USER_MAX} characters",
         ),
         (
-            re.fullmatch(_ONLY_DOTS, user) is not None,
+            re.fullmatch(_ONLY_DOTS_OR_SPACES_PATTERN, user) is not None,
             "runAsUserName's User cannot contain only periods or spaces",
         ),
         (
-            re.search(_NO_USER_CHARS, user) is not None,
+            re.search(_INVALID_USER_CHAR_PATTERN, user) is not None,
             "runAsUserName's User cannot contain the following characters: \"/\\:;|=,+*?<>@[]",
         ),
     )
@@ -105,7 +105,7 @@ def validate_host_process(spec: v1.PodSpec, field: Field) -> None:
         field.child("hostNetwork").report_invalid(False, detail)
 
 
-_NOT_ON_WINDOWS_CONTAINER: Final = (
+_LINUX_ONLY_CONTAINER_FIELDS: Final = (
     *(
         "app_armor_profile",
         "se_linux_options",
@@ -124,8 +124,8 @@ def validate_os(spec: v1.PodSpec, field: Field) -> None:
         return
     if not spec.os.name:
         field.child("os", "name").required()
-    elif spec.os.name not in _SYSTEMS:
-        field.child("os").add_not_supported_error(spec.os.name, _SYSTEMS)
+    elif spec.os.name not in _OS_NAMES:
+        field.child("os").add_not_supported_error(spec.os.name, _OS_NAMES)
     elif spec.os.name == "linux":
         context = spec.security_context
         if context is not None and context.windows_options is not None:
@@ -154,7 +154,7 @@ def _reject_linux_only_fields(spec: v1.PodSpec, field: Field) -> None:
     for wire, i, container in iter_all_containers(spec):
         if container.security_context is not None:
             at = field.child(wire).index(i).child("securityContext")
-            _forbid_on_windows(container.security_context, at, *_NOT_ON_WINDOWS_CONTAINER)
+            _forbid_on_windows(container.security_context, at, *_LINUX_ONLY_CONTAINER_FIELDS)
 
 
 def _forbid_on_windows(struct: object, field: Field, *attributes: str) -> None:

@@ -14,7 +14,7 @@ from kube.api.validation_base.field import Field
 from kube.apimachinery import labels
 from kube.apimachinery.meta.v1 import LabelSelector
 
-MISMATCH: Final = "`selector` does not match template `labels`"
+SELECTOR_MISMATCH_MESSAGE: Final = "`selector` does not match template `labels`"
 
 
 def validate_workload_selector(selector: LabelSelector | None, field: Field, empty: str) -> None:
@@ -30,7 +30,7 @@ def validate_workload_selector(selector: LabelSelector | None, field: Field, emp
 def validate_template_labels(template: PodTemplateSpec, selector: labels.Selector, field: Field) -> None:
     """Reports an error if a non-empty selector does not match the template's labels."""
     if not selector.empty and not selector.matches(template.metadata.labels):
-        field.child("metadata", "labels").report_invalid(template.metadata.labels, MISMATCH)
+        field.child("metadata", "labels").report_invalid(template.metadata.labels, SELECTOR_MISMATCH_MESSAGE)
 
 
 def try_parse_selector(selector: LabelSelector | None) -> labels.Selector | None:

@@ -126,7 +126,7 @@ class Field(Path, frozen=True, gc=False):
         if found := complaints(value):
             self.report_invalid(value, *found)
 
-    def check_and_join_complaints(
+    def check_and_join_errors(
         self, value: T, complaints: Callable[[T], Sequence[str]], prefix: str = ""
     ) -> bool:
         """Records all messages from ``complaints`` as a single error. Returns whether the value is valid."""
@@ -253,7 +253,9 @@ class _FailFastField(Field, frozen=True, gc=False):
     def iter_items(self, values: Iterable[T]) -> Iterable[tuple[Field, T]]:
         if not values:
             return ()  # a shortcut for the common empty list
-        if values.__class__ in _SIZED or isinstance(values, Sized):  # isinstance() on an ABC is slow
+        if values.__class__ in _COMMON_SIZED_TYPES or isinstance(
+            values, Sized
+        ):  # isinstance() on an ABC is slow
             self.work.spend(COST_PER_ITEM * len(values))
         return zip(repeat(self), values)
 
@@ -264,7 +266,7 @@ class _FailFastField(Field, frozen=True, gc=False):
         raise _ValidationFailedError
 
 
-_SIZED: Final = (tuple, list)
+_COMMON_SIZED_TYPES: Final = (tuple, list)
 
 
 def passes_validation(

@@ -18,7 +18,7 @@ from kube.apimachinery.meta.struct import NO_RAW, ApiStruct
 from kube.apimachinery.serializer import encode
 from kube.apimachinery.time import ZERO_TIME
 
-_TABLE: Final = Path(__file__).parent.parent / "types" / "internal.tsv"
+_INTERNAL_TSV_PATH: Final = Path(__file__).parent.parent / "types" / "internal.tsv"
 
 
 def to_error_message_value(value: object) -> object:
@@ -104,5 +104,5 @@ def _internal_field_names(of: type[ApiStruct], package: str) -> tuple[tuple[str,
 
 @cache
 def _load_internal_field_names() -> dict[tuple[str, str], str]:
-    rows = (line.split("\t") for line in _TABLE.read_text(encoding="utf-8").splitlines()[1:])
+    rows = (line.split("\t") for line in _INTERNAL_TSV_PATH.read_text(encoding="utf-8").splitlines()[1:])
     return {(package, name): fields for package, name, fields in rows}

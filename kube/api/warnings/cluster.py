@@ -16,7 +16,7 @@ from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_w
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.quantity import compare_quantities
 
-_MOUNTABLE: Final = "kubernetes.io/enforce-mountable-secrets"
+_MOUNTABLE_SECRETS_ANNOTATION: Final = "kubernetes.io/enforce-mountable-secrets"
 
 
 def _warn_about_node(obj: v1.Node, field: Field) -> None:
@@ -49,13 +49,13 @@ def _warn_about_secret(obj: v1.Secret, field: Field) -> None:
 
 
 def _warn_about_service_account(new: v1.ServiceAccount, field: Field) -> None:
-    if _MOUNTABLE in new.metadata.annotations:
-        at = field.child("metadata", "annotations").key(_MOUNTABLE)
+    if _MOUNTABLE_SECRETS_ANNOTATION in new.metadata.annotations:
+        at = field.child("metadata", "annotations").key(_MOUNTABLE_SECRETS_ANNOTATION)
         at.warn("deprecated in v1.32+; prefer separate namespaces to isolate access to mounted secrets")
 
 
 def _warn_on_service_account_update(new: v1.ServiceAccount, old: v1.ServiceAccount, field: Field) -> None:
-    if _MOUNTABLE not in old.metadata.annotations:
+    if _MOUNTABLE_SECRETS_ANNOTATION not in old.metadata.annotations:
         _warn_about_service_account(new, field)
 
 

@@ -24,8 +24,8 @@ _FORMATS: Final[Mapping[str, frozenset[str]]] = {
     "number": frozenset(("float", "double")),
 }  # fmt: skip
 """The recognized formats for each schema type. String formats are listed without dashes."""
-_UNSUPPORTED_SET: Final = "x-kubernetes-list-type: set for items of type {} is not supported by server-side apply or CEL validation rules"
-_STATIC: Final = ".static.k8s.io"
+_UNSUPPORTED_SET_ITEM_WARNING: Final = "x-kubernetes-list-type: set for items of type {} is not supported by server-side apply or CEL validation rules"
+_RESERVED_NAME_SUFFIX: Final = ".static.k8s.io"
 
 
 def _collect_schemas(schema: JSONSchemaProps, found: list[JSONSchemaProps]) -> None:
@@ -58,7 +58,11 @@ def _collect_crd_schema_warnings(obj: CustomResourceDefinition) -> list[str]:
     }
     return [
         *(f"unrecognized format {quote(each.format)}" for each in found if _has_unknown_format(each)),
-        *(_UNSUPPORTED_SET.format(quote(kind)) for kind in ("array", "object") if kind in in_sets),
+        *(
+            _UNSUPPORTED_SET_ITEM_WARNING.format(quote(kind))
+            for kind in ("array", "object")
+            if kind in in_sets
+        ),
     ]
 
 
@@ -76,9 +80,9 @@ def _warn_about_crd_update(
 
 
 def _warn_about_reserved_name(obj: Any, field: Field) -> None:
-    if obj.metadata.name.endswith(_STATIC):
+    if obj.metadata.name.endswith(_RESERVED_NAME_SUFFIX):
         text = "are reserved for static manifest-based configurations and cannot be managed via the API"
-        field.child("metadata", "name").warn(f"names ending with {quote(_STATIC)} {text}")
+        field.child("metadata", "name").warn(f"names ending with {quote(_RESERVED_NAME_SUFFIX)} {text}")
 
 
 def _warn_about_webhooks(obj: Any, field: Field) -> None:
@@ -93,14 +97,14 @@ def _warn_about_webhooks(obj: Any, field: Field) -> None:
                         )
 
 
-_BY_NAME: Final = build_create_and_update_warnings(_warn_about_reserved_name)
+_RESERVED_NAME_CHECKS: Final = build_create_and_update_warnings(_warn_about_reserved_name)
 
 WARNINGS: Final[Mapping[type, KindWarningChecks]] = {
     CustomResourceDefinition: build_warning_checks(_warn_about_crd, _warn_about_crd_update),
-    admission.MutatingAdmissionPolicy: _BY_NAME,
-    admission.MutatingAdmissionPolicyBinding: _BY_NAME,
+    admission.MutatingAdmissionPolicy: _RESERVED_NAME_CHECKS,
+    admission.MutatingAdmissionPolicyBinding: _RESERVED_NAME_CHECKS,
     admission.MutatingWebhookConfiguration: build_create_and_update_warnings(_warn_about_webhooks),
-    admission.ValidatingAdmissionPolicy: _BY_NAME,
-    admission.ValidatingAdmissionPolicyBinding: _BY_NAME,
+    admission.ValidatingAdmissionPolicy: _RESERVED_NAME_CHECKS,
+    admission.ValidatingAdmissionPolicyBinding: _RESERVED_NAME_CHECKS,
     admission.ValidatingWebhookConfiguration: build_create_and_update_warnings(_warn_about_webhooks),
 }

@@ -85,15 +85,15 @@ KINDS_BY_MODULE: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """Maps each module of this package to the kinds that it handles."""
 
-_MODULES: Final = {kind: module for module, kinds in KINDS_BY_MODULE.items() for kind in kinds}
-_NONE: Final = KindWarningChecks()
+_MODULE_BY_KIND: Final = {kind: module for module, kinds in KINDS_BY_MODULE.items() for kind in kinds}
+_NO_WARNING_CHECKS: Final = KindWarningChecks()
 
 
 @cache
 def get_warning_checks_for_kind(cls: type) -> KindWarningChecks:
     """Returns the ``KindWarningChecks`` of a kind, importing its module on first use."""
-    module = _MODULES.get(f"{cls.__module__.rpartition('.')[2]}.{cls.__name__}")
+    module = _MODULE_BY_KIND.get(f"{cls.__module__.rpartition('.')[2]}.{cls.__name__}")
     if module is None:
-        return _NONE
+        return _NO_WARNING_CHECKS
     found: KindWarningChecks = import_module(f"kube.api.warnings.{module}").WARNINGS[cls]
     return found

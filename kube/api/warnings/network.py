@@ -13,7 +13,7 @@ from kube.api.validation_base.field import Field
 from kube.api.warnings.addresses import warn_about_cidr, warn_about_ip
 from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
 
-_HINTS: Final = "service.kubernetes.io/topology-aware-hints"
+_TOPOLOGY_HINTS_ANNOTATION: Final = "service.kubernetes.io/topology-aware-hints"
 _ENDPOINTS_MANAGED_BY: Final = "endpoints.kubernetes.io/managed-by"
 _SLICE_MANAGED_BY: Final = "endpointslice.kubernetes.io/managed-by"
 _SLICE_MANAGERS: Final = (
@@ -26,8 +26,8 @@ def _collect_service_warnings(obj: Service, field: Field) -> None:
     spec, at = obj.spec, field.child("spec")
     headless = spec.type == "ClusterIP" and spec.cluster_ip == "None"
     external_name = spec.type == "ExternalName"
-    if _HINTS in obj.metadata.annotations:
-        text = f"annotation {_HINTS} is deprecated, please use service.kubernetes.io/topology-mode instead"
+    if _TOPOLOGY_HINTS_ANNOTATION in obj.metadata.annotations:
+        text = f"annotation {_TOPOLOGY_HINTS_ANNOTATION} is deprecated, please use service.kubernetes.io/topology-mode instead"
         field.warn(text, with_path=False)
     if spec.cluster_ip not in ("", "None"):
         _warn_about_ips(spec.cluster_ips, at.child("clusterIPs"))

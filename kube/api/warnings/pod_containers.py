@@ -12,7 +12,7 @@ from kube.api.warnings.common import is_fractional_quantity, warn_about_fraction
 from kube.apimachinery.gofmt import quote
 
 APP_ARMOR_DEPRECATED: Final = 'deprecated since v1.30; use the "appArmorProfile" field instead'
-_MAX_PROFILE: Final = 4095
+_MAX_APPARMOR_PROFILE_LENGTH: Final = 4095
 _MAX_PORT_COMPARISONS: Final = 100
 """Each port is compared with at most this many earlier definitions of the same port."""
 BYTE_RESOURCES: Final = ("memory", "ephemeral-storage")
@@ -91,7 +91,12 @@ def parse_app_armor_annotation(annotation: str) -> v1.AppArmorProfile | None:
     if annotation == "runtime/default":
         return v1.AppArmorProfile(type="RuntimeDefault")
     kind, _, profile = annotation.partition("/")
-    if kind == "localhost" and profile and profile == profile.strip() and len(profile) <= _MAX_PROFILE:
+    if (
+        kind == "localhost"
+        and profile
+        and profile == profile.strip()
+        and len(profile) <= _MAX_APPARMOR_PROFILE_LENGTH
+    ):
         return v1.AppArmorProfile(type="Localhost", localhost_profile=profile)
     return None
 

@@ -23,19 +23,19 @@ from kube.api.warnings.pod_volumes import warn_about_volumes
 from kube.apimachinery.gofmt import quote
 from kube.apimachinery.meta.v1 import ObjectMeta
 
-_ANNOTATIONS: Final = {
+_WARNINGS_BY_ANNOTATION: Final = {
     "scheduler.alpha.kubernetes.io/critical-pod": (
         'non-functional in v1.16+; use the "priorityClassName" field instead'
     ),
     "security.alpha.kubernetes.io/sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
     "security.alpha.kubernetes.io/unsafe-sysctls": 'non-functional in v1.11+; use the "sysctls" field instead',
 }
-_OLD_FIELDS: Final = frozenset({*_ANNOTATIONS, SECCOMP_POD_ANNOTATION})
+_DEPRECATED_ANNOTATION_KEYS: Final = frozenset({*_WARNINGS_BY_ANNOTATION, SECCOMP_POD_ANNOTATION})
 
 
 def annotations_need_checking(annotations: Mapping[str, str]) -> bool:
     """Returns whether any of the pod's annotations could cause a warning."""
-    return not _OLD_FIELDS.isdisjoint(annotations) or has_container_annotations(annotations)
+    return not _DEPRECATED_ANNOTATION_KEYS.isdisjoint(annotations) or has_container_annotations(annotations)
 
 
 def warn_about_template(template: v1.PodTemplateSpec, field: Field) -> None:
@@ -45,7 +45,7 @@ def warn_about_template(template: v1.PodTemplateSpec, field: Field) -> None:
 def warn_about_pod(spec: v1.PodSpec, meta: ObjectMeta, field: Field, *, is_pod: bool = True) -> None:
     if spec.node_selector or spec.affinity is not None or spec.topology_spread_constraints:
         _warn_about_node_labels_and_spread(spec, field.child("spec"))
-    if meta.annotations and not _OLD_FIELDS.isdisjoint(meta.annotations):
+    if meta.annotations and not _DEPRECATED_ANNOTATION_KEYS.isdisjoint(meta.annotations):
         _warn_about_annotations(spec, meta.annotations, field.child("metadata", "annotations"))
     if spec.volumes:
         warn_about_volumes(spec.volumes, field.child("spec", "volumes"))
@@ -97,7 +97,7 @@ def _warn_about_node_labels_and_spread(spec: v1.PodSpec, field: Field) -> None:
 
 
 def _warn_about_annotations(spec: v1.PodSpec, annotations: Mapping[str, str], field: Field) -> None:
-    for key, text in _ANNOTATIONS.items():
+    for key, text in _WARNINGS_BY_ANNOTATION.items():
         if key in annotations:
             field.key(key).warn(text)
     context = spec.security_context

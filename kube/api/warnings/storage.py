@@ -17,11 +17,11 @@ from kube.api.warnings.common import (
 from kube.api.warnings.kinds import KindWarningChecks, build_create_and_update_warnings, build_warning_checks
 from kube.api.warnings.pod_volumes import warn_about_removed_drivers
 
-_CLASS: Final = (
+_DEPRECATED_CLASS_ANNOTATION: Final = (
     "volume.beta.kubernetes.io/storage-class",
     'deprecated since v1.8; use "storageClassName" attribute instead',
 )
-_OPTIONS: Final = (
+_DEPRECATED_MOUNT_ANNOTATION: Final = (
     "volume.beta.kubernetes.io/mount-options",
     'deprecated since v1.31; use "mountOptions" attribute instead',
 )
@@ -37,7 +37,9 @@ def _warn_about_annotations(
 
 def _warn_about_persistent_volume(obj: PersistentVolume, field: Field) -> None:
     spec = obj.spec
-    _warn_about_annotations(obj.metadata.annotations, (_CLASS, _OPTIONS), field)
+    _warn_about_annotations(
+        obj.metadata.annotations, (_DEPRECATED_CLASS_ANNOTATION, _DEPRECATED_MOUNT_ANNOTATION), field
+    )
     field = field.child("spec")
     if spec.persistent_volume_reclaim_policy == "Recycle":
         field.child("persistentVolumeReclaimPolicy").warn(
@@ -51,7 +53,7 @@ def _warn_about_persistent_volume(obj: PersistentVolume, field: Field) -> None:
 
 
 def _warn_about_pvc(obj: PersistentVolumeClaim, field: Field) -> None:
-    _warn_about_annotations(obj.metadata.annotations, (_CLASS,), field)
+    _warn_about_annotations(obj.metadata.annotations, (_DEPRECATED_CLASS_ANNOTATION,), field)
     warn_about_storage_size(obj.spec.resources, field.child("spec", "resources"))
 
 

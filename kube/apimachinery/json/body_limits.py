@@ -34,7 +34,7 @@ MAX_OBJECTS_OF_PODS: Final = 15_000
 item of a pod's lists also adds managed fields. Real pods have up to 1,000 JSON objects.
 """
 
-MAX_NAMES: Final = 20_000
+MAX_FIELD_NAMES: Final = 20_000
 """The maximum number of distinct field names and map keys. Real manifests have up to 600."""
 
 MAX_DEPTH: Final = 400
@@ -47,7 +47,7 @@ COUNT_THRESHOLD_BYTES: Final = 200_000
 limits.
 """
 
-_STORABLE_NAMES: Final = 200_000
+_MAX_STORABLE_FIELD_NAMES: Final = 200_000
 """An upper bound on the distinct field names of any object that fits in the store."""
 
 _SPLIT_BATCH_SIZE: Final = 20_000
@@ -111,15 +111,15 @@ class _ManagedFieldsOnlyMetadata(msgspec.Struct, rename="camel"):
     managed_fields: msgspec.Raw = msgspec.Raw()
 
 
-_OBJECT: Final = msgspec.json.Decoder(_MetadataEnvelope)
-_METADATA: Final = msgspec.json.Decoder(_ManagedFieldsOnlyMetadata)
+_METADATA_DECODER: Final = msgspec.json.Decoder(_MetadataEnvelope)
+_MANAGED_FIELDS_DECODER: Final = msgspec.json.Decoder(_ManagedFieldsOnlyMetadata)
 
 
 def _extract_raw_metadata(data: bytes) -> tuple[bytes, bytes]:
     """Returns the raw JSON of an object's metadata and of its managed fields, or empty bytes if there are none."""
     try:
-        metadata = _OBJECT.decode(data).metadata
-        return bytes(metadata), bytes(_METADATA.decode(metadata).managed_fields)
+        metadata = _METADATA_DECODER.decode(data).metadata
+        return bytes(metadata), bytes(_MANAGED_FIELDS_DECODER.decode(metadata).managed_fields)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         return b"", b""
 
@@ -148,14 +148,14 @@ def _enforce_count_limits(data: bytes, stored: bytes, max_objects: int) -> None:
         raise request_entity_too_large(f"limit is {MAX_BYTES}")
     charge_loop_work_budget(len(data))
     if (
-        data.count(b":") <= MAX_NAMES
+        data.count(b":") <= MAX_FIELD_NAMES
         and data.count(b"{") <= max_objects
         and _estimate_value_count(data) <= MAX_VALUES
     ):
         return
     # The (objects, field names) limits for the object's content, its metadata and its managed fields. Managed
     # fields get higher limits, because they have a JSON object for every field and list item.
-    limits = ((max_objects, MAX_NAMES), (max_objects, MAX_NAMES), (MAX_VALUES, MAX_VALUES))
+    limits = ((max_objects, MAX_FIELD_NAMES), (max_objects, MAX_FIELD_NAMES), (MAX_VALUES, MAX_VALUES))
     for new, old, (objects, names) in zip(
         _count_content_per_section(data), _count_content_per_section(stored), limits, strict=True
     ):
@@ -195,8 +195,8 @@ def _count_json_elements(data: bytes) -> _JsonElementCounts:
         objects += outside.count(b"{")
         behind = (*between[1:], rest[:1])
         names.update(name for name, after in zip(strings, behind, strict=False) if after.lstrip()[:1] == b":")
-        if len(names) > _STORABLE_NAMES:
-            raise _too_many_names_error(MAX_NAMES)
+        if len(names) > _MAX_STORABLE_FIELD_NAMES:
+            raise _too_many_names_error(MAX_FIELD_NAMES)
     return _JsonElementCounts(values, objects, names)
 
 

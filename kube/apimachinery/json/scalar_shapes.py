@@ -20,7 +20,7 @@ from kube.apimachinery.json.walk import BadValueError, DecodeContext, GoDecodeSh
 from kube.apimachinery.quantity import Quantity
 from kube.apimachinery.time import is_zero_time
 
-KEPT_ZERO: Final = ""
+EXPLICIT_ZERO_TIME_MARKER: Final = ""
 """Stands for an explicit zero time during decoding, so that it is not confused with an absent time."""
 
 
@@ -152,7 +152,13 @@ class TimeShape(GoDecodeShape):
     def normalize(self, value: Any, walk: DecodeContext) -> Any:
         if isinstance(value, str):
             moment = _parse_scalar(self._kind, value)
-            return moment if not is_zero_time(moment) else KEPT_ZERO if self._keeps_zero else None
+            return (
+                moment
+                if not is_zero_time(moment)
+                else EXPLICIT_ZERO_TIME_MARKER
+                if self._keeps_zero
+                else None
+            )
         raise walk.type_mismatch_error(value, "string")
 
     def with_zero_preserved(self) -> TimeShape:

@@ -169,12 +169,12 @@ def _shape_of_field(struct: type[msgspec.Struct], field: msgspec.structs.FieldIn
     shape = shape_for_type(field.type)
     if isinstance(shape, scalar_shapes.TimeShape) and field.name != "creation_timestamp":
         is_pointer = field.default is None
-        if is_pointer or struct.__name__ in _TIMES_BY_IDENTITY:
+        if is_pointer or struct.__name__ in _TYPES_KEEPING_ZERO_TIME:
             return shape.with_zero_preserved()
     return shape
 
 
-_TIMES_BY_IDENTITY: Final = ("Event", "EventSeries")
+_TYPES_KEEPING_ZERO_TIME: Final = ("Event", "EventSeries")
 """The types in which an explicit zero time must be preserved, because upstream treats it differently from an
 absent time.
 """

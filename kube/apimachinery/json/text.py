@@ -58,9 +58,9 @@ def _to_checked_raw_number(text: str) -> Number:
     return _to_raw_number(text)
 
 
-_TREE: Final = msgspec.json.Decoder(float_hook=_parse_float)
-_VERBATIM: Final = msgspec.json.Decoder(float_hook=_to_checked_raw_number)
-_UNTYPED: Final = msgspec.json.Decoder()
+_TREE_DECODER: Final = msgspec.json.Decoder(float_hook=_parse_float)
+_VERBATIM_NUMBER_DECODER: Final = msgspec.json.Decoder(float_hook=_to_checked_raw_number)
+_UNTYPED_DECODER: Final = msgspec.json.Decoder()
 _ENCODE: Final = msgspec.json.Encoder().encode
 MAX_DEPTH_EXCEEDED: Final = "exceeded max depth"
 
@@ -74,7 +74,7 @@ def parse_json(data: bytes, *, verbatim: bool = False, in_range: bool = False) -
     objects stored by earlier releases may contain such numbers.
     """
     try:
-        return (_VERBATIM if verbatim else _TREE).decode(data)
+        return (_VERBATIM_NUMBER_DECODER if verbatim else _TREE_DECODER).decode(data)
     except RecursionError:
         raise JsonSyntaxError(MAX_DEPTH_EXCEEDED) from None
     except (msgspec.DecodeError, ValueError):
@@ -95,7 +95,7 @@ def parse_exact(data: bytes) -> JsonTree:
     """Parses JSON using ``JsonObjectPairs`` for objects and ``Number`` for non-integers. Raises JsonSyntaxError."""
     text = data.decode("utf-8", "replace")
     try:
-        tree = _EXACT.decode(text)
+        tree = _EXACT_DECODER.decode(text)
         _ENCODE(tree)  # detects lone surrogates, which are replaced below as in Go
         return tree
     except json.JSONDecodeError as error:
@@ -103,7 +103,7 @@ def parse_exact(data: bytes) -> JsonTree:
     except RecursionError:
         raise JsonSyntaxError(MAX_DEPTH_EXCEEDED) from None
     except UnicodeEncodeError:
-        return _EXACT.decode(_LONE_SURROGATE.sub(_replace_lone_surrogate, text))
+        return _EXACT_DECODER.decode(_LONE_SURROGATE.sub(_replace_lone_surrogate, text))
 
 
 def to_plain_tree(tree: JsonTree, *, verbatim: bool = False) -> JsonTree:
@@ -150,7 +150,7 @@ def json_type_name(value: Any) -> str:
 def is_well_formed(data: bytes) -> bool:
     """Returns whether the data is valid JSON with valid Unicode and no float that overflows float64."""
     try:
-        _UNTYPED.decode(data)
+        _UNTYPED_DECODER.decode(data)
     except (msgspec.DecodeError, ValueError, RecursionError):
         return False
     return True
@@ -168,7 +168,7 @@ def may_have_duplicate_keys(data: bytes) -> bool:
         escapes = data.replace(rb"\\", b"")
         colons += escapes.count(rb"\u003a") + escapes.count(rb"\u003A")
     try:
-        return colons != _ENCODE(_UNTYPED.decode(data)).count(b":")
+        return colons != _ENCODE(_UNTYPED_DECODER.decode(data)).count(b":")
     except (msgspec.DecodeError, ValueError, RecursionError):
         return True
 
@@ -200,7 +200,7 @@ class _ExactDecoder(json.JSONDecoder):
         )
 
 
-_EXACT: Final = _ExactDecoder()
+_EXACT_DECODER: Final = _ExactDecoder()
 
 _LONE_SURROGATE: Final = re.compile(
     r"(\\\\|\\u[dD][89abAB][0-9a-fA-F]{2}\\u[dD][c-fC-F][0-9a-fA-F]{2})|\\u[dD][89a-fA-F][0-9a-fA-F]{2}"
@@ -214,7 +214,7 @@ def _replace_lone_surrogate(match: re.Match[str]) -> str:
 # Go's syntax errors name the invalid character and its context. The code below derives both from the message
 # and position of Python's error.
 
-_TRUNCATED: Final = "unexpected end of JSON input"
+_UNEXPECTED_END_MESSAGE: Final = "unexpected end of JSON input"
 _LITERALS: Final = {"t": "true", "f": "false", "n": "null"}
 _GO_ERROR_CONTEXTS: Final = {
     "Expecting value": "looking for beginning of value",
@@ -227,7 +227,7 @@ _GO_ERROR_CONTEXTS: Final = {
     "Invalid \\escape": "in string escape code",
     "Invalid \\uXXXX escape": "in \\u hexadecimal character escape",
 }
-_SKIPPED: Final = {
+_GO_ERROR_POSITION_OFFSETS: Final = {
     "Invalid \\escape": 1,
     "Invalid \\uXXXX escape": 1,
     "Illegal trailing comma before end of object": 1,
@@ -235,8 +235,8 @@ _SKIPPED: Final = {
 }
 """Maps a Python error message to the offset that converts Python's error position to Go's."""
 
-_FRACTION: Final = re.compile(r"(?<=[0-9])(?:\.|[eE][+-]?)(?![0-9])")
-_FRACTIONS: Final = {
+_INCOMPLETE_NUMBER_RE: Final = re.compile(r"(?<=[0-9])(?:\.|[eE][+-]?)(?![0-9])")
+_INCOMPLETE_NUMBER_CONTEXTS: Final = {
     ".": "after decimal point in numeric literal",
     "e": "in exponent of numeric literal",
     "E": "in exponent of numeric literal",
@@ -253,7 +253,7 @@ def _reparse_with_raw_bytes(error: json.JSONDecodeError, data: bytes) -> json.JS
     if "\ufffd" not in error.doc:
         return error
     try:
-        _EXACT.decode(data.decode("utf-8", "surrogateescape"))
+        _EXACT_DECODER.decode(data.decode("utf-8", "surrogateescape"))
     except json.JSONDecodeError as exact:
         return exact
     return error
@@ -262,23 +262,23 @@ def _reparse_with_raw_bytes(error: json.JSONDecodeError, data: bytes) -> json.JS
 def _to_go_error_message(error: json.JSONDecodeError) -> str:
     text, problem = error.doc, error.msg
     if problem.startswith("Unterminated string"):
-        return _TRUNCATED
-    position = error.pos + _SKIPPED.get(problem, 0)
+        return _UNEXPECTED_END_MESSAGE
+    position = error.pos + _GO_ERROR_POSITION_OFFSETS.get(problem, 0)
     if not problem.startswith("Invalid"):
         position = _SPACE.match(text, position).end()  # type: ignore[union-attr]  # always matches
     elif problem == "Invalid \\uXXXX escape":
         position = _HEX.match(text, position).end()  # type: ignore[union-attr]  # always matches
     place = _GO_ERROR_CONTEXTS.get(problem, "")
     if problem in ("Expecting ',' delimiter", "Extra data"):
-        if fraction := _FRACTION.match(text, position):
+        if fraction := _INCOMPLETE_NUMBER_RE.match(text, position):
             position = fraction.end()
-            place = _FRACTIONS[fraction[0][0]]
+            place = _INCOMPLETE_NUMBER_CONTEXTS[fraction[0][0]]
         elif not place:
             place = f"after {'object key:value pair' if _enclosing_bracket(text, position) == '{' else 'array element'}"
     elif problem == "Expecting value" and position < len(text):
         position, place = _locate_bad_literal(text, position)
     if position >= len(text):
-        return _TRUNCATED
+        return _UNEXPECTED_END_MESSAGE
     return f"invalid character {_quote_char(text[position])} {place}"
 
 

@@ -22,10 +22,10 @@ Path = tuple[str, ...]
 FieldSet = frozenset[Path]
 
 EMPTY: Final[FieldSet] = frozenset()
-_RANKS: Final = {"f": 0, "k": 1, "v": 2, "i": 3}
-_SELF: Final = "."
+_SORT_ORDER_BY_PREFIX: Final = {"f": 0, "k": 1, "v": 2, "i": 3}
+_SELF_MEMBER_KEY: Final = "."
 _CACHE_SIZE: Final = 1024
-_SET_BYTES: Final = 8
+_MEMORY_PER_ENCODED_BYTE: Final = 8
 """The approximate memory that a decoded set uses per byte of its ``fieldsV1``."""
 
 
@@ -47,7 +47,7 @@ def _get_field_set_cache_slot(data: bytes) -> list[FieldSet]:  # noqa: ARG001  #
     return []
 
 
-@memoize(_CACHE_SIZE, 8 << 20, lambda text: _SET_BYTES * len(text))
+@memoize(_CACHE_SIZE, 8 << 20, lambda text: _MEMORY_PER_ENCODED_BYTE * len(text))
 def encode_fields_v1(fields: FieldSet) -> msgspec.Raw:
     data = _ENCODE(_sort_fields_tree(_to_nested_dicts(fields)))
     if not (known := _get_field_set_cache_slot(data)):
@@ -67,10 +67,10 @@ def _to_nested_dicts(fields: Iterable[Path]) -> dict[str, Any]:
         for element in path[:-1]:
             below = node.get(element)
             if not below:
-                below = node[element] = {} if below is None else {_SELF: _LEAF}
+                below = node[element] = {} if below is None else {_SELF_MEMBER_KEY: _LEAF}
             node = below
         if below := node.setdefault(path[-1], _LEAF):
-            below[_SELF] = _LEAF
+            below[_SELF_MEMBER_KEY] = _LEAF
     return root
 
 
@@ -91,14 +91,14 @@ def _element_sort_key(element: str) -> tuple[Any, ...]:
     """Returns the sort key of a path element. The key is a flat tuple, because many nested tuples would cause
     long garbage collection pauses.
     """
-    if element == _SELF:
+    if element == _SELF_MEMBER_KEY:
         return (-1,)
     kind, text = element[0], element[2:]
     if kind == "k":
         values = sorted(msgspec.json.decode(text).items())
         return (1, *(part for name, value in values for part in (name, *_value_sort_key(value))))
     if kind in "vi":
-        return (_RANKS[kind], *_value_sort_key(msgspec.json.decode(text)))
+        return (_SORT_ORDER_BY_PREFIX[kind], *_value_sort_key(msgspec.json.decode(text)))
     return (0, text)
 
 
@@ -137,14 +137,14 @@ def _collect_field_paths(tree: JsonTree, path: Path, found: list[Path]) -> None:
     if not isinstance(tree, dict):
         raise ValueError(f"expected an object at {format_path(path)}")  # noqa: TRY004  # bad data, not a bug
     for key, below in tree.items():
-        if key == _SELF:
+        if key == _SELF_MEMBER_KEY:
             continue
         element = _canonicalize_path_element(key)
         if element is None:
             continue
         at = (*path, element)
         _collect_field_paths(below, at, found)
-        if not below or _SELF in below:
+        if not below or _SELF_MEMBER_KEY in below:
             found.append(at)
 
 
@@ -154,7 +154,7 @@ def _canonicalize_path_element(element: str) -> str | None:
     if len(element) < 2 or element[1] != ":":
         raise ValueError(f"missing colon: {element}")
     kind = element[0]
-    if kind not in _RANKS:
+    if kind not in _SORT_ORDER_BY_PREFIX:
         return None
     if kind == "f":
         return element

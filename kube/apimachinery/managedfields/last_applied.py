@@ -16,7 +16,7 @@ from kube.apimachinery.managedfields.updater import ManagedFieldsUpdater
 from kube.apimachinery.serializer import encode
 
 ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
-MAX_ANNOTATIONS: Final = 256 * 1024
+MAX_ANNOTATIONS_BYTES: Final = 256 * 1024
 """The maximum total size of an object's annotations, in bytes."""
 
 
@@ -50,7 +50,10 @@ def with_last_applied(tree: JsonTree, config: JsonTree) -> JsonTree:
     if text == held[ANNOTATION]:
         return tree
     annotations = {**held, ANNOTATION: text}
-    if sum(len(key.encode()) + len(value.encode()) for key, value in annotations.items()) > MAX_ANNOTATIONS:
+    if (
+        sum(len(key.encode()) + len(value.encode()) for key, value in annotations.items())
+        > MAX_ANNOTATIONS_BYTES
+    ):
         del annotations[ANNOTATION]
     return {**tree, "metadata": {**tree["metadata"], "annotations": annotations}}
 

@@ -31,23 +31,23 @@ UPDATE: Final = "Update"
 MAX_UPDATERS: Final = 10
 """The maximum number of Update entries. Beyond it, the oldest are merged into one entry per API version."""
 
-_ANCIENT: Final = "ancient-changes"
+_ANCIENT_CHANGES_MANAGER: Final = "ancient-changes"
 _BEFORE_FIRST_APPLY: Final = "before-first-apply"
 _KUBECTL: Final = "kubectl"
 _CURRENT: Final = FieldManagerIdentity("current-operation", "")
 
-_OWNER: Final = b'"k:{\\"uid\\":\\"'
+_OWNER_UID_KEY_PREFIX: Final = b'"k:{\\"uid\\":\\"'
 _UID_LENGTH: Final = 36
-_END: Final = b'\\"}"'
+_OWNER_UID_KEY_SUFFIX: Final = b'\\"}"'
 
 Entries = tuple[ManagedFieldsEntry, ...]
 
-RESET: Final[Entries] = (ManagedFieldsEntry(),)
+RESET_MANAGED_FIELDS: Final[Entries] = (ManagedFieldsEntry(),)
 """The managedFields value with which an update clears an object's managed fields. An empty list in a request
 is decoded to this value too, so that it is not mistaken for an absent list.
 """
 
-_UNOWNED: Final[FieldSet] = frozenset(
+_NEVER_OWNED_FIELDS: Final[FieldSet] = frozenset(
     [("f:apiVersion",), ("f:kind",), ("f:metadata",)]
     + [
         ("f:metadata", f"f:{name}")
@@ -189,7 +189,7 @@ class FieldManager:
         owners = self._updater.update(state.owners, trees, _CURRENT)
         current = owners.pop(_CURRENT, None)
         after = state.with_owners(owners)
-        if current is not None and (fields := current.fields - _UNOWNED):
+        if current is not None and (fields := current.fields - _NEVER_OWNED_FIELDS):
             held = owners.get(owner)
             owners[owner] = OwnedFields(
                 fields if held is None else fields | held.fields, self._version, False
@@ -245,7 +245,7 @@ class FieldManager:
         after = state.with_owners(owners)
         if owner in owners:
             owned = owners[owner]
-            fields = owned.fields - _UNOWNED
+            fields = owned.fields - _NEVER_OWNED_FIELDS
             if fields:
                 owners[owner] = owned._replace(fields=fields)
             else:
@@ -270,9 +270,9 @@ def _decode_fields_without_owner_uid(text: bytes) -> FieldSet | None:
 
 
 def _strip_owner_uid(fields: bytes) -> bytes:
-    before, reference, after = fields.partition(_OWNER)
+    before, reference, after = fields.partition(_OWNER_UID_KEY_PREFIX)
     rest = after[_UID_LENGTH:]
-    return before + reference + rest if rest.startswith(_END) else fields
+    return before + reference + rest if rest.startswith(_OWNER_UID_KEY_SUFFIX) else fields
 
 
 def _merge_oldest_update_entries(state: ManagedFieldsState) -> None:
@@ -292,7 +292,7 @@ def _merge_oldest_update_entries(state: ManagedFieldsState) -> None:
         if version not in first:
             first[version] = manager
             continue
-        bucket = FieldManagerIdentity(_ANCIENT, UPDATE, version)
+        bucket = FieldManagerIdentity(_ANCIENT_CHANGES_MANAGER, UPDATE, version)
         if bucket not in owners:
             owners[bucket] = owners.pop(first[version])
         owners[bucket] = OwnedFields(owned.fields | owners[bucket].fields, version, False)

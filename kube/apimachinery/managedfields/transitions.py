@@ -31,8 +31,8 @@ container ID.
 _VARYING_VALUE: Final = re.compile(b':"' + _VARYING_STRING)
 """Matches a ``_VARYING_STRING`` that is the value of a JSON field, but not one that is a list item."""
 
-_KEY_VALUE: Final = b'\\":\\"'
-_VARYING_KEY: Final = re.compile(re.escape(_KEY_VALUE) + _VARYING_STRING)
+_LIST_KEY_VALUE_SEPARATOR: Final = b'\\":\\"'
+_VARYING_KEY: Final = re.compile(re.escape(_LIST_KEY_VALUE_SEPARATOR) + _VARYING_STRING)
 """Matches a ``_VARYING_STRING`` in the key of a list item, as encoded in ``fieldsV1``."""
 
 _TIME_PLACEHOLDER: Final = time_from_unix_seconds(253_402_300_799)
@@ -79,7 +79,9 @@ class ManagedFieldsUpdateCache:
         )
         if len(change) + len(identities) > _MAX_BYTES or len(held) >= MAX_UPDATERS:
             return find(now)
-        if _KEY_VALUE in change:  # embedded JSON would be mistaken for a list item's key, so skip the cache
+        if (
+            _LIST_KEY_VALUE_SEPARATOR in change
+        ):  # embedded JSON would be mistaken for a list item's key, so skip the cache
             return find(now)
         # After the split, the odd indexes hold the values that differ between objects, such as IP addresses.
         pieces: list[Any] = [*_VARYING_VALUE.split(change), b"", *_VARYING_KEY.split(identities)]
@@ -117,7 +119,7 @@ def _to_managed_fields_template(
     first, *others = _VARYING_KEY.split(bytes(entry.fields_v1))
     fields: list[bytes | int] = [first]
     for own, piece in zip(others[::2], others[1::2], strict=True):
-        fields += _KEY_VALUE, texts.index(own) if own in texts else own, piece
+        fields += _LIST_KEY_VALUE_SEPARATOR, texts.index(own) if own in texts else own, piece
     # Copy the `Raw`, which would otherwise keep the whole decoded document alive.
     entry = replace(entry, fields_v1=entry.fields_v1.copy())
     return _EntryTemplate(same_as, time_of, entry, tuple(fields) if others else ())

@@ -29,11 +29,11 @@ MAX_OPERATIONS: Final = 10_000
 MAX_COPIED_BYTES: Final = 3 * 1024 * 1024
 """The maximum number of JSON bytes that `copy` operations may add to a document."""
 
-_MISSING: Final = "missing value"
+_MISSING_VALUE_MESSAGE: Final = "missing value"
 _BAD_INDEX: Final = "invalid index referenced"
 _INDEX: Final = re.compile(r"[+-]?[0-9]{1,18}", re.ASCII)
 _NO_PARENT: Final = object()
-_FIELDS: Final = frozenset({"op", "path", "from", "value"})
+_OPERATION_FIELDS: Final = frozenset({"op", "path", "from", "value"})
 
 
 def apply_json_patch(document: JsonTree, patch: JsonTree) -> JsonTree:
@@ -71,7 +71,7 @@ def describe_unknown_patch_fields(patch: JsonTree) -> tuple[str, ...]:
         if not isinstance(operation, dict | None):
             raise _unmarshal_error(operation, "handlers.jsonPatchOp")
         for name, value in (operation or {}).items():
-            if name not in _FIELDS:
+            if name not in _OPERATION_FIELDS:
                 problems.append(f"unknown field {quote(f'[{index}].{name}')}")
             elif name != "value" and not isinstance(value, str | None):
                 held = "object" if isinstance(value, dict) else json_type_name(value)
@@ -200,7 +200,7 @@ class _PatchApplier:
         path = operation.get(member)
         if not isinstance(path, str):
             kind = operation["op"]
-            raise PatchConflictError(f"{kind} operation failed to decode {member}: {_MISSING}")
+            raise PatchConflictError(f"{kind} operation failed to decode {member}: {_MISSING_VALUE_MESSAGE}")
         return path
 
     def _get_operation_value(self, operation: dict[str, Any]) -> Any:
@@ -214,7 +214,9 @@ class _PatchApplier:
         container = self._find_parent(tokens, change=True)
         if container is None or not tokens:
             missing = f'path: "{path}"' if kind == "add" else f"destination path: {path}"
-            raise PatchConflictError(f"{kind} operation does not apply: doc is missing {missing}: {_MISSING}")
+            raise PatchConflictError(
+                f"{kind} operation does not apply: doc is missing {missing}: {_MISSING_VALUE_MESSAGE}"
+            )
         if isinstance(container, dict):
             container[tokens[-1]] = value
         elif tokens[-1] == "-":
@@ -231,7 +233,7 @@ class _PatchApplier:
         container = self._find_parent(tokens, change=True)
         if container is None or not tokens:
             raise PatchConflictError(
-                f'remove operation does not apply: doc is missing path: "{path}": {_MISSING}'
+                f'remove operation does not apply: doc is missing path: "{path}": {_MISSING_VALUE_MESSAGE}'
             )
         self._pop_value("remove", path, container, tokens[-1])
 
@@ -239,7 +241,7 @@ class _PatchApplier:
         if isinstance(container, dict):
             if token not in container:
                 raise PatchConflictError(
-                    f"error in {kind} for path: '{path}': Unable to remove nonexistent key: {token}: {_MISSING}"
+                    f"error in {kind} for path: '{path}': Unable to remove nonexistent key: {token}: {_MISSING_VALUE_MESSAGE}"
                 )
             return container.pop(token)
         try:
@@ -256,12 +258,12 @@ class _PatchApplier:
         container = self._find_parent(tokens, change=True)
         if container is None or tokens is None:
             raise PatchConflictError(
-                f"replace operation does not apply: doc is missing path: {path}: {_MISSING}"
+                f"replace operation does not apply: doc is missing path: {path}: {_MISSING_VALUE_MESSAGE}"
             )
         key = tokens[-1] if isinstance(container, dict) else self._resolve_key(container, tokens[-1])
         if key is None:
             raise PatchConflictError(
-                f"replace operation does not apply: doc is missing key: {path}: {_MISSING}"
+                f"replace operation does not apply: doc is missing key: {path}: {_MISSING_VALUE_MESSAGE}"
             )
         container[key] = self._get_operation_value(operation)
 
@@ -271,7 +273,7 @@ class _PatchApplier:
         container = self._find_parent(tokens, change=True)
         if container is None or not tokens:
             raise PatchConflictError(
-                f"move operation does not apply: doc is missing from path: {source}: {_MISSING}"
+                f"move operation does not apply: doc is missing from path: {source}: {_MISSING_VALUE_MESSAGE}"
             )
         self._insert("move", path, self._pop_value("move", tokens[-1], container, tokens[-1]))
 
@@ -283,7 +285,7 @@ class _PatchApplier:
             raise PatchConflictError(f"error in copy for from: '{source}': {error}") from None
         if value is _NO_PARENT:
             raise PatchConflictError(
-                f"copy operation does not apply: doc is missing from path: {source}: {_MISSING}"
+                f"copy operation does not apply: doc is missing from path: {source}: {_MISSING_VALUE_MESSAGE}"
             )
         self._insert("copy", path, self._deep_copy(value))
 
@@ -305,6 +307,8 @@ class _PatchApplier:
         except PatchConflictError as error:
             raise PatchConflictError(f"error in test for path: '{path}': {error}") from None
         if held is _NO_PARENT:
-            raise PatchConflictError(f"test operation does not apply: is missing path: {path}: {_MISSING}")
+            raise PatchConflictError(
+                f"test operation does not apply: is missing path: {path}: {_MISSING_VALUE_MESSAGE}"
+            )
         if not json_values_equal(held, self._get_operation_value(operation)):
             raise PatchTestError(f"testing value {path} failed: test failed")

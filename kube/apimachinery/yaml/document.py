@@ -66,7 +66,7 @@ def _parse_events(data: bytes) -> Iterator[yaml.Event]:
     yield from yaml.parse(data, Loader=_LOADER)
 
 
-_MERGE: Final = object()
+_MERGE_KEY: Final = object()
 """A sentinel for the YAML merge key ``<<``."""
 
 _NO_KEY: Final = object()
@@ -158,7 +158,7 @@ class _YamlDocumentBuilder:
         if anchor is not None:
             self._anchors[anchor] = _AnchoredValue(value, *size)
         if not self._stack:
-            self.document = None if value is _MERGE else value
+            self.document = None if value is _MERGE_KEY else value
             return
         frame = self._stack[-1]
         nodes, length, depth = size
@@ -167,16 +167,16 @@ class _YamlDocumentBuilder:
         if depth >= frame.depth:
             frame.depth = depth + 1
         if isinstance(frame.items, list):
-            frame.items.append("<<" if value is _MERGE else value)
+            frame.items.append("<<" if value is _MERGE_KEY else value)
         elif frame.key is _NO_KEY:
-            frame.key = value if value is _MERGE else _to_map_key(value)
+            frame.key = value if value is _MERGE_KEY else _to_map_key(value)
             frame.line = event.start_mark.line + 1 if event.start_mark else 0
         else:
-            self._set_map_entry(frame, frame.items, "<<" if value is _MERGE else value)
+            self._set_map_entry(frame, frame.items, "<<" if value is _MERGE_KEY else value)
             frame.key = _NO_KEY
 
     def _set_map_entry(self, frame: _OpenYamlCollection, items: dict[str, Any], value: Any) -> None:
-        if frame.key is _MERGE:
+        if frame.key is _MERGE_KEY:
             for merged in reversed(value if isinstance(value, list) else [value]):
                 if not isinstance(merged, dict):
                     raise YamlError("yaml: map merge requires map or sequence of maps as the value")
@@ -209,21 +209,21 @@ def _to_map_key(value: Any) -> str:
 
 
 _TAG: Final = "tag:yaml.org,2002:"
-_WORDS: Final[dict[str, Any]] = {
+_KEYWORD_VALUES: Final[dict[str, Any]] = {
     **dict.fromkeys(("y", "Y", "yes", "Yes", "YES", "true", "True", "TRUE", "on", "On", "ON"), True),
     **dict.fromkeys(("n", "N", "no", "No", "NO", "false", "False", "FALSE", "off", "Off", "OFF"), False),
     **dict.fromkeys(("", "~", "null", "Null", "NULL")),
     **dict.fromkeys((".nan", ".NaN", ".NAN"), float("nan")),
     **dict.fromkeys((".inf", ".Inf", ".INF", "+.inf", "+.Inf", "+.INF"), float("inf")),
     **dict.fromkeys(("-.inf", "-.Inf", "-.INF"), float("-inf")),
-    "<<": _MERGE,
+    "<<": _MERGE_KEY,
 }
 _INTEGER: Final = re.compile(
     r"([-+]?)(?:0[xX]([0-9a-fA-F]+)|0[bB]([01]+)|0[oO]?([0-7]+)|(0|[1-9][0-9]*))", re.ASCII
 )
 _BASES: Final = (16, 2, 8, 10)
 _FLOAT: Final = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+)?", re.ASCII)
-_FIRST: Final = frozenset("+-0123456789.")
+_NUMBER_START_CHARS: Final = frozenset("+-0123456789.")
 _MAX_NUMBER_LENGTH: Final = 400
 
 
@@ -242,9 +242,9 @@ def _parse_scalar(event: yaml.ScalarEvent) -> Any:
 
 def _resolve_plain_scalar(text: str) -> Any:
     """Resolves an unquoted scalar to a bool, null, number or string."""
-    if text in _WORDS:
-        return _WORDS[text]
-    if text[0] not in _FIRST or len(text) > _MAX_NUMBER_LENGTH:
+    if text in _KEYWORD_VALUES:
+        return _KEYWORD_VALUES[text]
+    if text[0] not in _NUMBER_START_CHARS or len(text) > _MAX_NUMBER_LENGTH:
         return text
     digits = text.replace("_", "") if text[0] != "." else text
     if match := _INTEGER.fullmatch(digits):
@@ -263,9 +263,9 @@ def is_safe_as_unquoted_string(text: str) -> bool:
     """Returns whether every YAML parser would read this text as a string without quotes. Otherwise go-yaml
     quotes it.
     """
-    if text in _WORDS:
+    if text in _KEYWORD_VALUES:
         return text == "<<"
-    return text[0] not in _FIRST or (
+    return text[0] not in _NUMBER_START_CHARS or (
         _resolve_plain_scalar(text) is text and _DATE_OR_TIME.fullmatch(text) is None
     )
 

@@ -11,7 +11,7 @@ _ASCII_LOOKALIKES: Final = re.compile(
 )
 """Spaces, quotes and full-width characters that look like ASCII characters."""
 _CONTROL: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f]")
-_NOT_SEPARATED: Final = ('key "apiVersion" already set', "did not find expected <document start>")
+_MISSING_SEPARATOR_ERRORS: Final = ('key "apiVersion" already set', "did not find expected <document start>")
 
 
 def find_ascii_lookalike(text: str) -> str:
@@ -28,7 +28,7 @@ def syntax_error_hint(complaint: str, text: str) -> str:
         return (
             f": line {len(text[: control.end()].splitlines())} has U+{ord(control[0]):04X}" if control else ""
         )
-    if any(sign in complaint for sign in _NOT_SEPARATED):
+    if any(sign in complaint for sign in _MISSING_SEPARATOR_ERRORS):
         return ': two objects need a line "---" between them'
     lines = text.split("\n")
     for number in (int(place[1]), int(place[1]) - 1):  # the parser reports some errors one line late

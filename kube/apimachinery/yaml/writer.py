@@ -9,14 +9,14 @@ import yaml
 from kube.apimachinery.json.text import Number
 from kube.apimachinery.yaml.document import is_safe_as_unquoted_string
 
-_STRING: Final = "tag:yaml.org,2002:str"
-_BASE: Final[Any] = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
+_YAML_STRING_TAG: Final = "tag:yaml.org,2002:str"
+_BASE_DUMPER: Final[Any] = getattr(yaml, "CSafeDumper", yaml.SafeDumper)
 
 _WIDTH: Final = 2**31 - 1
 """Disables line folding, to match Go's output."""
 
 
-class _GoCompatibleYamlDumper(_BASE):  # type: ignore[misc]  # the C library's class has no types
+class _GoCompatibleYamlDumper(_BASE_DUMPER):  # type: ignore[misc]  # the C library's class has no types
     """A YAML dumper that also quotes strings such as ``y`` and ``1e3``, which Go would read as a boolean and
     a number.
     """
@@ -24,7 +24,7 @@ class _GoCompatibleYamlDumper(_BASE):  # type: ignore[misc]  # the C library's c
 
 def _represent_string(dumper: Any, text: str) -> yaml.ScalarNode:
     style = "|" if "\n" in text else None if is_safe_as_unquoted_string(text) else '"'
-    node: yaml.ScalarNode = dumper.represent_scalar(_STRING, text, style)
+    node: yaml.ScalarNode = dumper.represent_scalar(_YAML_STRING_TAG, text, style)
     return node
 
 

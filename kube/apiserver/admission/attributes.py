@@ -13,8 +13,8 @@ from kube.apimachinery.serializer import encode
 from kube.apiserver.admission.context import AdmissionContext, Operation
 
 _NAMESPACES: Final = ("", "namespaces")
-_META: Final = "meta.k8s.io/v1"
-_ALL: Final = ("All",)
+_META_API_VERSION: Final = "meta.k8s.io/v1"
+_DRY_RUN_ALL: Final = ("All",)
 
 GVK = tuple[str, str, str]
 
@@ -105,8 +105,8 @@ def build_request_options(ctx: AdmissionContext) -> Any:
         return replace(
             asked.delete or meta_v1.DeleteOptions(),
             kind="DeleteOptions",
-            api_version=_META,
-            dry_run=_ALL if ctx.dry_run else (),
+            api_version=_META_API_VERSION,
+            dry_run=_DRY_RUN_ALL if ctx.dry_run else (),
             ignore_store_read_error_with_cluster_breaking_potential=None,
         )
     options, kind = (
@@ -116,8 +116,8 @@ def build_request_options(ctx: AdmissionContext) -> Any:
     )
     return options(
         kind=kind,
-        api_version=_META,
-        dry_run=_ALL if ctx.dry_run else (),
+        api_version=_META_API_VERSION,
+        dry_run=_DRY_RUN_ALL if ctx.dry_run else (),
         field_manager=asked.field_manager,
         field_validation=asked.field_validation,
     )

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 Runner = Callable[[Callable[[], Any]], Awaitable[Any]]
 
-BUDGET: Final = 10_000_000
+POLICY_COST_BUDGET: Final = 10_000_000
 """The CEL cost budget for all expressions of one policy binding."""
 CONDITIONS_BUDGET: Final = 2_500_000
 """The CEL cost budget for the match conditions of one webhook or policy."""

@@ -22,7 +22,7 @@ from kube.apiserver.admission.versions import VersionConverter
 
 Rule = RuleWithOperations | NamedRuleWithOperations
 
-EXEMPT: Final = frozenset(
+EXEMPT_KINDS: Final = frozenset(
     (
         *("ValidatingWebhookConfiguration", "MutatingWebhookConfiguration"),
         *("ValidatingAdmissionPolicy", "ValidatingAdmissionPolicyBinding"),
@@ -68,7 +68,7 @@ def match_criteria_from_rules(
 def is_exempt_from_dynamic_admission(attributes: AdmissionAttributes, features: EnabledFeatureGates) -> bool:
     group, _, kind = attributes.kind
     if group == "admissionregistration.k8s.io":
-        return kind in EXEMPT
+        return kind in EXEMPT_KINDS
     is_review = (attributes.resource.group, attributes.resource.plural) in REVIEWS
     return is_review and "ExcludeAdmissionWebhookVirtualResources" in features
 

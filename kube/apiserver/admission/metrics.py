@@ -8,7 +8,7 @@ from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Metrics
 
 Step = Literal["admit", "validate"]
 
-_SECONDS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
+_LATENCY_BUCKETS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5)
 
 
 class AdmissionLatencyRecorder:
@@ -27,13 +27,13 @@ class AdmissionLatencyRecorder:
             "apiserver_admission_step_admission_duration_seconds",
             "Time that all mutating or all validating plugins took for a request.",
             labels,
-            _SECONDS,
+            _LATENCY_BUCKETS,
         )
         self._plugins = metrics.histogram(
             "apiserver_admission_controller_admission_duration_seconds",
             "Time that a plugin took for a request.",
             ("name", *labels),
-            _SECONDS,
+            _LATENCY_BUCKETS,
         )
         self._labels = step, operation
         self._called = called

@@ -11,13 +11,13 @@ from kube.apimachinery.meta.v1 import ObjectMeta
 
 AUTOMANAGED: Final = "kube-aggregator.kubernetes.io/automanaged"
 """Labels the APIServices that this server manages: `onstart` for built-in groups, `true` for CRD groups."""
-OWN_GROUP: Final = "apiregistration.k8s.io"
+APIREGISTRATION_GROUP: Final = "apiregistration.k8s.io"
 
 
 def local_api_services(table: ResourceTable, remote: Collection[tuple[str, str]]) -> Iterator[APIService]:
     """Yields an APIService for each local group version. `remote` lists the group versions of extension servers."""
     for group, version in table.group_versions():
-        if group == OWN_GROUP or (group, version) in remote:
+        if group == APIREGISTRATION_GROUP or (group, version) in remote:
             continue
         is_built_in = (group, version) in PRIORITIES
         of_group, of_version = PRIORITIES.get(

@@ -16,7 +16,7 @@ from kube.apiserver.webhook.target import WebhookResponse
 from kube.base.cost import charge_loop_work_budget
 from kube.base.offload import offload
 
-PASSED: Final = ("True", "Passed", "all checks passed")
+CHECKS_PASSED_CONDITION: Final = ("True", "Passed", "all checks passed")
 
 Discover = Callable[[APIService], Awaitable[WebhookResponse]]
 """Fetches the extension server's discovery document. Raises OutgoingRequestError."""
@@ -36,7 +36,7 @@ async def check_availability(
         answer = await discover(service)
         if not 200 <= answer.status < 300:
             raise OutgoingRequestError(f"bad status from {url}: {answer.status}")
-        return PASSED, await offload(partial(_decode_resource_list, answer.body))
+        return CHECKS_PASSED_CONDITION, await offload(partial(_decode_resource_list, answer.body))
     except (ApiError, OutgoingRequestError, DecodeError) as error:
         why = f"failing or missing response from {url}: {error}"
         return ("False", "FailedDiscoveryCheck", why), None

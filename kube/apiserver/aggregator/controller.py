@@ -90,7 +90,7 @@ class Aggregator:
         for each in substitutes:
             self._substitutes.setdefault(each.resource.group_version, []).append(each)
         self._substituted: set[GroupVersion] = set()
-        self._install_fallback_api_resources(())
+        self._serve_builtin_substitute_apis(())
 
     async def start(self) -> None:
         """Returns once the APIServices for local groups are stored. May be retried if it raises ApiError."""
@@ -181,7 +181,7 @@ class Aggregator:
             self._update_discovery(group_version, None)
         groups = {group for group, _ in remote}
         self._stop_builtin_substitute_apis(groups)
-        self._install_fallback_api_resources(groups)
+        self._serve_builtin_substitute_apis(groups)
         for group_version, service in remote.items():
             known = self._servers.get(group_version)
             if known is not None and known.service.spec == service.spec:
@@ -202,7 +202,7 @@ class Aggregator:
                 self._monitor_availability(server), name=f"check {service.metadata.name}"
             )
 
-    def _install_fallback_api_resources(self, remote_groups: Collection[str]) -> None:
+    def _serve_builtin_substitute_apis(self, remote_groups: Collection[str]) -> None:
         for group_version, substitutes in self._substitutes.items():
             if group_version[0] not in remote_groups and group_version not in self._substituted:
                 self._substituted.add(group_version)

@@ -21,7 +21,7 @@ from kube.apiserver.webhook.errors import OutgoingRequestError
 if TYPE_CHECKING:
     from kube.apiserver.aggregator.extension_server import ExtensionServer, GroupVersion
 
-_READER: Final = UserInfo(username="system:aggregator")
+_OPENAPI_READER_USER: Final = UserInfo(username="system:aggregator")
 _FORWARDED_HEADERS: Final = ("Cache-Control", "ETag", "Location", "Vary")
 
 
@@ -49,7 +49,7 @@ class _ExtensionOpenAPIDocuments:
     async def refresh_v3_document_url(self) -> None:
         """Refreshes the URL of the server's OpenAPI v3 document."""
         try:
-            answer = await self.server.send_request("GET", "/openapi/v3", _READER)
+            answer = await self.server.send_request("GET", "/openapi/v3", _OPENAPI_READER_USER)
             self._has_v3 = answer.status != 404
             if self._has_v3:
                 entry = msgspec.json.decode(answer.body, type=ensure_decoder(_OpenApiIndex)).paths.get(
@@ -70,7 +70,7 @@ class _ExtensionOpenAPIDocuments:
         headers = () if known is None else (("If-None-Match", known.etag),)
         try:
             answer = await self.server.send_request(
-                "GET", "/openapi/v2", _READER, headers=headers, limit=MAX_BYTES
+                "GET", "/openapi/v2", _OPENAPI_READER_USER, headers=headers, limit=MAX_BYTES
             )
         except OutgoingRequestError:
             return known
@@ -84,7 +84,7 @@ class _ExtensionOpenAPIDocuments:
         if not self._has_v3 and self._v2 is not None:
             return HttpResponse(200, await asyncio.to_thread(self._v2.as_v3))
         try:
-            answer = await self.server.send_request("GET", target, _READER, limit=MAX_BYTES)
+            answer = await self.server.send_request("GET", target, _OPENAPI_READER_USER, limit=MAX_BYTES)
         except OutgoingRequestError as error:
             return text_response(503, f"error trying to reach service: {error}\n")
         headers = [(name, answer.headers[name]) for name in _FORWARDED_HEADERS if name in answer.headers]

@@ -22,10 +22,10 @@ from kube.apiserver.webhook.tls import TlsConfig
 
 GroupVersion = tuple[str, str]
 
-_READ_SECONDS: Final = 5.0
+_REQUEST_TIMEOUT_SECONDS: Final = 5.0
 _JSON: Final = "application/json"
-_AGGREGATOR: Final = UserInfo(username="system:kube-aggregator", groups=(MASTERS,))
-_UNSAFE: Final = re.compile(r"[^!#$&'*+.^_`|~0-9A-Za-z-]")
+_AGGREGATOR_USER: Final = UserInfo(username="system:kube-aggregator", groups=(MASTERS,))
+_INVALID_HEADER_NAME_CHAR: Final = re.compile(r"[^!#$&'*+.^_`|~0-9A-Za-z-]")
 """Matches characters that are not allowed in a header name."""
 
 
@@ -53,7 +53,7 @@ class ExtensionServer:
 
     async def fetch_discovery_document(self, service: APIService) -> WholeAnswer:
         """Fetches the discovery document. Raises OutgoingRequestError."""
-        return await self.send_request("GET", discovery_path(service), _AGGREGATOR)
+        return await self.send_request("GET", discovery_path(service), _AGGREGATOR_USER)
 
     async def send_request(
         self,
@@ -70,7 +70,13 @@ class ExtensionServer:
         if body:
             sent.append(("Content-Type", _JSON))
         return await self._client.request(
-            self._target, method, path=path, headers=sent, body=body, seconds=_READ_SECONDS, limit=limit
+            self._target,
+            method,
+            path=path,
+            headers=sent,
+            body=body,
+            seconds=_REQUEST_TIMEOUT_SECONDS,
+            limit=limit,
         )
 
     async def forward(self, request: HttpRequest, user: UserInfo) -> Answer:
@@ -96,6 +102,8 @@ def user_headers(user: UserInfo) -> Iterator[tuple[str, str]]:
     for group in user.groups:
         yield "X-Remote-Group", group
     for key, values in user.extra.items():
-        name = _UNSAFE.sub(lambda found: "".join(f"%{byte:02X}" for byte in found[0].encode()), key)
+        name = _INVALID_HEADER_NAME_CHAR.sub(
+            lambda found: "".join(f"%{byte:02X}" for byte in found[0].encode()), key
+        )
         for value in values:
             yield f"X-Remote-Extra-{name}", value

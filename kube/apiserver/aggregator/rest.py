@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 Find = Callable[[str, str], "ExtensionServer | None"]
 """Returns the extension server for a group and version."""
-_OK: Final = (200, 202)
+_SUCCESS_STATUS_CODES: Final = (200, 202)
 
 
 class ExtensionServerRestHandler:
@@ -57,7 +57,7 @@ class ExtensionServerRestHandler:
             raise generic_server_response(
                 503, "", server_message=f"error trying to reach service: {error}"
             ) from error
-        if answer.status not in _OK:
+        if answer.status not in _SUCCESS_STATUS_CODES:
             raise error_from_response(answer.status, sent.method, answer.headers, answer.body)
         return http_codec.decode_response(request, answer.body)
 

@@ -213,7 +213,7 @@ class CrdController:
         store = self._serving().get_store(definition.metadata.name)
         if store is None:
             return (
-                conditions.OVERLAPPING
+                conditions.OVERLAPS_BUILT_IN_CONDITION
                 if conditions.collides_with_builtin_resource(definition)
                 else conditions.NEVER_ESTABLISHED
             )

@@ -35,7 +35,7 @@ from kube.base.cost import IS_LENGTHY
 from kube.base.offload import offload
 from kube.base.tasks import TaskOwner, wait_for_task
 
-MAX_WAITING: Final = 10_000
+MAX_QUEUED_EVENTS: Final = 10_000
 """The maximum number of events per watch that may be queued for conversion."""
 
 
@@ -282,7 +282,9 @@ class _ConvertingSink:
         self._ensure_worker()
         if self.watch is None:  # The queue limit does not apply to a watch's initial events.
             return True
-        return len(self._waiting) <= MAX_WAITING and not self._limit.add_and_check_exceeded(waiting, events)
+        return len(self._waiting) <= MAX_QUEUED_EVENTS and not self._limit.add_and_check_exceeded(
+            waiting, events
+        )
 
     def closed(self, error: ApiError | None) -> None:
         self._end.append(error)

@@ -28,8 +28,8 @@ from kube.base.chance import SeededRandom
 from kube.base.cost import charge_loop_work_budget
 from kube.base.offload import offload
 
-SECONDS: Final = 30.0
-_QUERY: Final = "?timeout=30s"
+WEBHOOK_TIMEOUT_SECONDS: Final = 30.0
+_TIMEOUT_QUERY: Final = "?timeout=30s"
 _ENCODE_COST: Final = 200
 """The estimated CPU cost of encoding one object, charged to the event loop's work budget."""
 _BATCH_BYTES: Final = 256 * 1024
@@ -76,10 +76,10 @@ class WebhookConverter:
             answer = await self._client.request(
                 self._target,
                 "POST",
-                path=_QUERY,
+                path=_TIMEOUT_QUERY,
                 headers=_HEADERS,
                 body=encode(review),
-                seconds=SECONDS,
+                seconds=WEBHOOK_TIMEOUT_SECONDS,
                 limit=MAX_BYTES,
             )
             if answer.status != 200:

@@ -17,7 +17,7 @@ from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import ObjectResult
 from kube.apiserver.registry.subresources import ScaleRest, build_scale_metadata
 
-_UNSET: Final = -(2**31)
+_UNSET_REPLICAS: Final = -(2**31)
 """A placeholder for the Scale's replica count if the custom object has no replicas field. Patches and
 admission see this value, as they do upstream.
 """
@@ -34,7 +34,7 @@ def _get_scale_paths(ctx: Context) -> CustomResourceSubresourceScale:
 class CustomScaleRest(ScaleRest):
     async def get(self, ctx: Context) -> ObjectResult:
         found = await super().get(ctx)
-        if found.object.spec.replicas == _UNSET:
+        if found.object.spec.replicas == _UNSET_REPLICAS:
             path = quote(_get_scale_paths(ctx).spec_replicas_path)
             raise internal_error(f"the spec replicas field {path} does not exist")
         return found
@@ -43,7 +43,7 @@ class CustomScaleRest(ScaleRest):
         paths, body = _get_scale_paths(ctx), non_metadata_fields(obj)
         return Scale(
             metadata=build_scale_metadata(obj.metadata),
-            spec=ScaleSpec(replicas=read_scale_field(body, paths.spec_replicas_path, _UNSET)),
+            spec=ScaleSpec(replicas=read_scale_field(body, paths.spec_replicas_path, _UNSET_REPLICAS)),
             status=ScaleStatus(
                 replicas=read_scale_field(body, paths.status_replicas_path, 0),
                 selector=read_scale_field(body, paths.label_selector_path, ""),
@@ -59,7 +59,7 @@ class CustomScaleRest(ScaleRest):
         """Checks only that the Scale sets replicas. The updated custom resource is validated separately,
         against its own schema.
         """
-        if scale.spec.replicas == _UNSET:
+        if scale.spec.replicas == _UNSET_REPLICAS:
             path = quote(_get_scale_paths(ctx).spec_replicas_path)
             raise bad_request(f"the spec replicas field {path} cannot be empty")
 

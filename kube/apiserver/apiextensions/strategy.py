@@ -38,7 +38,7 @@ from kube.base.on_demand import cached_property
 if TYPE_CHECKING:
     from kube.api.apiextensions.rule_evaluation import RuleValidator
 
-_BLOCKING: Final = frozenset(
+_ERROR_TYPES_BLOCKING_CEL: Final = frozenset(
     (
         FieldErrorType.NOT_SUPPORTED,
         FieldErrorType.REQUIRED,
@@ -47,7 +47,7 @@ _BLOCKING: Final = frozenset(
         FieldErrorType.TYPE_INVALID,
     )
 )
-_UNCHECKED: Final = FieldError(
+_CEL_RULES_SKIPPED_ERROR: Final = FieldError(
     FieldErrorType.INVALID,
     "<nil>",
     None,
@@ -166,8 +166,8 @@ class CustomResourceStrategy(Strategy):
         """Evaluates the CEL rules. They are skipped if ``errors`` already contains a blocking error."""
         if self.rule_validator is None:
             return []
-        if any(error.type in _BLOCKING for error in errors):
-            return [_UNCHECKED]
+        if any(error.type in _ERROR_TYPES_BLOCKING_CEL for error in errors):
+            return [_CEL_RULES_SKIPPED_ERROR]
         field = Field(features=ctx.features)
         self.rule_validator.validate(new, old, field)
         ctx.warn(*field.warnings)  # a CEL rule violated by an unchanged field gives only a warning

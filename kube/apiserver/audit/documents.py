@@ -9,12 +9,14 @@ from msgspec import Raw
 from kube.apimachinery.yaml import yaml_to_json
 from kube.base.cost import charge_loop_work_budget
 
-_MEMBERS: Final = msgspec.json.Decoder(dict[str, Raw])
-_ELEMENTS: Final = msgspec.json.Decoder(list[Raw] | None)
+_RAW_OBJECT_DECODER: Final = msgspec.json.Decoder(dict[str, Raw])
+_RAW_ARRAY_DECODER: Final = msgspec.json.Decoder(list[Raw] | None)
 
 
 def decode_metadata(document: bytes) -> dict[str, Any]:
-    return msgspec.json.decode(_MEMBERS.decode(document).get("metadata", b"{}"), type=dict[str, Any])
+    return msgspec.json.decode(
+        _RAW_OBJECT_DECODER.decode(document).get("metadata", b"{}"), type=dict[str, Any]
+    )
 
 
 def patch_as_json(data: bytes, *, may_be_yaml: bool) -> bytes:
@@ -34,25 +36,25 @@ def strip_managed_fields(document: bytes) -> bytes:
     # A document with metadata.name is a single object, even if it has an `items` field like a list.
     if "name" in decode_metadata(document):
         return strip_object_managed_fields(document)
-    members = _MEMBERS.decode(document)
+    members = _RAW_OBJECT_DECODER.decode(document)
     for key in ("items", "rows"):
-        if key in members and (elements := _ELEMENTS.decode(members[key])):
+        if key in members and (elements := _RAW_ARRAY_DECODER.decode(members[key])):
             strip = strip_object_managed_fields if key == "items" else _strip_row_managed_fields
             members[key] = Raw(b"[%b]" % b",".join([strip(each) for each in elements]))
     return strip_object_managed_fields(msgspec.json.encode(members))
 
 
 def _strip_row_managed_fields(row: Raw) -> bytes:
-    members = _MEMBERS.decode(row)
+    members = _RAW_OBJECT_DECODER.decode(row)
     if bytes(members.get("object", b"null")) != b"null":
         members["object"] = Raw(strip_object_managed_fields(members["object"]))
     return msgspec.json.encode(members)
 
 
 def strip_object_managed_fields(document: bytes | Raw) -> bytes:
-    members = _MEMBERS.decode(document)
+    members = _RAW_OBJECT_DECODER.decode(document)
     if "metadata" in members:
-        metadata = _MEMBERS.decode(members["metadata"])
+        metadata = _RAW_OBJECT_DECODER.decode(members["metadata"])
         metadata.pop("managedFields", None)
         members["metadata"] = Raw(msgspec.json.encode(metadata))
     return msgspec.json.encode(members)

@@ -43,12 +43,12 @@ from kube.base.metrics import Metrics
 from kube.base.offload import offload
 from kube.client.interface import Patch
 
-_DECISION: Final = "authorization.k8s.io/decision"
-_USER_AGENT_LENGTH: Final = 1024
+_DECISION_ANNOTATION: Final = "authorization.k8s.io/decision"
+_MAX_USER_AGENT_LENGTH: Final = 1024
 _MAX_FORWARDED_IPS: Final = 100
 """The maximum number of X-Forwarded-For addresses to log. The header can contain hundreds of thousands."""
-_CLOSED_EARLY: Final = {"metadata": {}, "status": "Success", "message": "Connection closed early"}
-_CONNECTIONS: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
+_CLOSED_EARLY_STATUS: Final = {"metadata": {}, "status": "Success", "message": "Connection closed early"}
+_STREAMING_SUBRESOURCES: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 
 
 class AuditRecord(Struct):
@@ -180,8 +180,8 @@ class Auditor:
             "requestReceivedTimestamp": micro_from_seconds(self._clock.now()),
         }
         if agent := request.header("User-Agent"):
-            event["userAgent"] = agent[:_USER_AGENT_LENGTH] + "...TRUNCATED" * (
-                len(agent) > _USER_AGENT_LENGTH
+            event["userAgent"] = agent[:_MAX_USER_AGENT_LENGTH] + "...TRUNCATED" * (
+                len(agent) > _MAX_USER_AGENT_LENGTH
             )
         if attributes.resource_request:
             event["objectRef"] = _drop_empty_fields(
@@ -217,13 +217,13 @@ class Auditor:
     def log_response_complete(self, record: AuditRecord) -> None:
         """Logs the ResponseComplete event."""
         annotations = record.event.get("annotations", {})
-        if record.is_deprecated and annotations.get(_DECISION) != "forbid":
+        if record.is_deprecated and annotations.get(_DECISION_ANNOTATION) != "forbid":
             record.event["annotations"] = {**annotations, "k8s.io/deprecated": "true"}
         self._write_event(record, COMPLETE)
 
     def log_interrupted(self, record: AuditRecord) -> None:
         """Logs a request that was cancelled before its response. The request may still have taken effect."""
-        record.event["responseStatus"] = dict(_CLOSED_EARLY)
+        record.event["responseStatus"] = dict(_CLOSED_EARLY_STATUS)
         self.log_response(record, 200)
 
     def _collect_annotations(self, record: AuditRecord) -> dict[str, str]:
@@ -239,7 +239,7 @@ class Auditor:
             return found
         decision = "allow" if verdict.decision is Decision.ALLOW else "forbid"
         return {
-            _DECISION: decision,
+            _DECISION_ANNOTATION: decision,
             "authorization.k8s.io/reason": verdict.reason,
             **found,
         }
@@ -263,7 +263,7 @@ def _is_long_running(attributes: Attributes) -> bool:
     is logged even if the request is rejected.
     """
     return attributes.resource_request and (
-        attributes.verb == "watch" or attributes.subresource in _CONNECTIONS
+        attributes.verb == "watch" or attributes.subresource in _STREAMING_SUBRESOURCES
     )
 
 

@@ -15,7 +15,7 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.base.tasks import TaskOwner, wait_for_task
 
-MAX_WAITING: Final = 10_000
+MAX_QUEUED_EVENTS: Final = 10_000
 """The maximum number of queued events. Further events are dropped and an error is logged."""
 MAX_WAITING_BYTES: Final = 64 << 20
 """The maximum total size of queued events, which can contain whole objects."""
@@ -24,7 +24,7 @@ _FLUSH_BYTES: Final = 4 << 20
 """A batch is sent as soon as it reaches this many bytes. Waiting for a full batch of large events could
 overflow the queue.
 """
-_SECONDS: Final = 30.0
+_REQUEST_TIMEOUT_SECONDS: Final = 30.0
 _ATTEMPTS: Final = 5
 _BACKOFF: Final = Backoff(initial=10.0, cap=60.0, factor=1.5)
 _SHUTDOWN_FLUSH_SECONDS: Final = 1.0
@@ -50,7 +50,7 @@ class WebhookBackend:
 
     def write(self, line: bytes) -> None:
         """Queues an event for the next batch."""
-        if len(self._waiting) == MAX_WAITING or self._bytes + len(line) > MAX_WAITING_BYTES:
+        if len(self._waiting) == MAX_QUEUED_EVENTS or self._bytes + len(line) > MAX_WAITING_BYTES:
             self._log.error("audit event lost", error="audit buffer queue blocked")
             return
         self._waiting.append(line)
@@ -93,7 +93,11 @@ class WebhookBackend:
                 await self._clock.sleep(_BACKOFF.delay(attempt - 1))
             try:
                 answer = await self._client.request(
-                    self._options.target, "POST", headers=_HEADERS, body=body, seconds=_SECONDS
+                    self._options.target,
+                    "POST",
+                    headers=_HEADERS,
+                    body=body,
+                    seconds=_REQUEST_TIMEOUT_SECONDS,
                 )
             except OutgoingRequestError as error:
                 why = str(error)

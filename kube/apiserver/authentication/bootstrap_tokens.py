@@ -17,8 +17,8 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 
 DEFAULT_GROUP: Final = "system:bootstrappers"
-_TOKEN: Final = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")
-_GROUP: Final = re.compile(r"system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]")
+_TOKEN_PATTERN: Final = re.compile(r"([a-z0-9]{6})\.([a-z0-9]{16})")
+_GROUP_PATTERN: Final = re.compile(r"system:bootstrappers:[a-z0-9:-]{0,255}[a-z0-9]")
 
 
 class BootstrapTokenAuthenticator:
@@ -32,7 +32,7 @@ class BootstrapTokenAuthenticator:
         self._log = get_logger(__name__)
 
     async def authenticate_token(self, token: str, _: tuple[str, ...]) -> TokenAuthenticationResult | None:
-        parts = _TOKEN.fullmatch(token)
+        parts = _TOKEN_PATTERN.fullmatch(token)
         if parts is None:
             return None
         token_id, token_secret = parts.groups()
@@ -64,6 +64,6 @@ class BootstrapTokenAuthenticator:
             return "has expired"
         if data.get("usage-bootstrap-authentication") != "true":
             return "not marked usage-bootstrap-authentication=true"
-        if not all(map(_GROUP.fullmatch, groups)):
+        if not all(map(_GROUP_PATTERN.fullmatch, groups)):
             return "has invalid value for key auth-extra-groups"
         return ""

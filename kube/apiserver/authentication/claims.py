@@ -25,13 +25,13 @@ USER: Final = "user"
 
 Claims = Mapping[str, Any]
 
-_TYPES: Final = {CLAIMS: map_of(STRING, DYN), USER: USER_INFO}
+_CEL_VARIABLE_TYPES: Final = {CLAIMS: map_of(STRING, DYN), USER: USER_INFO}
 
 
 @memoize(256)
 def compile_expression(source: str, variable: str) -> Program:
     """Raises CompileError."""
-    return Environment({variable: _TYPES[variable]}).compile(source)
+    return Environment({variable: _CEL_VARIABLE_TYPES[variable]}).compile(source)
 
 
 class ClaimMapper:

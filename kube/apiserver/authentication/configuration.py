@@ -71,9 +71,9 @@ class AnonymousAuthConfig(_ConfigSection, frozen=True):
     conditions: tuple[AnonymousCondition, ...] = ()
 
 
-ANYONE: Final = AnonymousAuthConfig(enabled=True)
+ALLOW_ANONYMOUS: Final = AnonymousAuthConfig(enabled=True)
 NO_ONE: Final = AnonymousAuthConfig(enabled=False)
-"""``ANYONE`` and ``NO_ONE`` are the values of ``--anonymous-auth``."""
+"""``ALLOW_ANONYMOUS`` and ``NO_ONE`` are the values of ``--anonymous-auth``."""
 
 
 class AuthenticationConfiguration(_ConfigSection, frozen=True):

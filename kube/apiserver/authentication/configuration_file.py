@@ -18,8 +18,8 @@ from kube.cel.types import BOOL
 
 _BOTH_SET_MESSAGE: Final = "claim and expression can't both be set"
 _NEITHER_SET_MESSAGE: Final = "claim or expression is required"
-_NOT_WITH_EXPRESSION: Final = "may not be specified when expression is set"
-_RESERVED: Final = (".kubernetes.io", ".k8s.io")
+_EXPRESSION_CONFLICT_MESSAGE: Final = "may not be specified when expression is set"
+_RESERVED_DOMAINS: Final = (".kubernetes.io", ".k8s.io")
 
 
 def load_configuration(
@@ -125,7 +125,7 @@ def _validate_rule(rule: authentication.ClaimOrUserValidationRule, field: Field)
             field.child("message").report_invalid(rule.message, "may not be specified when claim is set")
     elif rule.expression:
         if rule.required_value:
-            field.child("requiredValue").report_invalid(rule.required_value, _NOT_WITH_EXPRESSION)
+            field.child("requiredValue").report_invalid(rule.required_value, _EXPRESSION_CONFLICT_MESSAGE)
         return _compile_and_validate(rule.expression, field.child("expression"), CLAIMS, is_rule=True)
     else:
         field.required(_NEITHER_SET_MESSAGE)
@@ -147,7 +147,7 @@ def _validate_mappings(
         validate_domain_prefixed_path(extra.key, key)
         if extra.key != extra.key.lower():
             key.report_invalid(extra.key, "must be lowercase")
-        if f".{extra.key.partition('/')[0]}".endswith(_RESERVED):
+        if f".{extra.key.partition('/')[0]}".endswith(_RESERVED_DOMAINS):
             why = "k8s.io, kubernetes.io and their subdomains are reserved for Kubernetes use"
             key.report_invalid(extra.key, why)
         key.check_unique(extra.key, seen)
@@ -170,7 +170,7 @@ def _validate_claim_or_expression(
         field.report_invalid("", _BOTH_SET_MESSAGE)
     elif mapped.expression:
         if mapped.prefix is not None:
-            field.child("prefix").report_invalid(mapped.prefix, _NOT_WITH_EXPRESSION)
+            field.child("prefix").report_invalid(mapped.prefix, _EXPRESSION_CONFLICT_MESSAGE)
         return _compile_and_validate(mapped.expression, field.child("expression"), CLAIMS)
     elif mapped.claim and mapped.prefix is None and prefixed:
         why = "prefix is required when claim is set. It can be set to an empty string to disable prefixing"

@@ -17,7 +17,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_private_key
 from msgspec import Struct
 
-from kube.apiserver.pki import IS_REPRODUCIBLE
+from kube.apiserver.pki import HAS_DETERMINISTIC_ECDSA
 
 AnyPublicKey = rsa.RSAPublicKey | ec.EllipticCurvePublicKey
 
@@ -157,7 +157,7 @@ class SigningKey:
             return self._key.sign(data, padding.PKCS1v15(), digest)
         size = (self._key.curve.key_size + 7) // 8
         numbers = decode_dss_signature(
-            self._key.sign(data, ec.ECDSA(digest, deterministic_signing=IS_REPRODUCIBLE))
+            self._key.sign(data, ec.ECDSA(digest, deterministic_signing=HAS_DETERMINISTIC_ECDSA))
         )
         return b"".join(number.to_bytes(size, "big") for number in numbers)
 

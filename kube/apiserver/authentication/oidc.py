@@ -24,14 +24,14 @@ from kube.base.cache import LruCache
 from kube.base.clock import Clock
 
 WELL_KNOWN: Final = "/.well-known/openid-configuration"
-_SECONDS: Final = 30.0
+_REQUEST_TIMEOUT_SECONDS: Final = 30.0
 """The timeout for requests to a provider."""
 _REFETCH_INTERVAL: Final = 10.0
 _MAX_KEY_FETCHES: Final = 5
 """The maximum number of times per ``_REFETCH_INTERVAL`` that a provider's keys are fetched. A token with an
 unknown key ID triggers at most one fetch, but without this limit, forged tokens could flood the provider.
 """
-_GOOGLE: Final = "accounts.google.com"
+_GOOGLE_ISSUER: Final = "accounts.google.com"
 """The only issuer whose `iss` claim may omit the URL scheme."""
 _LEEWAY: Final = 60.0
 _CACHE_SIZE: Final = 1024
@@ -217,7 +217,7 @@ class OidcAuthenticator:
         """Raises OutgoingRequestError."""
         headers = (("Authorization", f"Bearer {token}"),) if token else ()
         target = Target(url=url, trust=self._trust, headers=headers, is_guarded=False)
-        answer = await self._client().request(target, "GET", seconds=_SECONDS)
+        answer = await self._client().request(target, "GET", seconds=_REQUEST_TIMEOUT_SECONDS)
         if answer.status != 200:
             raise OutgoingRequestError(f"{url} answered {answer.status}")
         return answer.body
@@ -234,7 +234,7 @@ def _parse_unverified(text: str) -> tuple[jwt.ParsedJwt | None, Claims]:
 
 def _get_issuer(claims: Claims) -> str:
     issuer = str(claims.get("iss", ""))
-    return f"https://{_GOOGLE}" if issuer == _GOOGLE else issuer
+    return f"https://{_GOOGLE_ISSUER}" if issuer == _GOOGLE_ISSUER else issuer
 
 
 def _oidc_error(why: str) -> InvalidCredentialsError:

@@ -7,7 +7,7 @@ from msgspec import Struct
 
 from kube.api.releases.features import EnabledFeatureGates
 from kube.apimachinery.config_files import ConfigurationError
-from kube.apiserver.authentication.configuration import ANYONE, NO_ONE, AuthenticationConfiguration
+from kube.apiserver.authentication.configuration import ALLOW_ANONYMOUS, NO_ONE, AuthenticationConfiguration
 from kube.apiserver.authentication.jwt import ALGORITHMS, SigningKey, VerifyingKey
 from kube.apiserver.authentication.request_header import RequestHeader
 from kube.apiserver.authentication.service_account_claims import DEFAULT_ISSUER
@@ -64,7 +64,7 @@ def check_authentication_gates(options: AuthenticationOptions, features: Enabled
         raise ConfigurationError(
             "set --feature-gates=StructuredAuthenticationConfiguration=true to use authentication-config file"
         )
-    is_from_flag = anonymous is None or anonymous is ANYONE or anonymous is NO_ONE
+    is_from_flag = anonymous is None or anonymous is ALLOW_ANONYMOUS or anonymous is NO_ONE
     if not is_from_flag and "AnonymousAuthConfigurableEndpoints" not in features:
         why = "anonymous is not supported when AnonymousAuthConfigurableEndpoints feature gate is disabled"
         raise ConfigurationError(f"anonymous: Forbidden: {why}")

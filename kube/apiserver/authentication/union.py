@@ -2,7 +2,7 @@
 
 from kube.api.types.authentication_v1 import UserInfo
 from kube.apimachinery.errors import ApiError, unauthorized
-from kube.apiserver.authentication.configuration import ANYONE, AnonymousAuthConfig
+from kube.apiserver.authentication.configuration import ALLOW_ANONYMOUS, AnonymousAuthConfig
 from kube.apiserver.authentication.interface import (
     ANONYMOUS_USER,
     Authenticator,
@@ -20,7 +20,9 @@ class RequestAuthenticator:
     anonymous, if the configuration allows it.
     """
 
-    def __init__(self, *authenticators: Authenticator, anonymous: AnonymousAuthConfig = ANYONE) -> None:
+    def __init__(
+        self, *authenticators: Authenticator, anonymous: AnonymousAuthConfig = ALLOW_ANONYMOUS
+    ) -> None:
         self._authenticators = authenticators
         self._anonymous = anonymous.enabled
         self._anonymous_paths = frozenset(condition.path for condition in anonymous.conditions)

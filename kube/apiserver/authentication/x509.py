@@ -24,7 +24,7 @@ _CACHE_SIZE: Final = 1024
 """The number of parsed certificates to cache. Parsing takes 100 µs, and most requests reuse a certificate."""
 
 _HOUR: Final = 3600
-_VALIDITY: Final = tuple(
+_CERTIFICATE_EXPIRY_BUCKETS: Final = tuple(
     _HOUR * hours for hours in (0, 0.5, 1, 2, 6, 12, 24, 48, 96, 168, 30 * 24, 90 * 24, 180 * 24, 360 * 24)
 )
 
@@ -36,7 +36,7 @@ class CertificateAuthenticator:
         self._remaining = metrics.histogram(
             "apiserver_client_certificate_expiration_seconds",
             "Remaining lifetime of the client certificates used in requests, in seconds.",
-            buckets=_VALIDITY,
+            buckets=_CERTIFICATE_EXPIRY_BUCKETS,
         ).get_or_create_series()
         self._known: LruCache[bytes, tuple[UserInfo | None, float, float]] = LruCache(_CACHE_SIZE)
 

@@ -13,28 +13,28 @@ from kube.cel.environment import Environment, Program
 from kube.cel.errors import EvaluationError
 from kube.cel.types import STRING, list_of, map_of
 
-_STRINGS: Final = list_of(STRING)
+_STRING_LIST_TYPE: Final = list_of(STRING)
 
 
-_REQUIREMENTS: Final = list_of(
-    build_cel_object_type("SelectorRequirement", key=STRING, operator=STRING, values=_STRINGS)
+_REQUIREMENT_LIST_TYPE: Final = list_of(
+    build_cel_object_type("SelectorRequirement", key=STRING, operator=STRING, values=_STRING_LIST_TYPE)
 )
-_REQUEST: Final = build_cel_object_type(
+_REQUEST_CEL_TYPE: Final = build_cel_object_type(
     "SubjectAccessReviewSpec",
     resourceAttributes=build_cel_object_type(
         "ResourceAttributes",
         **dict.fromkeys(("namespace", "verb", "group", "version", "resource", "subresource", "name"), STRING),
         fieldSelector=build_cel_object_type(
-            "FieldSelectorAttributes", rawSelector=STRING, requirements=_REQUIREMENTS
+            "FieldSelectorAttributes", rawSelector=STRING, requirements=_REQUIREMENT_LIST_TYPE
         ),
         labelSelector=build_cel_object_type(
-            "LabelSelectorAttributes", rawSelector=STRING, requirements=_REQUIREMENTS
+            "LabelSelectorAttributes", rawSelector=STRING, requirements=_REQUIREMENT_LIST_TYPE
         ),
     ),
     nonResourceAttributes=build_cel_object_type("NonResourceAttributes", path=STRING, verb=STRING),
     user=STRING,
-    groups=_STRINGS,
-    extra=map_of(STRING, _STRINGS),
+    groups=_STRING_LIST_TYPE,
+    extra=map_of(STRING, _STRING_LIST_TYPE),
     uid=STRING,
 )
 
@@ -42,7 +42,7 @@ _REQUEST: Final = build_cel_object_type(
 @memoize(256)
 def compile_condition(source: str) -> Program:
     """Raises CompileError."""
-    return Environment({"request": _REQUEST}).compile(source)
+    return Environment({"request": _REQUEST_CEL_TYPE}).compile(source)
 
 
 class ConditionMatcher:

@@ -52,9 +52,9 @@ class ObjectCacheReader(Protocol):
 Caches = Callable[[str, str], ObjectCacheReader]
 """Returns the watch cache for an API group and resource."""
 
-_READ: Final = frozenset(("get", "list", "watch"))
-_WRITE: Final = frozenset(("get", "create", "update", "patch", "delete"))
-_CHANGE: Final = frozenset(("update", "patch"))
+_READ_VERBS: Final = frozenset(("get", "list", "watch"))
+_SINGLE_OBJECT_VERBS: Final = frozenset(("get", "create", "update", "patch", "delete"))
+_UPDATE_VERBS: Final = frozenset(("update", "patch"))
 
 _POD_REFERENCE_GETTERS: Final[Mapping[str, Callable[[Pod], Iterable[str]]]] = {
     "configmaps": references.pod_config_map_names,
@@ -116,7 +116,7 @@ class NodeAuthorizer:
     # -- objects that pods need
 
     def _authorize_read(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
-        if attributes.verb not in _READ:
+        if attributes.verb not in _READ_VERBS:
             return _no_opinion("can only read resources of this type")
         if attributes.subresource:
             return _no_opinion("cannot read subresource")
@@ -134,7 +134,7 @@ class NodeAuthorizer:
     def _authorize_pvc(self, node: str, attributes: Attributes) -> AuthorizationVerdict:
         if attributes.subresource != "status":
             return self._authorize_get(node, attributes)
-        if attributes.verb not in _CHANGE:
+        if attributes.verb not in _UPDATE_VERBS:
             return _no_opinion("can only get/update/patch this type")
         return self._authorize_if_used_by_node(node, attributes)
 
@@ -154,7 +154,7 @@ class NodeAuthorizer:
         match attributes.subresource:
             case "" if verb == "get":
                 return self._authorize_if_used_by_node(node, attributes)
-            case "" if verb in _READ:
+            case "" if verb in _READ_VERBS:
                 if _selector_requires(attributes, "spec.nodeName", node):
                     return ALLOWED
                 if _requested_name(attributes):
@@ -162,7 +162,7 @@ class NodeAuthorizer:
                 return _no_opinion("can only list/watch pods with spec.nodeName field selector")
             case "" if verb in ("create", "delete"):  # NodeRestriction allows only the node's own mirror pods
                 return ALLOWED
-            case "status" if verb in _CHANGE:
+            case "status" if verb in _UPDATE_VERBS:
                 return ALLOWED
             case "eviction" if verb == "create":
                 return ALLOWED
@@ -174,7 +174,7 @@ class NodeAuthorizer:
             return _no_opinion("cannot authorize ResourceSlice subresources")
         if verb == "create":
             return ALLOWED
-        if verb in _WRITE:
+        if verb in _SINGLE_OBJECT_VERBS:
             return self._authorize_if_used_by_node(node, attributes)
         if not self._needs_selectors or _selector_requires(attributes, "spec.nodeName", node):
             return ALLOWED
@@ -188,7 +188,7 @@ class NodeAuthorizer:
             return ALLOWED
         if verb == "get":
             return self._authorize_if_used_by_node(node, attributes)
-        if verb not in _READ:
+        if verb not in _READ_VERBS:
             return _no_opinion(f"nodes may not {verb} podcertificaterequests")
         if _selector_requires(attributes, "spec.nodeName", node):
             return ALLOWED
@@ -270,7 +270,7 @@ def _authorize_by_static_rules(
 
 
 def _authorize_lease(node: str, attributes: Attributes) -> AuthorizationVerdict:
-    if attributes.verb not in _WRITE:
+    if attributes.verb not in _SINGLE_OBJECT_VERBS:
         return _no_opinion("can only get, create, update, patch, or delete a node lease")
     if attributes.namespace != NODE_LEASE_NAMESPACE:
         return _no_opinion(f"can only access leases in the {quote(NODE_LEASE_NAMESPACE)} system namespace")
@@ -280,7 +280,7 @@ def _authorize_lease(node: str, attributes: Attributes) -> AuthorizationVerdict:
 
 
 def _authorize_csi_node(node: str, attributes: Attributes) -> AuthorizationVerdict:
-    if attributes.verb not in _WRITE:
+    if attributes.verb not in _SINGLE_OBJECT_VERBS:
         return _no_opinion("can only get, create, update, patch, or delete a CSINode")
     if attributes.subresource:
         return _no_opinion("cannot authorize CSINode subresources")
@@ -292,12 +292,12 @@ def _authorize_csi_node(node: str, attributes: Attributes) -> AuthorizationVerdi
 def _authorize_node(node: str, attributes: Attributes) -> AuthorizationVerdict:
     verb = attributes.verb
     if attributes.subresource == "status":
-        return ALLOWED if verb in _CHANGE else NO_OPINION
+        return ALLOWED if verb in _UPDATE_VERBS else NO_OPINION
     if attributes.subresource:
         return NO_OPINION
-    if verb == "create" or verb in _CHANGE:
+    if verb == "create" or verb in _UPDATE_VERBS:
         return ALLOWED
-    if verb not in _READ:
+    if verb not in _READ_VERBS:
         return NO_OPINION
     name = _requested_name(attributes)
     if name == node:

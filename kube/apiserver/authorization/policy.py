@@ -75,12 +75,12 @@ _VIEW: Final = (
     build_policy_rule(READ, "resource.k8s.io", "resourceclaims resourceclaims/status resourceclaimtemplates"),
 )
 
-_CONNECT: Final = "pods/attach pods/proxy pods/exec pods/portforward"
+_POD_CONNECT_SUBRESOURCES: Final = "pods/attach pods/proxy pods/exec pods/portforward"
 
 _EDIT: Final = (
-    build_policy_rule(READ, "core", f"{_CONNECT} secrets services/proxy"),
+    build_policy_rule(READ, "core", f"{_POD_CONNECT_SUBRESOURCES} secrets services/proxy"),
     build_policy_rule("impersonate", "core", "serviceaccounts"),
-    build_policy_rule(WRITE, "core", f"pods {_CONNECT}"),
+    build_policy_rule(WRITE, "core", f"pods {_POD_CONNECT_SUBRESOURCES}"),
     build_policy_rule("create", "core", "pods/eviction"),
     build_policy_rule(
         WRITE,
@@ -186,8 +186,8 @@ _SCHEDULER_RULES: Final = (
     build_policy_rule("update patch", "resource.k8s.io", "resourceclaims/binding"),
 )
 
-_HEALTH: Final = ("/livez", "/readyz", "/healthz")
-_VERSION: Final = ("/version", "/version/")
+_HEALTH_PATHS: Final = ("/livez", "/readyz", "/healthz")
+_VERSION_PATHS: Final = ("/version", "/version/")
 
 
 def _signer_approver_rules(signer: str) -> tuple[PolicyRule, ...]:
@@ -200,17 +200,17 @@ _CERTIFICATES: Final = "system:certificates.k8s.io"
 RULES: Final[Mapping[str, tuple[PolicyRule, ...]]] = MappingProxyType({
     "cluster-admin": (build_policy_rule("*", "*", "*"), PolicyRule(verbs=("*",), non_resource_urls=("*",))),
     "system:discovery": (
-        build_non_resource_rule(*_HEALTH, *_VERSION, "/openapi", "/openapi/*", "/api", "/api/*", "/apis", "/apis/*"),
+        build_non_resource_rule(*_HEALTH_PATHS, *_VERSION_PATHS, "/openapi", "/openapi/*", "/api", "/api/*", "/apis", "/apis/*"),
     ),
     "system:monitoring": (
-        build_non_resource_rule("/metrics", "/metrics/slis", *_HEALTH, *(f"{path}/*" for path in _HEALTH), "/flagz", "/statusz"),
+        build_non_resource_rule("/metrics", "/metrics/slis", *_HEALTH_PATHS, *(f"{path}/*" for path in _HEALTH_PATHS), "/flagz", "/statusz"),
         build_policy_rule("get", "core", "nodes/metrics"),
     ),
     "system:basic-user": (
         build_policy_rule("create", "authorization.k8s.io", "selfsubjectaccessreviews selfsubjectrulesreviews"),
         build_policy_rule("create", "authentication.k8s.io", "selfsubjectreviews"),
     ),
-    "system:public-info-viewer": (build_non_resource_rule(*_HEALTH, *_VERSION),),
+    "system:public-info-viewer": (build_non_resource_rule(*_HEALTH_PATHS, *_VERSION_PATHS),),
     "system:aggregate-to-admin": (
         build_policy_rule("create", "authorization.k8s.io", "localsubjectaccessreviews"),
         build_policy_rule(READ_WRITE, GROUP, "roles rolebindings"),

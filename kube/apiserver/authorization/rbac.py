@@ -20,7 +20,7 @@ from kube.base.cache import LruCache
 GROUP: Final = "rbac.authorization.k8s.io"
 ALL: Final = "*"
 
-_MAX_KNOWN: Final = 4096
+_VERDICT_CACHE_SIZE: Final = 4096
 
 AnyRole = rbac_v1.Role | rbac_v1.ClusterRole
 AnyBinding = rbac_v1.RoleBinding | rbac_v1.ClusterRoleBinding
@@ -92,7 +92,9 @@ class RbacPolicy:
         self._bindings: dict[tuple[str, str], AnyBinding] = {}
         self._grants: dict[tuple[str, str, str], dict[tuple[str, str], tuple[_RoleGrant, ...]]] = {}
         """Maps (namespace, subject kind, subject name) to the subject's grants, keyed by binding."""
-        self._verdict_cache: LruCache[tuple[object, ...], AuthorizationVerdict] = LruCache(_MAX_KNOWN)
+        self._verdict_cache: LruCache[tuple[object, ...], AuthorizationVerdict] = LruCache(
+            _VERDICT_CACHE_SIZE
+        )
         """Caches "allowed" verdicts that do not depend on the object's name. Cleared when the policy changes."""
         for obj in objects:
             self.set(obj)
@@ -199,11 +201,11 @@ class RbacPolicy:
         for scope in ("", namespace) if namespace else ("",):
             for kind, names in (("User", (user.username,)), ("Group", user.groups)):
                 for name in names:
-                    for grants in self._grants.get((scope, kind, name), _NONE).values():
+                    for grants in self._grants.get((scope, kind, name), _NO_GRANTS).values():
                         yield from grants
 
 
-_NONE: Final[dict[tuple[str, str], tuple[_RoleGrant, ...]]] = {}
+_NO_GRANTS: Final[dict[tuple[str, str], tuple[_RoleGrant, ...]]] = {}
 
 
 def _subject_index_key(subject: rbac_v1.Subject, namespace: str) -> tuple[str, str] | None:

@@ -18,22 +18,22 @@ from kube.client.interface import Patch, RequestOptions
 
 APPLY_PATCH: Final = "application/apply-patch+yaml"
 
-_NO_OBJECT: Final = "error decoding patch: error unmarshaling JSON: while decoding JSON"
-_MAP: Final = "map[string]interface {}"
+_DECODE_ERROR_PREFIX: Final = "error decoding patch: error unmarshaling JSON: while decoding JSON"
+_GO_MAP_TYPE: Final = "map[string]interface {}"
 
 
 def validate_patch_options(patch: Patch, options: RequestOptions) -> None:
     """Raises ApiError (422) if the options are not valid for the patch type."""
     if patch.type == APPLY_PATCH:
-        errors = [] if options.field_manager else [_MANAGER_MISSING]
+        errors = [] if options.field_manager else [_FIELD_MANAGER_REQUIRED_ERROR]
     else:
-        errors = [] if options.force is None else [_FORCE_GIVEN]
+        errors = [] if options.force is None else [_FORCE_FORBIDDEN_ERROR]
     if errors:
         raise invalid("PatchOptions.meta.k8s.io", "", errors)
 
 
-_MANAGER_MISSING: Final = field.required(Path("fieldManager"), "is required for apply patch")
-_FORCE_GIVEN: Final = field.forbidden(Path("force"), "may not be specified for non-apply patch")
+_FIELD_MANAGER_REQUIRED_ERROR: Final = field.required(Path("fieldManager"), "is required for apply patch")
+_FORCE_FORBIDDEN_ERROR: Final = field.forbidden(Path("force"), "may not be specified for non-apply patch")
 
 
 def convert_apply_body_to_json(data: bytes) -> tuple[bytes, tuple[str, ...]]:
@@ -71,7 +71,7 @@ class ParsedApplyRequest:
         tree = parse_json(data)
         if tree is not None and not isinstance(tree, dict):
             raise bad_request(
-                f"{_NO_OBJECT}: json: cannot unmarshal {json_type_name(tree)} into Go value of type {_MAP}"
+                f"{_DECODE_ERROR_PREFIX}: json: cannot unmarshal {json_type_name(tree)} into Go value of type {_GO_MAP_TYPE}"
             )
         self.tree: JsonTree = tree or {}
 

@@ -13,7 +13,7 @@ from kube.api.resources import ObjectHandler
 from kube.api.resources.objects import copy_fields_from
 from kube.apimachinery.json.text import JsonTree
 
-_MEMBERS: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_decode_raw_fields: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
 def changes_only_named_fields(patch: JsonTree) -> bool:
@@ -33,7 +33,7 @@ def extract_fields_named_in_patch(document: bytes, patch: JsonTree) -> bytes:
 
 
 def _pick_json_fields(document: bytes, names: tuple[str, ...]) -> dict[str, msgspec.Raw]:
-    members = _MEMBERS(document)
+    members = _decode_raw_fields(document)
     return {name: members[name] for name in names if name in members}
 
 

@@ -14,7 +14,7 @@ from kube.apimachinery.json.text import JsonTree, parse_json
 from kube.apimachinery.managedfields import validation
 from kube.apimachinery.managedfields.elements import ElementError
 from kube.apimachinery.managedfields.manager import (
-    RESET,
+    RESET_MANAGED_FIELDS,
     Entries,
     FieldManager,
     ManagedFieldsError,
@@ -32,7 +32,7 @@ from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.errors import split_api_version
 from kube.apiserver.registry.given_lists import (
-    ALWAYS_PRESENT,
+    ALWAYS_SERIALIZED_LISTS,
     EXPLICIT_EMPTY,
     ListPath,
     pop_explicit_empty_lists,
@@ -104,7 +104,7 @@ class ManagedFieldsTracker:
         self._version = body.api_version
         self._objects = body.objects
         self._subresource = subresource
-        self._lists = ALWAYS_PRESENT.get((self._version, self._kind), ())
+        self._lists = ALWAYS_SERIALIZED_LISTS.get((self._version, self._kind), ())
         self._versions = _KindVersionConverter(table, body, conversions)
         keep = reset_fields_filter(resource, subresource, features)
         is_same_elsewhere = table.is_builtin(resource) or subresource == "status"
@@ -250,7 +250,7 @@ class ManagedFieldsTracker:
         stored entries.
         """
         if not self._subresource and given and given != held:
-            if given == RESET:
+            if given == RESET_MANAGED_FIELDS:
                 return ManagedFieldsState()
             try:
                 return ManagedFieldsState(given, are_stored=False)

@@ -44,9 +44,9 @@ JSON_PATCH: Final = "application/json-patch+json"
 MERGE_PATCH: Final = "application/merge-patch+json"
 STRATEGIC_MERGE_PATCH: Final = "application/strategic-merge-patch+json"
 
-_UNTYPED: Final = (JSON_PATCH, MERGE_PATCH)
+_SCHEMALESS_PATCH_TYPES: Final = (JSON_PATCH, MERGE_PATCH)
 
-_SCALARS: Final = ("string", "bool", "int32", "int64", "float64")
+_GO_SCALAR_TYPES: Final = ("string", "bool", "int32", "int64", "float64")
 
 
 class Patcher:
@@ -65,7 +65,9 @@ class Patcher:
         patches.
         """
         accepted = (
-            _UNTYPED if is_custom or objects.patch_schema is None else (*_UNTYPED, STRATEGIC_MERGE_PATCH)
+            _SCHEMALESS_PATCH_TYPES
+            if is_custom or objects.patch_schema is None
+            else (*_SCHEMALESS_PATCH_TYPES, STRATEGIC_MERGE_PATCH)
         )
         if patch.type not in accepted:
             raise errors.unsupported_media_type((*accepted, APPLY_PATCH))
@@ -139,7 +141,7 @@ class Patcher:
         if self._objects.must_name_kind:
             raise self._type_meta_error(obj, data)
         kind, api_version = obj.kind or own.kind, obj.api_version or own.api_version
-        if self._type in _UNTYPED and (kind, api_version) != (own.kind, own.api_version):
+        if self._type in _SCHEMALESS_PATCH_TYPES and (kind, api_version) != (own.kind, own.api_version):
             known = build_builtin_resource_table().by_api_version(api_version, kind) is not None
             group, _ = split_api_version(own.api_version)
             raise self._invalid_patch_error(
@@ -191,7 +193,7 @@ def converter_error_message(error: serializer.DecodeError) -> str:
         return f"json: cannot unmarshal {mismatch.shown} into Go value of type {wanted}"
     if wanted.startswith(("[]", "map[")):
         return f"cannot restore {'slice' if wanted.startswith('[]') else 'map'} from {held}"
-    if wanted not in _SCALARS:
+    if wanted not in _GO_SCALAR_TYPES:
         return f"cannot restore struct from: {held}"
     if (held, wanted) == ("int64", "string"):
         return f"cannot convert {held} to {format_expected_go_type(mismatch)}"
@@ -204,9 +206,11 @@ def _parse_patch(patch: Patch, mode: str) -> tuple[JsonTree, tuple[str, ...]]:
     """Returns the parsed patch and messages about its duplicate and unknown fields. Raises ApiError (400)."""
     charge_loop_work_budget(2 * len(patch.data))
     strict = mode != serializer.IGNORE
-    prefix = "error decoding patch: " if strict and patch.type in _UNTYPED else ""
+    prefix = "error decoding patch: " if strict and patch.type in _SCHEMALESS_PATCH_TYPES else ""
     try:
-        decoded = serializer.decode_json_tree(patch.data, mode, verbatim=patch.type in _UNTYPED)
+        decoded = serializer.decode_json_tree(
+            patch.data, mode, verbatim=patch.type in _SCHEMALESS_PATCH_TYPES
+        )
     except serializer.DecodeError as error:
         # A patch with a huge number or too much nesting is still valid JSON, so report the specific error for
         # it.

@@ -16,7 +16,7 @@ from kube.apiserver.backend.conversions import WebhookConversions
 from kube.apiserver.backend.managed_fields import ManagedFieldsTracker
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.metadata import with_managed_fields
-from kube.apiserver.registry.rest import METHODS, Registry, Result, StatusResult
+from kube.apiserver.registry.rest import HANDLER_METHOD_BY_VERB, Registry, Result, StatusResult
 from kube.apiserver.registry.selection import SelectorCompiler
 from kube.apiserver.storage.interface import (
     ListOptions,
@@ -29,9 +29,9 @@ from kube.base.checkpoints import iter_batches_with_checkpoints
 from kube.base.offload import offload
 from kube.base.on_demand import cached_property
 
-_WITHOUT_MANAGERS: Final = ("Binding", "Eviction")
+_KINDS_WITHOUT_MANAGED_FIELDS: Final = ("Binding", "Eviction")
 """Request kinds that have no managedFields, because they are neither stored nor returned."""
-_TOO_LARGE: Final = (
+_TOO_LARGE_WARNING: Final = (
     "the object is too large to store all its managedFields, so only the Apply entries are kept"
 )
 
@@ -71,7 +71,9 @@ class ServedResourceContext:
                 self.body = row
                 self.is_stored_version = True
         self.objects = self.body.objects
-        self._served = {verb for verb in self.verbs if hasattr(self.rest, METHODS.get(verb, verb))}
+        self._served = {
+            verb for verb in self.verbs if hasattr(self.rest, HANDLER_METHOD_BY_VERB.get(verb, verb))
+        }
 
     # The following properties are created on first use, because most resources are only ever watched.
 
@@ -85,7 +87,7 @@ class ServedResourceContext:
 
     @cached_property
     def _field_manager(self) -> ManagedFieldsTracker | None:
-        if self.body.kind in _WITHOUT_MANAGERS:
+        if self.body.kind in _KINDS_WITHOUT_MANAGED_FIELDS:
             return None
         table = self._registry.table
         return ManagedFieldsTracker(
@@ -197,7 +199,7 @@ class ServedResourceContext:
         # The object was too large to store. On this retry, keep only the managedFields entries of Apply
         # operations.
         if not has_managers:
-            ctx.warn(_TOO_LARGE)
+            ctx.warn(_TOO_LARGE_WARNING)
             new = with_managed_fields(
                 new, tuple(each for each in new.metadata.managed_fields if each.operation == "Apply")
             )

@@ -41,8 +41,8 @@ else:
 
 MIN_WATCH_SECONDS: Final = 1800.0
 """A watch without timeoutSeconds lasts between one and two times this long (upstream's --min-request-timeout)."""
-_NAMED: Final = frozenset(("get", "update", "patch", "delete"))
-_VERBS: Final = _NAMED | {"list", "create", "deletecollection"}
+_VERBS_REQUIRING_NAME: Final = frozenset(("get", "update", "patch", "delete"))
+_VERBS: Final = _VERBS_REQUIRING_NAME | {"list", "create", "deletecollection"}
 
 
 class VerbDispatcher:
@@ -243,7 +243,7 @@ class VerbDispatcher:
 def _check_verb_and_scope(target: ServedResourceContext, ctx: Context) -> None:
     """Raises ApiError (400, 405) if the verb can't be used with this resource, namespace and name."""
     target.require_supported_verb(ctx.verb)
-    if ctx.verb in _NAMED:
+    if ctx.verb in _VERBS_REQUIRING_NAME:
         if not ctx.name:
             raise bad_request("name must be provided")
     elif target.resource.namespaced and not ctx.namespace and ctx.verb != "list":

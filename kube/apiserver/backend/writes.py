@@ -152,7 +152,7 @@ class WriteHandler:
         options, store = _effective_delete_options(ctx), target.rest
         if options.ignore_store_read_error_with_cluster_breaking_potential:
             why = "is not allowed with DELETECOLLECTION, try again after removing the option"
-            fault = field.invalid(corrupt_object_deleter.OPTION, True, why)
+            fault = field.invalid(corrupt_object_deleter.UNSAFE_DELETE_OPTION_PATH, True, why)
             raise invalid("DeleteOptions.meta.k8s.io", "", [fault])
         list_options = await target.build_list_options(ctx)
         if not isinstance(store, Store):

@@ -16,8 +16,14 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import asdict, replace
 
-from kube.api.helpers.legacy_tokens import SINCE, TRACKING, TRACKING_NAMESPACE, format_date, parse_date
-from kube.api.helpers.services import RANGE_FINALIZER
+from kube.api.helpers.legacy_tokens import (
+    TRACKING_CONFIG_MAP_NAME,
+    TRACKING_NAMESPACE,
+    TRACKING_SINCE_KEY,
+    format_date,
+    parse_date,
+)
+from kube.api.helpers.services import SERVICE_CIDR_FINALIZER
 from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.api.resources import POD_GROUPS
 from kube.api.types.core_v1 import ConfigMap, Endpoints, Namespace, Service
@@ -50,18 +56,18 @@ PRIORITY_CLASSES: Final = (
 )
 """Upstream's two system PriorityClasses, which have the highest priorities."""
 
-_AUTHENTICATION: Final = "extension-apiserver-authentication"
-_RESTORED: Final = (
+_AUTHENTICATION_CONFIG_MAP: Final = "extension-apiserver-authentication"
+_RESTORED_OBJECTS: Final = (
     (Namespace, "", ""),
-    (ConfigMap, "kube-system", _AUTHENTICATION),
+    (ConfigMap, "kube-system", _AUTHENTICATION_CONFIG_MAP),
     *((kind, kubernetes.NAMESPACE, kubernetes.NAME) for kind in (Service, Endpoints)),
     (EndpointSlice, kubernetes.NAMESPACE, ""),
 )
 """The objects that the running server restores if they change, as (kind, namespace, name). "" is a wildcard."""
 
-_FLOW_CONTROL: Final = "api-priority-and-fairness-config-producer-v1"
+_FLOW_CONTROL_FIELD_MANAGER: Final = "api-priority-and-fairness-config-producer-v1"
 _ATTEMPTS: Final = 5
-_IMMUTABLE: Final = ("role_ref", "address_type")
+_IMMUTABLE_FIELDS: Final = ("role_ref", "address_type")
 """Immutable fields. To change them, the object is deleted and recreated."""
 
 Merge = Callable[[Any, Any], Any]
@@ -107,7 +113,7 @@ class DefaultObjectBootstrapper:
         alarm = WakeOnChangeSink()
         with ExitStack() as watches:
             try:
-                for kind, namespace, name in _RESTORED:
+                for kind, namespace, name in _RESTORED_OBJECTS:
                     options = RequestOptions(
                         field_selector=name and f"metadata.name={name}", send_initial_events=False
                     )
@@ -133,7 +139,7 @@ class DefaultObjectBootstrapper:
         """Ensures that the default priority levels and flow schemas exist. Raises ApiError."""
         wanted = tuple(flow_control.iter_default_flowcontrol_objects())
         await self._ensure_default_objects(
-            wanted, flow_control.merge_default_spec, field_manager=_FLOW_CONTROL
+            wanted, flow_control.merge_default_spec, field_manager=_FLOW_CONTROL_FIELD_MANAGER
         )
 
     async def ensure_kubernetes_service(self, service_ip: str, port: int, *, update: bool = True) -> None:
@@ -145,7 +151,7 @@ class DefaultObjectBootstrapper:
 
     async def ensure_service_cidr(self, cidrs: str, now: float) -> None:
         """Ensures that the default ServiceCIDR, `kubernetes`, exists and is ready. Raises ApiError."""
-        metadata = ObjectMeta(name=kubernetes.NAME, finalizers=(RANGE_FINALIZER,))
+        metadata = ObjectMeta(name=kubernetes.NAME, finalizers=(SERVICE_CIDR_FINALIZER,))
         wanted = ServiceCIDR(metadata=metadata, spec=ServiceCIDRSpec(cidrs=tuple(cidrs.split(","))))
         await self._ensure_objects([wanted], _merge_by_keeping_existing)
         stored = await self._client.get(ServiceCIDR, kubernetes.NAME)
@@ -187,14 +193,15 @@ class DefaultObjectBootstrapper:
         for name, value in asdict(proxies).items():
             if name != "client_ca" and (value or name != "uid_headers"):
                 data[f"requestheader-{name.replace('_', '-')}"] = msgspec.json.encode(value).decode()
-        metadata = ObjectMeta(name=_AUTHENTICATION, namespace="kube-system")
+        metadata = ObjectMeta(name=_AUTHENTICATION_CONFIG_MAP, namespace="kube-system")
         await self._ensure_objects([ConfigMap(metadata=metadata, data=data)], _merge_authentication_config)
 
     async def ensure_legacy_token_tracking(self, now: float) -> None:
         """Writes the ConfigMap that records when tracking of legacy token use began. Raises ApiError."""
-        metadata = ObjectMeta(name=TRACKING, namespace=TRACKING_NAMESPACE)
+        metadata = ObjectMeta(name=TRACKING_CONFIG_MAP_NAME, namespace=TRACKING_NAMESPACE)
         await self._ensure_objects(
-            [ConfigMap(metadata=metadata, data={SINCE: format_date(now)})], _merge_token_tracking_date
+            [ConfigMap(metadata=metadata, data={TRACKING_SINCE_KEY: format_date(now)})],
+            _merge_token_tracking_date,
         )
 
     async def _ensure_default_objects(
@@ -233,7 +240,9 @@ class DefaultObjectBootstrapper:
                 merged = merge(existing, wanted)
                 if merged is None:
                     return
-                if any(getattr(merged, part, None) != getattr(existing, part, None) for part in _IMMUTABLE):
+                if any(
+                    getattr(merged, part, None) != getattr(existing, part, None) for part in _IMMUTABLE_FIELDS
+                ):
                     await self._delete_object_if_exists(existing)
                     existing = None
                     continue
@@ -286,7 +295,7 @@ def _merge_by_keeping_existing(_existing: Any, _wanted: Any) -> None:
 
 def _merge_token_tracking_date(existing: ConfigMap, wanted: ConfigMap) -> ConfigMap | None:
     """A merge function that only replaces the stored date if it is invalid."""
-    if parse_date(existing.data.get(SINCE, "")) is not None:
+    if parse_date(existing.data.get(TRACKING_SINCE_KEY, "")) is not None:
         return None
     return replace(existing, data={**existing.data, **wanted.data})
 

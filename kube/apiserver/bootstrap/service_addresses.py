@@ -43,13 +43,13 @@ from kube.client.events import WARNING, EventNameGenerator, build_object_referen
 from kube.client.typed import TypedClient
 from kube.store.errors import StoreError
 
-_SOURCE: Final = "ipallocator-repair-controller"
-_CHANGES: Final = WatchOptions(send_initial_events=False)
-_UP_TO_DATE: Final = ListOptions(selection=Selection(namespace="-", name="-"))
+_REPORTING_CONTROLLER: Final = "ipallocator-repair-controller"
+_WATCH_CHANGES_ONLY: Final = WatchOptions(send_initial_events=False)
+_CACHE_SYNC_LIST_OPTIONS: Final = ListOptions(selection=Selection(namespace="-", name="-"))
 """List options that match no objects. Listing with them is a cheap way to wait until the watch cache has
 reached the store's latest revision.
 """
-_BATCH: Final = 500
+_REPAIR_BATCH_SIZE: Final = 500
 """The number of Services repaired concurrently."""
 GRACE_SECONDS: Final = 60.0
 """An IPAddress without a Service is kept this long, because the request that created it may still store the Service."""
@@ -134,7 +134,9 @@ class IPAddressRepairController:
     async def _initial_sync(self) -> None:
         for store, take in ((self._services, self._on_service), (self._addresses, self._on_ip_address_event)):
             self._watches.append(
-                await store.storage.watch(_CHANGES, _CallbackWatchSink(take, self._on_watch_closed))
+                await store.storage.watch(
+                    _WATCH_CHANGES_ONLY, _CallbackWatchSink(take, self._on_watch_closed)
+                )
             )
         for entry in self._services.storage.peek_all():
             await checkpoint(8)
@@ -250,7 +252,7 @@ class IPAddressRepairController:
         if self._due:
             await self._wait_for_caches()
         while self._due:
-            keys = tuple(islice(self._due, _BATCH))
+            keys = tuple(islice(self._due, _REPAIR_BATCH_SIZE))
             for key in keys:
                 del self._due[key]  # remove first, so that a concurrent change requeues it
             try:
@@ -262,7 +264,7 @@ class IPAddressRepairController:
     async def _wait_for_caches(self) -> None:
         """Wait until the caches have the store's latest state."""
         for storage in (self._ips.ranges, self._services.storage, self._addresses.storage):
-            await storage.get_list(_UP_TO_DATE)
+            await storage.get_list(_CACHE_SYNC_LIST_OPTIONS)
 
     async def _repair_service(self, namespace: str, name: str, *, warns: bool) -> None:
         entry = self._services.storage.get_cached_entry(
@@ -344,8 +346,8 @@ class IPAddressRepairController:
         event = Event(
             metadata=ObjectMeta(name=name, namespace=reference.namespace or "default"),
             event_time=micro_from_seconds(now),
-            reporting_controller=_SOURCE,
-            reporting_instance=_SOURCE,
+            reporting_controller=_REPORTING_CONTROLLER,
+            reporting_instance=_REPORTING_CONTROLLER,
             action="ClusterIPAllocation" if isinstance(regarding, Service) else "IPAddressAllocation",
             reason=fault.reason,
             regarding=reference,

@@ -16,11 +16,11 @@ from kube.base.clock import Clock
 from kube.base.logging import get_logger
 from kube.store.errors import StoreError
 
-PERIOD: Final = 10.0
+REPAIR_INTERVAL_SECONDS: Final = 10.0
 """The interval between checks of the system objects, in seconds (upstream's
 DefaultEndpointReconcilerInterval).
 """
-NO_SERVER: Final = ApiServerAddress(port=6443, ip=PLACEHOLDER_IP)
+PLACEHOLDER_SERVER_ADDRESS: Final = ApiServerAddress(port=6443, ip=PLACEHOLDER_IP)
 """A placeholder, because the Endpoints need an address even if no API server is listening."""
 _RETRY: Final = Backoff(initial=0.05, cap=2.0)
 
@@ -70,7 +70,7 @@ class SystemObjectReconciler:
         async with self._lock:
             alive = (self._address,) if self._leases is None else await self._leases.register_and_list()
             await self._bootstrap.ensure_kubernetes_endpoints(
-                alive or (NO_SERVER,), tidy=alive != self._alive
+                alive or (PLACEHOLDER_SERVER_ADDRESS,), tidy=alive != self._alive
             )
             self._alive = alive
 
@@ -83,7 +83,7 @@ class SystemObjectReconciler:
             self._recreate_missing_service,
             self.ensure_endpoints,
         )
-        await self._clock.sleep(PERIOD)
+        await self._clock.sleep(REPAIR_INTERVAL_SECONDS)
         while True:
             async with self._bootstrap.watch_system_objects() as changed:
                 while True:
@@ -91,7 +91,9 @@ class SystemObjectReconciler:
                         await self._run_and_log_errors(repair)
                     if not self._errors:
                         await changed.wait()
-                    await self._clock.sleep(PERIOD - (self._clock.monotonic() - began) % PERIOD)
+                    await self._clock.sleep(
+                        REPAIR_INTERVAL_SECONDS - (self._clock.monotonic() - began) % REPAIR_INTERVAL_SECONDS
+                    )
                     if changed.has_ended:
                         break
                     changed.clear()

@@ -20,12 +20,12 @@ from kube.base.processes import has_process_exited
 from kube.store.errors import CorruptError, LeaseNotFoundError
 from kube.store.kv import KeyValue, Store, prefix_end
 
-TABLE: Final = b"/kube-actors/control-planes"
-ALIVE: Final = b"/kube-actors/alive/"
+CONTROL_PLANES_KEY: Final = b"/kube-actors/control-planes"
+LIVENESS_KEY_PREFIX: Final = b"/kube-actors/alive/"
 """The prefix of the liveness keys. Each running control plane holds a key that consists of this prefix and
 its identity.
 """
-AT_THE_STORE: Final = "store"
+IN_STORE_PROCESS: Final = "store"
 """Identifies the control plane that runs in the same process as the store. Others are identified by host and
 address.
 """
@@ -108,9 +108,9 @@ class ControlPlaneRegistry:
         numbers of the existing Nodes. Raises StoreError and any error from ``existing``.
         """
         if self._session is not None:
-            await self._session.put_key(ALIVE + new.identity.encode(), b"")
+            await self._session.put_key(LIVENESS_KEY_PREFIX + new.identity.encode(), b"")
         while True:
-            found = await self._store.range(TABLE)
+            found = await self._store.range(CONTROL_PLANES_KEY)
             table = _decode_control_planes(found.kvs[0]) if found.kvs else ()
             before = await self._find_predecessor(new, table)
             # If the list is missing, any existing Nodes belong to an earlier release, which ran a single
@@ -121,20 +121,22 @@ class ControlPlaneRegistry:
                 table, new, wanted, before=before, alive=await self._live_identities(), existing=nodes
             )
             revision = found.kvs[0].mod_revision if found.kvs else 0
-            result = await self._store.optimistic_put(TABLE, msgspec.json.encode(entered), revision)
+            result = await self._store.optimistic_put(
+                CONTROL_PLANES_KEY, msgspec.json.encode(entered), revision
+            )
             if result.succeeded:
                 return entered[-1]
 
     async def _live_identities(self) -> frozenset[str]:
-        found = await self._store.range(ALIVE, prefix_end(ALIVE), keys_only=True)
-        return frozenset(kv.key.removeprefix(ALIVE).decode() for kv in found.kvs)
+        found = await self._store.range(LIVENESS_KEY_PREFIX, prefix_end(LIVENESS_KEY_PREFIX), keys_only=True)
+        return frozenset(kv.key.removeprefix(LIVENESS_KEY_PREFIX).decode() for kv in found.kvs)
 
     async def _find_predecessor(
         self, new: ControlPlaneRegistration, table: Sequence[ControlPlaneRegistration]
     ) -> ControlPlaneRegistration | None:
         for each in table:
             if each.place == new.place and (
-                new.place == AT_THE_STORE or await self._has_exited(each, new.process)
+                new.place == IN_STORE_PROCESS or await self._has_exited(each, new.process)
             ):
                 return each
         return None
@@ -155,7 +157,7 @@ class ControlPlaneRegistry:
         return True
 
     async def _get_liveness_key_ttl(self, other: ControlPlaneRegistration) -> float:
-        found = await self._store.range(ALIVE + other.identity.encode())
+        found = await self._store.range(LIVENESS_KEY_PREFIX + other.identity.encode())
         try:
             return (await self._store.time_to_live(found.kvs[0].lease)).ttl if found.kvs else 0.0
         except LeaseNotFoundError:

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from kube.apimachinery.serializer import ensure_decoder
 from kube.apiserver.pki import (
-    CLUSTER,
+    CLUSTER_CA_NAME,
     FRONT_PROXY,
     CertificateAuthority,
     KeyPair,
@@ -24,9 +24,9 @@ from kube.base.chance import SeededRandom
 from kube.store.errors import CorruptError
 from kube.store.kv import KV, KeyValue
 
-KEYS: Final = {CLUSTER: b"/kube-actors/pki/ca", FRONT_PROXY: b"/kube-actors/pki/front-proxy-ca"}
+KEYS: Final = {CLUSTER_CA_NAME: b"/kube-actors/pki/ca", FRONT_PROXY: b"/kube-actors/pki/front-proxy-ca"}
 """Maps each CA's common name to its store key. The keys are outside ``/registry`` because they are not API objects."""
-KEY: Final = KEYS[CLUSTER]
+KEY: Final = KEYS[CLUSTER_CA_NAME]
 TOKEN_KEY: Final = b"/kube-actors/pki/sa"
 """The store key of the service account signing key, named after kubeadm's ``pki/sa.key``."""
 
@@ -39,7 +39,7 @@ class _StoredCA(Struct, frozen=True):
 
 
 async def load_or_create_stored_ca(
-    store: KV, now: float, chance: SeededRandom, common_name: str = CLUSTER
+    store: KV, now: float, chance: SeededRandom, common_name: str = CLUSTER_CA_NAME
 ) -> CertificateAuthority:
     """Returns the stored CA, creating it if it is missing. A CA that is close to expiry or not currently
     valid is renewed.

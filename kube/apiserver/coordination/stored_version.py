@@ -8,7 +8,7 @@ from kube.base.version import KUBERNETES_VERSIONS
 from kube.store.kv import KV
 
 KEY: Final = b"/kube-actors/kubernetes-version"
-_UNRECORDED: Final = "1.37"
+_VERSION_IF_UNRECORDED: Final = "1.37"
 """The version assumed if the key is missing, as in stores written by earlier releases."""
 
 
@@ -19,7 +19,7 @@ async def read_stored_kubernetes_version(store: KV, wanted: str | None) -> str:
     if found := (await store.range(KEY)).kvs:
         stored = found[0].value.decode(errors="replace")
     elif (await store.range(stored_authority.KEY)).kvs:
-        stored = _UNRECORDED
+        stored = _VERSION_IF_UNRECORDED
     else:  # the store is new, or was written by upstream Kubernetes
         return wanted or KUBERNETES_VERSIONS[-1]
     if stored not in KUBERNETES_VERSIONS:
@@ -35,5 +35,5 @@ async def read_stored_kubernetes_version(store: KV, wanted: str | None) -> str:
 async def store_kubernetes_version(store: KV, version: str) -> None:
     """Raises StoreError."""
     found = (await store.range(KEY)).kvs
-    if (found[0].value.decode() if found else _UNRECORDED) != version:
+    if (found[0].value.decode() if found else _VERSION_IF_UNRECORDED) != version:
         await store.optimistic_put(KEY, version.encode(), found[0].mod_revision if found else 0)

@@ -35,7 +35,7 @@ from kube.base.cost import charge_loop_work_budget
 from kube.base.offload import offload
 from kube.client.interface import Patch
 
-INLINE_YAML: Final = 4 * 1024
+MAX_YAML_BYTES_ON_LOOP: Final = 4 * 1024
 """The largest YAML body, in bytes, that is parsed on the event loop. Larger documents can take seconds."""
 
 Row = Resource | Subresource
@@ -113,7 +113,7 @@ class BodyReader:
         if kind != APPLY_PATCH:
             await offload(partial(enforce_body_limits, data))
             return Patch(type=kind, data=data)
-        if len(data) <= INLINE_YAML:
+        if len(data) <= MAX_YAML_BYTES_ON_LOOP:
             return Patch(type=kind, data=data)
         try:
             async with self._long_yaml:
@@ -131,7 +131,7 @@ class BodyReader:
         try:
             if media == "protobuf":
                 data = await offload(partial(_protobuf_to_json, data, stored))
-            elif media == "yaml" and len(data) <= INLINE_YAML:
+            elif media == "yaml" and len(data) <= MAX_YAML_BYTES_ON_LOOP:
                 data = yaml_to_json(data, repeated)
             elif media == "yaml":
                 async with self._long_yaml:

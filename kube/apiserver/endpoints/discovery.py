@@ -19,7 +19,7 @@ from kube.apiserver.endpoints.encoding import encode_document
 from kube.apiserver.endpoints.requestinfo import not_found_error
 from kube.apiserver.http.messages import HttpRequest, HttpResponse
 
-_LIST: Final = "APIGroupDiscoveryList"
+_DISCOVERY_LIST_KIND: Final = "APIGroupDiscoveryList"
 
 
 def negotiate_aggregated_version(accept: str, served: tuple[str, ...]) -> str:
@@ -31,7 +31,7 @@ def negotiate_aggregated_version(accept: str, served: tuple[str, ...]) -> str:
         asked = dict(clause.parameters)
         if "as" in asked:
             version = asked.get("v", "")
-            wanted = (asked["as"], asked.get("g")) == (_LIST, AGGREGATED_GROUP)
+            wanted = (asked["as"], asked.get("g")) == (_DISCOVERY_LIST_KIND, AGGREGATED_GROUP)
             if wanted and version in served and clause.matches(negotiation.MEDIA_TYPES[0]):
                 return version
         elif any(clause.matches(media_type) for media_type in negotiation.MEDIA_TYPES):
@@ -93,7 +93,7 @@ class DiscoveryHandler:
         headers = (("ETag", found.etag), ("Vary", "Accept"), ("Cache-Control", "public"))
         if request.header("If-None-Match") == found.etag:
             return HttpResponse(304, content_type="", headers=headers)
-        content_type = f"application/json;g={AGGREGATED_GROUP};v={version};as={_LIST}"
+        content_type = f"application/json;g={AGGREGATED_GROUP};v={version};as={_DISCOVERY_LIST_KIND}"
         return HttpResponse(200, found.body, content_type, headers, document=Raw(found.body))
 
     def served_paths(self) -> list[str]:

@@ -17,7 +17,7 @@ from kube.api.resources import FOLDERS, Resource
 from kube.apimachinery.json.text import parse_json
 from kube.apimachinery.meta.v1 import ListMeta, ShardInfo, Status
 from kube.apimachinery.serializer import encode
-from kube.apiserver.endpoints.negotiation import PLAIN, ResponseRepresentation, metadata_mismatch_error
+from kube.apiserver.endpoints.negotiation import PLAIN_JSON, ResponseRepresentation, metadata_mismatch_error
 from kube.apiserver.endpoints.tables import META_GROUP, TableBuilder, partial_metadata, printer_for_list
 from kube.apiserver.http.messages import Piece
 from kube.apiserver.registry.rest import ObjectResult, Result, StatusResult
@@ -43,15 +43,15 @@ _YAML_SPLIT_THRESHOLD: Final = 128 * 1024
 """An object with more bytes of JSON than this is converted to YAML in parts."""
 _YAML_BATCH_MEMBERS: Final = 1000
 """The number of list items or map entries converted to YAML per batch."""
-_SHORT_KEY: Final = 100
+_MAX_SPLITTABLE_KEY_LENGTH: Final = 100
 """A field with a longer name than this is converted to YAML in one piece, because YAML writes long keys in a
 different syntax.
 """
-_YAML_PIECE: Final = 12 * 1024
+_YAML_BATCH_BYTES: Final = 12 * 1024
 """The number of JSON bytes converted to YAML per event loop iteration."""
-_PROTOBUF_BYTES: Final = 2
+_PROTOBUF_BYTES_PER_COST_UNIT: Final = 2
 """Converting to protobuf charges one unit of the event loop's work budget for this many bytes of JSON."""
-_PROTOBUF_PIECE: Final = 64 * 1024
+_PROTOBUF_BATCH_BYTES: Final = 64 * 1024
 """The number of JSON bytes converted to protobuf per event loop iteration."""
 _DEFAULT_ITEM_SIZE: Final = 4 * 1024
 """The assumed size of a list item whose encoded size is not known."""
@@ -86,7 +86,7 @@ async def encode_for_audit(
     record: "AuditRecord",
     result: Result,
     resource: Resource,
-    form: ResponseRepresentation = PLAIN,
+    form: ResponseRepresentation = PLAIN_JSON,
     *,
     include: str = "",
     now: float = 0.0,
@@ -138,7 +138,11 @@ def _iter_yaml_chunks(tree: dict[str, Any]) -> Iterator[bytes]:
     """
     for key in sorted(tree):
         value = tree[key]
-        if not isinstance(value, dict | list) or len(value) <= _YAML_BATCH_MEMBERS or len(key) > _SHORT_KEY:
+        if (
+            not isinstance(value, dict | list)
+            or len(value) <= _YAML_BATCH_MEMBERS
+            or len(key) > _MAX_SPLITTABLE_KEY_LENGTH
+        ):
             yield _dump_yaml({key: value})
             continue
         members = sorted(value) if isinstance(value, dict) else value
@@ -172,7 +176,7 @@ def _encode_object(
         )
     if form.media == "protobuf":
         stored = 0 if result.entry is None else result.entry.size
-        charge_loop_work_budget((stored or len(result.encoded)) // _PROTOBUF_BYTES)
+        charge_loop_work_budget((stored or len(result.encoded)) // _PROTOBUF_BYTES_PER_COST_UNIT)
         return protobuf.wrap_in_envelope(obj.api_version, obj.kind, protobuf.encode_message(obj))
     return encode_document(result.encoded, form)
 
@@ -279,11 +283,11 @@ def _encode_protobuf_list(
     made: dict[int, bytes] = {}
 
     def encode_batch(number: int, batch: Sequence[StoredObjectVersion]) -> bytes:
-        charge_loop_work_budget(sum(map(_estimate_size, batch)) // _PROTOBUF_BYTES)
+        charge_loop_work_budget(sum(map(_estimate_size, batch)) // _PROTOBUF_BYTES_PER_COST_UNIT)
         made[number] = b"".join(map(protobuf.encode_list_item, map(message, batch)))
         return b""
 
-    for number, batch in enumerate(_split_into_batches(entries, _PROTOBUF_PIECE)):
+    for number, batch in enumerate(_split_into_batches(entries, _PROTOBUF_BATCH_BYTES)):
         yield partial(encode_batch, number, batch)
     before, after = protobuf.encode_list_prefix_and_suffix(head, sum(map(len, made.values())))
     yield from _coalesce_chunks((before, *made.values(), after))
@@ -393,7 +397,7 @@ def _encode_yaml_list(
     before = {key: value for key, value in outer.items() if key < array}
     after = {key: value for key, value in outer.items() if key > array}
     yield to_yaml(encode(before)) + f"{array}:{'' if entries else ' []'}\n".encode()
-    for batch in _split_into_batches(entries, _YAML_PIECE):
+    for batch in _split_into_batches(entries, _YAML_BATCH_BYTES):
         yield partial(to_yaml, b"[%b]" % b",".join(map(item, batch)))
     if after:
         yield to_yaml(encode(after))

@@ -37,7 +37,7 @@ from kube.apiserver.authorization.interface import (
 from kube.apiserver.endpoints.access_metrics import AuthnAuthzMetrics
 from kube.apiserver.endpoints.encoding import encode_status
 from kube.apiserver.endpoints.impersonation import Impersonator, has_impersonation
-from kube.apiserver.endpoints.measure import TOO_MANY, RequestMetrics
+from kube.apiserver.endpoints.measure import HTTP_TOO_MANY_REQUESTS, RequestMetrics
 from kube.apiserver.endpoints.negotiation import apply_pretty_option, negotiate_error_format
 from kube.apiserver.endpoints.paths import NonResourcePathHandler, not_found_response
 from kube.apiserver.endpoints.requestinfo import RequestInfo, find_route, request_info
@@ -76,9 +76,9 @@ timeout already limits them.
 """
 _LONG_RUNNING: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 """Subresources that are exempt from priority and fairness, because their requests can stay open indefinitely."""
-_PANIC: Final = "This request caused apiserver to panic. Look in the logs for details."
+_PANIC_MESSAGE: Final = "This request caused apiserver to panic. Look in the logs for details."
 _LOOPBACK: Final = ("127.0.0.1", "::1")
-_NO_CREDENTIAL: Final = StatusCause(
+_NO_CREDENTIAL_HINT: Final = StatusCause(
     reason="NoCredential",
     message="Run `kube env --help`, which shows how to get a token and watch with curl. "
     "The manual's page 'The watch API' has the rest.",
@@ -97,7 +97,7 @@ class ExtensionServer(Protocol):
 FindServer = Callable[[str, str], ExtensionServer | None]
 """Returns the extension server for a group and version, or None if they are served locally."""
 
-_AS_HTML: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
+_HTML_ESCAPES: Final = str.maketrans({"&": "&amp;", "<": "&lt;", ">": "&gt;"})
 
 
 class RequestState(Struct, frozen=True):
@@ -249,7 +249,7 @@ class FilterChain:
             return answer
         except AuthorizerError as error:
             why = f"Internal Server Error: {gofmt.quote(request.target)}: {error.message}"
-            return text_response(500, f"{why.translate(_AS_HTML)}\n")
+            return text_response(500, f"{why.translate(_HTML_ESCAPES)}\n")
         except ApiError as error:
             return await _error_response(request, error)
         except TimeoutError:
@@ -258,7 +258,7 @@ class FilterChain:
             return await _error_response(request, timeout_error(message))
         except Exception as error:  # noqa: BLE001  # last resort: fail this request, not the server
             self._log.error("request panicked", URI=request.target, verb=info.verb, exc_info=error)
-            return await _error_response(request, internal_error(_PANIC))
+            return await _error_response(request, internal_error(_PANIC_MESSAGE))
 
     async def _apply_timeout(self, inner: Inner, exchange: RequestState) -> Answer:
         if "timeout" in exchange.request.query:
@@ -291,7 +291,7 @@ class FilterChain:
             return await inner(replace(exchange, user=user))
         except AuthorizationDeniedError as error:
             if user.username == ANONYMOUS and request.remote in _LOOPBACK:
-                error.details = error.with_causes(_NO_CREDENTIAL).details
+                error.details = error.with_causes(_NO_CREDENTIAL_HINT).details
             raise
 
     async def _apply_impersonation(self, inner: Inner, exchange: RequestState) -> Answer:
@@ -339,9 +339,9 @@ class FilterChain:
         return self._too_many_requests_response(exchange)
 
     def _too_many_requests_response(self, exchange: RequestState) -> Answer:
-        self._metrics.record_termination(exchange.info, TOO_MANY)
+        self._metrics.record_termination(exchange.info, HTTP_TOO_MANY_REQUESTS)
         exchange.headers.append(("Retry-After", "1"))
-        return text_response(TOO_MANY, "Too many requests, please try again later.\n")
+        return text_response(HTTP_TOO_MANY_REQUESTS, "Too many requests, please try again later.\n")
 
     async def _authorize(self, inner: Inner, exchange: RequestState) -> Answer:
         """Authorizes before routing and reading the body, so that a denied request reveals nothing and costs little."""

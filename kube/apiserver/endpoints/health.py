@@ -13,7 +13,7 @@ from kube.api.releases.features import LATEST, EnabledFeatureGates
 from kube.apiserver.http.messages import HttpResponse, Query, text_response
 from kube.base.logging import get_logger
 from kube.base.metrics import Metrics
-from kube.base.process_metrics import BUILD, add_process_metrics
+from kube.base.process_metrics import BUILD_INFO, add_process_metrics
 from kube.base.version import KUBERNETES_MAJOR
 
 Check = Callable[[], str | Awaitable[str]]
@@ -127,11 +127,11 @@ def version_document(features: EnabledFeatureGates = LATEST) -> bytes:
         "minCompatibilityMajor": KUBERNETES_MAJOR,
         "minCompatibilityMinor": str(int(minor) - 1),
         "gitVersion": features.git_version,
-        "gitCommit": BUILD["git_commit"],
-        "gitTreeState": BUILD["git_tree_state"],
-        "buildDate": BUILD["build_date"],
-        "goVersion": BUILD["go_version"],
-        "compiler": BUILD["compiler"],
-        "platform": BUILD["platform"],
+        "gitCommit": BUILD_INFO["git_commit"],
+        "gitTreeState": BUILD_INFO["git_tree_state"],
+        "buildDate": BUILD_INFO["build_date"],
+        "goVersion": BUILD_INFO["go_version"],
+        "compiler": BUILD_INFO["compiler"],
+        "platform": BUILD_INFO["platform"],
     }
     return msgspec.json.encode(document)

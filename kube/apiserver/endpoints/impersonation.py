@@ -33,8 +33,8 @@ _USER: Final = "Impersonate-User"
 _GROUP: Final = "Impersonate-Group"
 _UID: Final = "Impersonate-Uid"
 _EXTRA: Final = "impersonate-extra-"
-_AUTHENTICATION: Final = "authentication.k8s.io"
-_ASSOCIATED: Final = "authentication.kubernetes.io/associated-node-keys"
+_AUTHENTICATION_API_GROUP: Final = "authentication.k8s.io"
+_ASSOCIATED_NODE_KEYS_EXTRA: Final = "authentication.kubernetes.io/associated-node-keys"
 
 
 def has_impersonation(headers: CIMultiDict[str]) -> bool:
@@ -158,7 +158,7 @@ async def _authorize_impersonation(
     # Drop the values of the caller's `extra` attributes. They differ per pod, and all pods of a service
     # account must get the same decision.
     if mode.name == "associated-node":
-        caller = replace(caller, extra={_ASSOCIATED: tuple(sorted(caller.extra))})
+        caller = replace(caller, extra={_ASSOCIATED_NODE_KEYS_EXTRA: tuple(sorted(caller.extra))})
     if mode.name:
         verb = f"impersonate-on:{mode.name}:{request.verb}"
         await authorize_or_raise(authorizer, replace(request, user=caller, verb=verb))
@@ -185,7 +185,7 @@ def _required_permissions(
     """Yields the authorization checks needed for each impersonated value. Raises ApiError for values that are
     never allowed.
     """
-    group = _AUTHENTICATION if mode.name else ""
+    group = _AUTHENTICATION_API_GROUP if mode.name else ""
     base = Attributes(user=caller, verb=mode.verb, api_group=group, api_version="v1")
     account, node = (
         _parse_service_account_username(wanted.username),
@@ -198,7 +198,7 @@ def _required_permissions(
         yield replace(base, resource="nodes", name=name)
     else:
         yield replace(base, resource="users", name=wanted.username)
-    extended = replace(base, api_group=_AUTHENTICATION)
+    extended = replace(base, api_group=_AUTHENTICATION_API_GROUP)
     uids = (replace(extended, resource="uids", name=wanted.uid),) if wanted.uid else ()
     if mode is not _UNCONSTRAINED:
         yield from uids
@@ -259,7 +259,7 @@ def _parse_service_account_username(name: str) -> tuple[str, str] | None:
 
 def _format_references_as_go(user: UserInfo) -> str:
     """Formats the groups, extras and UID as Go's ``%v`` prints a list of ObjectReferences."""
-    version = f"{_AUTHENTICATION}/v1"
+    version = f"{_AUTHENTICATION_API_GROUP}/v1"
     found = [("Group", name, "", "") for name in user.groups]
     found += [("UserExtra", name, version, key) for key, names in user.extra.items() for name in names]
     found += [("UID", user.uid, version, "")] if user.uid else []

@@ -13,12 +13,12 @@ from kube.base.metrics import MAX_BUFFERED_OBSERVATIONS, Counter, Gauge, Histogr
 _BUCKETS: Final = (
     0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60,
 )  # fmt: skip
-_SIZES: Final = tuple(1000 * 10**power for power in range(7))
+_RESPONSE_SIZE_BUCKETS: Final = tuple(1000 * 10**power for power in range(7))
 _LABELS: Final = ("verb", "group", "version", "resource", "subresource", "scope", "component")
-_READING: Final = frozenset({"get", "list", "watch"})
-_CONNECTIONS: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
+_READ_VERBS: Final = frozenset({"get", "list", "watch"})
+_STREAMING_SUBRESOURCES: Final = frozenset({"attach", "exec", "log", "portforward", "proxy"})
 """Subresources whose requests, like watches, can stay open indefinitely."""
-_APPLY: Final = "application/apply-patch+yaml"
+_APPLY_CONTENT_TYPE: Final = "application/apply-patch+yaml"
 _MEASURED_PATHS: Final = {
     "/healthz": "/healthz",
     "/livez": "/livez",
@@ -26,8 +26,8 @@ _MEASURED_PATHS: Final = {
     "/openapi/v3": "openapi/v3",
 }
 """Maps each measured non-resource path to its ``subresource`` label."""
-TOO_MANY: Final = 429
-_MAX_CHILDREN: Final = 4096
+HTTP_TOO_MANY_REQUESTS: Final = 429
+_SERIES_CACHE_SIZE: Final = 4096
 
 
 class _RequestMetricSeries(Struct):
@@ -66,7 +66,7 @@ class RequestMetrics:
             _BUCKETS[2:],
         )
         self._sizes = metrics.histogram(
-            f"{prefix}_response_sizes", "Response sizes of read requests.", _LABELS, _SIZES
+            f"{prefix}_response_sizes", "Response sizes of read requests.", _LABELS, _RESPONSE_SIZE_BUCKETS
         )
         self._open = metrics.gauge(
             f"{prefix}_longrunning_requests", "Watches and other requests that stay open.", _LABELS
@@ -88,7 +88,9 @@ class RequestMetrics:
             inflight.get_or_create_series("readOnly"),
             inflight.get_or_create_series("mutating"),
         )
-        self._children: LruCache[tuple[str | bool | int, ...], _RequestMetricSeries] = LruCache(_MAX_CHILDREN)
+        self._children: LruCache[tuple[str | bool | int, ...], _RequestMetricSeries] = LruCache(
+            _SERIES_CACHE_SIZE
+        )
         metrics.on_series_removed("requests", self._children.clear)
         self._number = 0
         """The number of requests started so far."""
@@ -99,7 +101,7 @@ class RequestMetrics:
         self._number += 1
         if self._number % MAX_BUFFERED_OBSERVATIONS == 0:
             self._settle()
-        gauge = self._reading if info.verb in _READING else self._writing
+        gauge = self._reading if info.verb in _READ_VERBS else self._writing
         gauge.inc()
         return gauge
 
@@ -107,7 +109,7 @@ class RequestMetrics:
         """Records a request that was throttled (429) or timed out (504)."""
         labels = _request_labels(info, is_apply=False)
         self._terminated.get_or_create_series(*labels, str(code)).inc()
-        if code == TOO_MANY:
+        if code == HTTP_TOO_MANY_REQUESTS:
             self._total.get_or_create_series(*labels, "", str(code)).inc()
 
     def record_deprecated_use(self, resource: Resource, subresource: str) -> None:
@@ -130,7 +132,7 @@ class RequestMetrics:
             info.namespace != "",
             info.name != "",
             _dry_run_label(request) if request.query else "",
-            info.verb == "patch" and request.header("Content-Type") == _APPLY,
+            info.verb == "patch" and request.header("Content-Type") == _APPLY_CONTENT_TYPE,
             answer.status,
         )
         found = self._children.get(key)
@@ -182,7 +184,7 @@ def _dry_run_label(request: HttpRequest) -> str:
 
 
 def _verb_label(info: RequestInfo, *, is_apply: bool) -> str:
-    if info.subresource in _CONNECTIONS:
+    if info.subresource in _STREAMING_SUBRESOURCES:
         return "CONNECT"
     if is_apply:
         return "APPLY"

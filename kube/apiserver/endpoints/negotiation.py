@@ -30,7 +30,7 @@ PATCH_TYPES: Final = (
     "application/apply-patch+yaml",
 )
 
-_OFFERED: Final = {
+_OFFERED_MEDIA_TYPES: Final = {
     (True, False): MEDIA_TYPES,
     (False, False): _TEXT_TYPES,
     (True, True): (JSON, PROTOBUF),
@@ -38,12 +38,12 @@ _OFFERED: Final = {
 }
 """Maps (supports protobuf, is a watch stream) to the media types offered."""
 
-_MEDIA: Final[dict[str, Media]] = {JSON: "json", YAML: "yaml", PROTOBUF: "protobuf"}
-_NAMES: Final = {media: name for name, media in _MEDIA.items()}
-_TRANSFORMS: Final = ("Table", "PartialObjectMetadata", "PartialObjectMetadataList")
+_FORMAT_BY_MEDIA_TYPE: Final[dict[str, Media]] = {JSON: "json", YAML: "yaml", PROTOBUF: "protobuf"}
+_MEDIA_TYPE_BY_FORMAT: Final = {media: name for name, media in _FORMAT_BY_MEDIA_TYPE.items()}
+_TRANSFORM_KINDS: Final = ("Table", "PartialObjectMetadata", "PartialObjectMetadataList")
 _META_VERSIONS: Final = ("v1", "v1beta1")
 
-_BROWSERS: Final = ("curl", "Wget", "Mozilla/5.0")
+_PRETTY_PRINT_USER_AGENTS: Final = ("curl", "Wget", "Mozilla/5.0")
 """User agents that get indented JSON by default, because people read it."""
 
 
@@ -57,7 +57,7 @@ class ResponseRepresentation(Struct, frozen=True):
 
     @property
     def content_type(self) -> str:
-        return _NAMES[self.media]
+        return _MEDIA_TYPE_BY_FORMAT[self.media]
 
     @property
     def is_plain_json(self) -> bool:
@@ -65,7 +65,7 @@ class ResponseRepresentation(Struct, frozen=True):
         return self.media == "json" and not self.transform and not self.pretty
 
 
-PLAIN: Final = ResponseRepresentation()
+PLAIN_JSON: Final = ResponseRepresentation()
 
 
 class _MediaRange(Struct, frozen=True):
@@ -90,8 +90,8 @@ def negotiate(
     Table, as with a Status. Pass `protobuf=False` for custom resources.
     """
     if not accept:
-        return PLAIN
-    offered = _OFFERED[protobuf, streaming]
+        return PLAIN_JSON
+    offered = _OFFERED_MEDIA_TYPES[protobuf, streaming]
     found = _find_representation(accept, offered, transforms)
     if found is None:
         served = any(clause.matches(name) for clause in parse_accept(accept) for name in MEDIA_TYPES)
@@ -109,8 +109,8 @@ def _not_acceptable_error(offered: Sequence[str]) -> ApiError:
 
 def negotiate_error_format(accept: str) -> ResponseRepresentation:
     """Returns the format for an error response, falling back to JSON if the client accepts no supported format."""
-    found = _find_representation(accept, MEDIA_TYPES, False) if accept else PLAIN
-    return PLAIN if found is None else found
+    found = _find_representation(accept, MEDIA_TYPES, False) if accept else PLAIN_JSON
+    return PLAIN_JSON if found is None else found
 
 
 @memoize(256)
@@ -130,14 +130,18 @@ def _representation_for_range(
     clause: _MediaRange, media_type: str, transforms: bool
 ) -> ResponseRepresentation | None:
     given = dict(clause.parameters)
-    media = _MEDIA[media_type]
+    media = _FORMAT_BY_MEDIA_TYPE[media_type]
     pretty = given.get("pretty") == "1"
     if given.get("stream", "watch") != "watch":
         return None
     if "as" not in given or not transforms:
         return ResponseRepresentation(media, pretty=pretty) if "as" not in given else None
     version = given.get("v", "")
-    if given["as"] not in _TRANSFORMS or given.get("g") != "meta.k8s.io" or version not in _META_VERSIONS:
+    if (
+        given["as"] not in _TRANSFORM_KINDS
+        or given.get("g") != "meta.k8s.io"
+        or version not in _META_VERSIONS
+    ):
         return None
     if media == "protobuf" and given["as"] == "Table":
         return None
@@ -182,7 +186,7 @@ def wants_pretty(query: Query, user_agent: str) -> bool:
     asked = query.get("pretty")
     if asked and asked[0]:
         return asked[0] in ("1", "t", "T", "true", "TRUE", "True")
-    return user_agent.startswith(_BROWSERS)
+    return user_agent.startswith(_PRETTY_PRINT_USER_AGENTS)
 
 
 def apply_pretty_option(
@@ -199,7 +203,7 @@ def request_body_format(content_type: str) -> Media:
     media_type = parse_media_type(content_type)
     if not media_type:
         return "json"
-    media = _MEDIA.get(media_type)
+    media = _FORMAT_BY_MEDIA_TYPE.get(media_type)
     if media is None:
         raise unsupported_media_type(MEDIA_TYPES)
     return media

@@ -13,8 +13,8 @@ from kube.apiserver.authentication.service_account_claims import TokenIssuer
 from kube.apiserver.http.messages import JSON, HttpRequest, HttpResponse
 
 CONFIGURATION: Final = "/.well-known/openid-configuration"
-KEYS: Final = "/openid/v1/jwks"
-_CACHED: Final = (("Cache-Control", "public, max-age=3600"),)
+JWKS_PATH: Final = "/openid/v1/jwks"
+_CACHE_CONTROL_HEADERS: Final = (("Cache-Control", "public, max-age=3600"),)
 
 
 class OpenIDMetadataHandler:
@@ -34,16 +34,18 @@ class OpenIDMetadataHandler:
             address = request.headers.get("Host") or self._address()
             document = {
                 "issuer": self._issuer.issuer,
-                "jwks_uri": f"https://{address}{KEYS}",
+                "jwks_uri": f"https://{address}{JWKS_PATH}",
                 "response_types_supported": ["id_token"],
                 "subject_types_supported": ["public"],
                 "id_token_signing_alg_values_supported": sorted({key.algorithm for key in own}),
             }
-            return HttpResponse(200, msgspec.json.encode(document), JSON, _CACHED)
-        if path == KEYS:
+            return HttpResponse(200, msgspec.json.encode(document), JSON, _CACHE_CONTROL_HEADERS)
+        if path == JWKS_PATH:
             keys = {"keys": [key.to_jwk() for key in own]}
-            return HttpResponse(200, msgspec.json.encode(keys), "application/jwk-set+json", _CACHED)
+            return HttpResponse(
+                200, msgspec.json.encode(keys), "application/jwk-set+json", _CACHE_CONTROL_HEADERS
+            )
         return None
 
     def served_paths(self) -> list[str]:
-        return [CONFIGURATION, f"{KEYS}/"]
+        return [CONFIGURATION, f"{JWKS_PATH}/"]

@@ -37,7 +37,7 @@ FIELD_VALIDATION: Final = ("", "Ignore", "Strict", "Warn")
 EXACT: Final = "Exact"
 NOT_OLDER_THAN: Final = "NotOlderThan"
 
-_WITH_CONTINUE: Final = "resourceVersionMatch is forbidden when continue is provided"
+_MATCH_WITH_CONTINUE_MESSAGE: Final = "resourceVersionMatch is forbidden when continue is provided"
 _MAX_PORTS: Final = 100
 _INT64: Final = range(-(2**63), 2**63)
 
@@ -161,7 +161,7 @@ def _validate_list(options: RequestOptions, field: Field) -> None:
         if not options.resource_version:
             at.forbidden("resourceVersionMatch is forbidden unless resourceVersion is provided")
         if options.continue_:
-            at.forbidden(_WITH_CONTINUE)
+            at.forbidden(_MATCH_WITH_CONTINUE_MESSAGE)
         at.check_enum(match, (EXACT, NOT_OLDER_THAN, ""), named=False)
         if match == EXACT and options.resource_version == "0":
             at.forbidden('resourceVersionMatch "exact" is forbidden for resourceVersion "0"')
@@ -181,7 +181,7 @@ def _validate_watch(options: RequestOptions, field: Field) -> None:
             at.forbidden("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided")
         at.check_enum(match, (NOT_OLDER_THAN,), named=False)
         if options.continue_:
-            at.forbidden(_WITH_CONTINUE)
+            at.forbidden(_MATCH_WITH_CONTINUE_MESSAGE)
 
 
 def _validate_write(manager: str, dry_run: tuple[str, ...], validation: str, field: Field) -> None:

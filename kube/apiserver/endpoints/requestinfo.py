@@ -22,8 +22,8 @@ _VERBS: Final = {
     "PATCH": "patch",
     "DELETE": "delete",
 }
-_NAMED: Final = frozenset({"get", "update", "patch", "delete"})
-_SELECTING: Final = frozenset({"list", "watch"})
+_VERBS_REQUIRING_NAME: Final = frozenset({"get", "update", "patch", "delete"})
+_LIST_AND_WATCH_VERBS: Final = frozenset({"list", "watch"})
 _NAMESPACE_SUBRESOURCES: Final = frozenset({"status", "finalize"})
 
 
@@ -109,7 +109,7 @@ def _parse_resource_path(method: str, path: str, query: Query, group: str, parts
         elif verb == "delete":
             verb = "deletecollection"
     label_selector = field_selector = ""
-    if verb in _SELECTING or verb == "deletecollection":
+    if verb in _LIST_AND_WATCH_VERBS or verb == "deletecollection":
         label_selector, field_selector = (
             first_query_value(query, "labelSelector"),
             first_query_value(query, "fieldSelector"),
@@ -124,7 +124,7 @@ def _parse_resource_path(method: str, path: str, query: Query, group: str, parts
         resource=parts[0],
         subresource=parts[2] if len(parts) > 2 else "",
         name=name,
-        selected_name=_name_from_field_selector(field_selector) if verb in _SELECTING else "",
+        selected_name=_name_from_field_selector(field_selector) if verb in _LIST_AND_WATCH_VERBS else "",
         label_selector=label_selector,
         field_selector=field_selector,
         rest=tuple(parts[3:]),
@@ -175,7 +175,7 @@ def find_route(info: RequestInfo, table: ResourceTable) -> ResourceRoute:
 def _unsupported_verb_error(info: RequestInfo, resource: Resource) -> ApiError:
     if not resource.is_custom:
         return method_not_allowed()
-    if not info.name and info.verb in _NAMED:
+    if not info.name and info.verb in _VERBS_REQUIRING_NAME:
         return errors.bad_request("name must be provided")
     return errors.method_not_supported(resource.group_resource, info.verb)
 
@@ -196,7 +196,7 @@ def _is_path_served(info: RequestInfo, resource: Resource) -> bool:
     supports none.
     """
     if info.name:
-        return not _NAMED.isdisjoint(resource.verbs)
+        return not _VERBS_REQUIRING_NAME.isdisjoint(resource.verbs)
     return bool(info.namespace) or not resource.namespaced or "list" in resource.verbs
 
 
@@ -206,7 +206,7 @@ def _name_matches_verb(info: RequestInfo, resource: Resource) -> bool:
         return resource.is_custom
     if info.verb == "create":
         return not info.name and (bool(info.namespace) or not resource.namespaced)
-    return info.verb not in _NAMED or bool(info.name)
+    return info.verb not in _VERBS_REQUIRING_NAME or bool(info.name)
 
 
 def not_found_error() -> ApiError:

@@ -31,17 +31,17 @@ from kube.base.cause import Tracer
 from kube.base.clock import Clock
 from kube.base.metrics import Metrics
 from kube.base.offload import offload
-from kube.client.http.codec import TRACED_EVENTS
+from kube.client.http.codec import TRACED_EVENTS_HEADER
 from kube.client.interface import NO_OPTIONS, Request, RequestOptions
 
-_BODIES: Final = frozenset({"create", "update"})
-_SENT_AS_EVENT: Final = frozenset({410, 500, 504})
+_VERBS_WITH_OBJECT_BODY: Final = frozenset({"create", "update"})
+_WATCH_ERROR_EVENT_CODES: Final = frozenset({410, 500, 504})
 """A watch reports errors with these codes as an ERROR event, not as an HTTP status. They mean an expired
 resourceVersion (410), a store error (500) or a future resourceVersion (504).
 """
 
 
-_WITHOUT_TABLE_OF_STATUS: Final = frozenset(
+_RESOURCES_WITHOUT_STATUS_TABLE: Final = frozenset(
     (
         "apiservices.apiregistration.k8s.io",
         "customresourcedefinitions.apiextensions.k8s.io",
@@ -100,7 +100,7 @@ class ResourceRequestHandler:
         include = parse_include_object(request.query) if form.transform == "Table" else ""
         options = parse_options(info.verb, request.query)
         body: Any = None
-        if info.verb in _BODIES:
+        if info.verb in _VERBS_WITH_OBJECT_BODY:
             body = await self._read_object(request, info, route, user, options=options, warnings=warnings)
         elif info.verb == "patch":
             body = await self._read_patch(request, route)
@@ -187,7 +187,7 @@ class ResourceRequestHandler:
         is_watch_list = bool(options.send_initial_events and options.allow_watch_bookmarks)
         may_compress = is_watch_list and not websocket and "WatchListCompression" in self._features
         gzipped = may_compress and accepts_gzip(request.header("Accept-Encoding"))
-        tracer = self._tracer if request.header(TRACED_EVENTS) else None
+        tracer = self._tracer if request.header(TRACED_EVENTS_HEADER) else None
         frames = WatchFrameEncoder(
             form,
             route.resource,
@@ -210,7 +210,7 @@ class ResourceRequestHandler:
                 )
             )
         except ApiError as error:
-            if error.code not in _SENT_AS_EVENT:
+            if error.code not in _WATCH_ERROR_EVENT_CODES:
                 raise
             stream.closed(error)
         content_type = f"{form.content_type};stream=watch" if form.media == "protobuf" else form.content_type
@@ -232,7 +232,7 @@ class ResourceRequestHandler:
         """Negotiates the response format. Create-only resources, such as reviews and bindings, have no Table form."""
         verbs = (route.subresource or route.resource).verbs
         tables = verbs != ("create",) and (
-            route.subresource is None or route.resource.group_resource not in _WITHOUT_TABLE_OF_STATUS
+            route.subresource is None or route.resource.group_resource not in _RESOURCES_WITHOUT_STATUS_TABLE
         )
         form = negotiate(
             request.header("Accept"), transforms=tables, protobuf=_supports_protobuf(route.resource)

@@ -24,7 +24,7 @@ from kube.base.checkpoints import iter_batches_with_checkpoints
 INCLUDE_OBJECT: Final = ("Metadata", "None", "Object")
 META_GROUP: Final = "meta.k8s.io"
 _NULL: Final = Raw(b"null")
-_PRINTED_AS: Final[Mapping[type, type]] = {
+_STORAGE_TYPE_FOR_PRINTING: Final[Mapping[type, type]] = {
     autoscaling_v1.HorizontalPodAutoscaler: autoscaling_v2.HorizontalPodAutoscaler,
     events_v1.Event: core_v1.Event,
 }
@@ -68,7 +68,7 @@ class TableBuilder:
     def build_row(self, obj: Any, encoded: bytes | None, now: float) -> TableRow:
         """`encoded` is the object's JSON, which is needed only if rows contain whole objects."""
         printer, printed = self._printer, obj
-        if (stored := _PRINTED_AS.get(type(obj))) is not None:
+        if (stored := _STORAGE_TYPE_FOR_PRINTING.get(type(obj))) is not None:
             printed = convert_api_version(obj, stored)
         cells, conditions = printer.cells(printed, now), printer.conditions(printed)
         return TableRow(cells=cells, conditions=conditions, object=self._encode_row_object(obj, encoded))

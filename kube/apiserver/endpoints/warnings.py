@@ -10,20 +10,20 @@ from collections.abc import Iterable
 from itertools import islice
 from typing import Final
 
-_TOTAL: Final = 4096
-_EACH: Final = 256
-_CONTROL: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
+_MAX_TOTAL_CHARACTERS: Final = 4096
+_TRUNCATED_WARNING_LENGTH: Final = 256
+_CONTROL_CHARACTER: Final = re.compile(r"[\x00-\x1f\x7f-\x9f]")
 _ESCAPES: Final = str.maketrans({"\\": "\\\\", '"': '\\"'})
 
 
 def warning_headers(texts: Iterable[str]) -> list[tuple[str, str]]:
-    wanted = list(dict.fromkeys(islice(filter(_is_sendable, texts), _TOTAL + 1)))
-    if sum(map(len, wanted)) > _TOTAL:
-        wanted = [text[:_EACH] for text in wanted]
+    wanted = list(dict.fromkeys(islice(filter(_is_sendable, texts), _MAX_TOTAL_CHARACTERS + 1)))
+    if sum(map(len, wanted)) > _MAX_TOTAL_CHARACTERS:
+        wanted = [text[:_TRUNCATED_WARNING_LENGTH] for text in wanted]
     headers: list[tuple[str, str]] = []
     size = 0
     for text in wanted:
-        if size >= _TOTAL:
+        if size >= _MAX_TOTAL_CHARACTERS:
             break
         size += len(text)
         headers.append(("Warning", f'299 - "{text.translate(_ESCAPES)}"'))
@@ -32,4 +32,4 @@ def warning_headers(texts: Iterable[str]) -> list[tuple[str, str]]:
 
 def _is_sendable(text: str) -> bool:
     """Returns whether a warning can be sent in a header. Like upstream, this rejects control characters."""
-    return text != "" and _CONTROL.search(text) is None
+    return text != "" and _CONTROL_CHARACTER.search(text) is None

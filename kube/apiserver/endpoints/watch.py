@@ -43,7 +43,7 @@ _TIME_SLICE_PER_EVENT: Final = 0.00002
 """Each queued event extends the time slice for flushing by this many seconds, so that a stream with a backlog
 can catch up.
 """
-_CHEAP_SECONDS: Final = 0.001
+_PAUSE_THRESHOLD_SECONDS: Final = 0.001
 """The flusher pauses between rounds only if flushing all streams took at least this many seconds."""
 _MAX_PAUSE_SECONDS: Final = 0.02
 
@@ -248,7 +248,7 @@ class WatchFlusher:
             return
         self._last.clear()
         if self._next:
-            rest = self._spent if self._spent >= _CHEAP_SECONDS else 0.0
+            rest = self._spent if self._spent >= _PAUSE_THRESHOLD_SECONDS else 0.0
             loop.call_later(min(rest, _MAX_PAUSE_SECONDS), self._start_flush_round)
         else:
             self._scheduled = False

@@ -23,17 +23,17 @@ from kube.apiserver.endpoints.negotiation import (
 )
 from kube.apiserver.http.messages import HttpRequest, HttpResponse, text_response
 from kube.base.clock import Clock
-from kube.base.process_metrics import BUILD
+from kube.base.process_metrics import BUILD_INFO
 
 KINDS: Final = {"/flagz": "Flagz", "/statusz": "Statusz"}
 
 _COMPONENT: Final = "apiserver"
 _GROUP: Final = "config.k8s.io"
-_DEPRECATED: Final = "v1alpha1"
-_VERSIONS: Final = (_DEPRECATED, "v1beta1")
+_DEPRECATED_VERSION: Final = "v1alpha1"
+_VERSIONS: Final = (_DEPRECATED_VERSION, "v1beta1")
 _TEXT: Final = "text/plain"
-_NOT_FOR_DEBUGGING: Final = frozenset(("", "api", "apis", "openid", "openapi", ".well-known"))
-_CAUTION: Final = (
+_UNLISTED_PATH_PREFIXES: Final = frozenset(("", "api", "apis", "openid", "openapi", ".well-known"))
+_NOT_PARSEABLE_WARNING: Final = (
     "Warning: This endpoint is not meant to be machine parseable, has no formatting compatibility guarantees"
     " and is for debugging purposes only."
 )
@@ -56,12 +56,14 @@ class ZPages:
         wanted = _negotiate_format(request.header("Accept"), kind)
         fields, lines = self._statusz_content(paths) if kind == "Statusz" else self._build_flagz_content()
         if wanted is None:
-            return text_response(200, "\n".join(("", f"{_COMPONENT} {name}", _CAUTION, *lines, "")))
+            return text_response(
+                200, "\n".join(("", f"{_COMPONENT} {name}", _NOT_PARSEABLE_WARNING, *lines, ""))
+            )
         form, version = wanted
         form = apply_pretty_option(form, request.query, request.header("User-Agent"))
         page = {"kind": kind, "apiVersion": f"{_GROUP}/{version}", "metadata": {"name": _COMPONENT}, **fields}
         answer = HttpResponse(200, encode_document(msgspec.json.encode(page), form), form.content_type)
-        if version == _DEPRECATED:
+        if version == _DEPRECATED_VERSION:
             warning = f"This version of the {name} endpoint is deprecated. Please use a newer version."
             answer.headers.append(("Warning", f'299 - "{warning}"'))
         return answer
@@ -75,12 +77,14 @@ class ZPages:
         """Returns the `/statusz` content as object fields and as text lines."""
         up = max(0, int(self._clock.now() - self._started))
         started = datetime.fromtimestamp(self._started, UTC)
-        folders = sorted(f"/{name}" for name in {path.split("/")[1] for path in paths} - _NOT_FOR_DEBUGGING)
+        folders = sorted(
+            f"/{name}" for name in {path.split("/")[1] for path in paths} - _UNLISTED_PATH_PREFIXES
+        )
         fields = {
             "startTime": time_from_unix_seconds(self._started),
             "uptimeSeconds": up,
-            "goVersion": BUILD["go_version"],
-            "binaryVersion": BUILD["git_version"].removeprefix("v"),
+            "goVersion": BUILD_INFO["go_version"],
+            "binaryVersion": BUILD_INFO["git_version"].removeprefix("v"),
             "emulationVersion": self._version,
             "paths": folders,
         }

@@ -36,7 +36,7 @@ from kube.client.typed import TypedClient
 
 T = TypeVar("T")
 
-STEPS_PER_ITERATION: Final = 64
+WORK_LIMIT_PER_ITERATION: Final = 64
 """The maximum work per priority level in one event loop iteration: requests started plus response chunks sent."""
 WAIT_SECONDS: Final = 15.0
 """The maximum time a request may wait in a queue: a quarter of the request timeout."""
@@ -46,9 +46,9 @@ BURST_SECONDS: Final = 2.0
 """A priority level counts as overloaded once requests have kept queuing for this many seconds. The seconds
 are CPU time, so that waiting for a slow webhook does not count.
 """
-_CALM_SECONDS: Final = 1.0
+_OVERLOAD_RESET_SECONDS: Final = 1.0
 """A burst or overload ends when no request has been queued for this long."""
-_MANAGER: Final = "api-priority-and-fairness-config-consumer-v1"
+_FIELD_MANAGER: Final = "api-priority-and-fairness-config-consumer-v1"
 _MAX_FLOWS: Final = 1024
 """The size of the cache that maps request digests to flows."""
 
@@ -97,7 +97,7 @@ class FlowController:
         self._tasks = tasks
         self._clock = clock
         self._read: tuple[object, object] = (None, None)
-        self._seats = SeatAllocator(STEPS_PER_ITERATION, seats)
+        self._seats = SeatAllocator(WORK_LIMIT_PER_ITERATION, seats)
         self._is_turn_scheduled = False
         self._order: list[FlowSchema] = []
         self._by_name: dict[str, PriorityLevel] = {}
@@ -142,7 +142,7 @@ class FlowController:
         """
         for schema in schemas:
             try:
-                await self._client.update_status(schema, field_manager=_MANAGER)
+                await self._client.update_status(schema, field_manager=_FIELD_MANAGER)
             except ApiError as error:
                 self._log.debug("condition not written", schema=schema.metadata.name, error=error.message)
 
@@ -227,7 +227,7 @@ class FlowController:
 def _queue_timeout(level: PriorityLevel, now: float) -> float:
     """Records that a request is being queued at this level, and returns its wait timeout in seconds."""
     used = time.process_time()
-    if now - level.last_wait > _CALM_SECONDS:
+    if now - level.last_wait > _OVERLOAD_RESET_SECONDS:
         level.crowded_since = used
     level.last_wait = now
     return WAIT_SECONDS if used - level.crowded_since < BURST_SECONDS else OVERLOAD_WAIT_SECONDS

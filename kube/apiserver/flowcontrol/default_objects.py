@@ -28,26 +28,26 @@ _LEVELS: Final = {
 hand size, queue length limit). A level without queues rejects excess requests.
 """
 
-_EVERYBODY: Final = ("group:system:unauthenticated", "group:system:authenticated")
+_ALL_USER_GROUPS: Final = ("group:system:unauthenticated", "group:system:authenticated")
 _NODES: Final = ("group:system:nodes",)
 _KUBE_SYSTEM: Final = "serviceaccount:kube-system:*"
-_MANAGER: Final = "user:system:kube-controller-manager"
+_CONTROLLER_MANAGER: Final = "user:system:kube-controller-manager"
 _SCHEDULER: Final = "user:system:kube-scheduler"
-_ALL: Final = ("*", "*", "*", True)
+_ALL_RESOURCES_RULE: Final = ("*", "*", "*", True)
 _LEASES: Final = ("coordination.k8s.io", "leases", False)
 
 _SCHEMAS: Final = (
-    ("exempt", "exempt", 1, "", ("group:system:masters",), (_ALL,), "*"),
-    ("probes", "exempt", 2, "", _EVERYBODY, (), "/healthz /readyz /livez"),
-    ("system-leader-election", "leader-election", 100, "ByUser", (_MANAGER, _SCHEDULER, _KUBE_SYSTEM), (("get create update", *_LEASES),), ""),
+    ("exempt", "exempt", 1, "", ("group:system:masters",), (_ALL_RESOURCES_RULE,), "*"),
+    ("probes", "exempt", 2, "", _ALL_USER_GROUPS, (), "/healthz /readyz /livez"),
+    ("system-leader-election", "leader-election", 100, "ByUser", (_CONTROLLER_MANAGER, _SCHEDULER, _KUBE_SYSTEM), (("get create update", *_LEASES),), ""),
     ("system-node-high", "node-high", 400, "ByUser", _NODES, (("*", "", "nodes nodes/status", True), ("*", *_LEASES)), ""),
-    ("system-nodes", "system", 500, "ByUser", _NODES, (_ALL,), "*"),
-    ("kube-controller-manager", "workload-high", 800, "ByNamespace", (_MANAGER,), (_ALL,), "*"),
-    ("kube-scheduler", "workload-high", 800, "ByNamespace", (_SCHEDULER,), (_ALL,), "*"),
-    ("kube-system-service-accounts", "workload-high", 900, "ByNamespace", (_KUBE_SYSTEM,), (_ALL,), "*"),
-    ("service-accounts", "workload-low", 9000, "ByUser", ("group:system:serviceaccounts",), (_ALL,), "*"),
-    ("global-default", "global-default", 9900, "ByUser", _EVERYBODY, (_ALL,), "*"),
-    ("catch-all", "catch-all", 10000, "ByUser", _EVERYBODY, (_ALL,), "*"),
+    ("system-nodes", "system", 500, "ByUser", _NODES, (_ALL_RESOURCES_RULE,), "*"),
+    ("kube-controller-manager", "workload-high", 800, "ByNamespace", (_CONTROLLER_MANAGER,), (_ALL_RESOURCES_RULE,), "*"),
+    ("kube-scheduler", "workload-high", 800, "ByNamespace", (_SCHEDULER,), (_ALL_RESOURCES_RULE,), "*"),
+    ("kube-system-service-accounts", "workload-high", 900, "ByNamespace", (_KUBE_SYSTEM,), (_ALL_RESOURCES_RULE,), "*"),
+    ("service-accounts", "workload-low", 9000, "ByUser", ("group:system:serviceaccounts",), (_ALL_RESOURCES_RULE,), "*"),
+    ("global-default", "global-default", 9900, "ByUser", _ALL_USER_GROUPS, (_ALL_RESOURCES_RULE,), "*"),
+    ("catch-all", "catch-all", 10000, "ByUser", _ALL_USER_GROUPS, (_ALL_RESOURCES_RULE,), "*"),
 )  # fmt: skip
 """Each entry is (name, priority level, precedence, distinguisher, subjects, resource rules, non-resource
 URLs). A resource rule is (verbs, group, resources, cluster scope).

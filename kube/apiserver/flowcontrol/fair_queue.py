@@ -10,7 +10,7 @@ from collections import deque
 from hashlib import sha256
 from typing import Final
 
-_ASSUMED_SECONDS: Final = 0.003
+_ESTIMATED_REQUEST_SECONDS: Final = 0.003
 """The estimated duration of a request that has not finished yet."""
 
 
@@ -36,7 +36,7 @@ class QueuedRequest:
 
     def record_duration(self, seconds: float) -> None:
         """Charges the request's actual duration to its queue, in place of the earlier estimate."""
-        self.queue.service += seconds - _ASSUMED_SECONDS
+        self.queue.service += seconds - _ESTIMATED_REQUEST_SECONDS
 
 
 class FairQueue:
@@ -69,7 +69,7 @@ class FairQueue:
         queue = min(self._queues.values(), key=lambda queue: queue.service)
         waiter = queue.requests[0]
         self._served = queue.service
-        queue.service += _ASSUMED_SECONDS
+        queue.service += _ESTIMATED_REQUEST_SECONDS
         self.remove(waiter)
         return waiter
 

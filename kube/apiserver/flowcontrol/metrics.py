@@ -12,14 +12,14 @@ from kube.apiserver.flowcontrol.seats import PriorityLevel
 from kube.base.metrics import Counter, Gauge, Histogram, Metrics, Reading
 
 _LABELS: Final = ("priority_level", "flow_schema")
-_SECONDS: Final = (0.0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0)
-_LENGTHS: Final = (0, 10, 25, 50, 100, 250, 500, 1000)
-_EXECUTING: Final = {
+_LATENCY_BUCKETS: Final = (0.0, 0.005, 0.02, 0.05, 0.1, 0.2, 0.5, 1.0, 2.0, 5.0, 10.0, 15.0, 30.0)
+_QUEUE_LENGTH_BUCKETS: Final = (0, 10, 25, 50, 100, 250, 500, 1000)
+_EXECUTING_GAUGES: Final = {
     "current_executing_requests": "Requests that have a seat.",
     "current_executing_seats": "Seats in use.",
     "request_concurrency_in_use": "Seats in use; current_executing_seats is its new name.",
 }
-_LIMITS: Final[Mapping[str, tuple[str, Callable[[PriorityLevel], float]]]] = {
+_SEAT_LIMIT_GAUGES: Final[Mapping[str, tuple[str, Callable[[PriorityLevel], float]]]] = {
     "nominal_limit_seats": ("The priority level's nominal seats.", lambda level: level.limits.nominal),
     "request_concurrency_limit": (
         "The priority level's nominal seats; nominal_limit_seats is its new name.",
@@ -61,20 +61,20 @@ class FlowControlMetrics:
             f"{prefix}_request_wait_duration_seconds",
             "Time that a request waited for a seat.",
             (*_LABELS, "execute"),
-            _SECONDS,
+            _LATENCY_BUCKETS,
         )
         self._seconds = metrics.histogram(
             f"{prefix}_request_execution_seconds",
             "Execution time of a request.",
             (*_LABELS, "type"),
-            _SECONDS,
+            _LATENCY_BUCKETS,
         )
         self._waiting = metrics.gauge(f"{prefix}_current_inqueue_requests", "Waiting requests.", _LABELS)
         self._lengths = metrics.histogram(
             f"{prefix}_request_queue_length_after_enqueue",
             "Queue length after a request is enqueued.",
             _LABELS,
-            _LENGTHS,
+            _QUEUE_LENGTH_BUCKETS,
         )
         metrics.register_callback(
             f"{prefix}_current_inqueue_seats",
@@ -82,11 +82,11 @@ class FlowControlMetrics:
             lambda: [(labels, gauge.value) for labels, gauge in self._waiting.children()],
             labels=_LABELS,
         )
-        for name, help_ in _EXECUTING.items():
+        for name, help_ in _EXECUTING_GAUGES.items():
             metrics.register_callback(
                 f"{prefix}_{name}", help_, self._count_executing_requests, labels=_LABELS
             )
-        for name, (help_, limit) in _LIMITS.items():
+        for name, (help_, limit) in _SEAT_LIMIT_GAUGES.items():
             metrics.register_callback(
                 f"{prefix}_{name}", help_, self._make_limit_reader(limit), labels=_LABELS[:1]
             )

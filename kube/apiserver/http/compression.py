@@ -12,25 +12,27 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from zlib import _Compress
 
-THRESHOLD: Final = 128 * 1024
+GZIP_THRESHOLD_BYTES: Final = 128 * 1024
 _LEVEL: Final = 1
-_GZIP: Final = 31
+_GZIP_WINDOW_BITS: Final = 31
 """zlib's window bits for the gzip format."""
-_PIECE: Final = 256 * 1024
+_CHUNK_BYTES: Final = 256 * 1024
 GZIP_HEADERS: Final = (("Content-Encoding", "gzip"), ("Vary", "Accept-Encoding"))
-_REFUSED: Final = re.compile(r";\s*q=0(\.0*)?\s*$")
+_ZERO_QUALITY_PATTERN: Final = re.compile(r";\s*q=0(\.0*)?\s*$")
 
 
 def accepts_gzip(accept_encoding: str) -> bool:
     for coding in accept_encoding.split(","):
-        if coding.partition(";")[0].strip().lower() in ("gzip", "*") and not _REFUSED.search(coding):
+        if coding.partition(";")[0].strip().lower() in ("gzip", "*") and not _ZERO_QUALITY_PATTERN.search(
+            coding
+        ):
             return True
     return False
 
 
 def split_into_chunks(body: bytes) -> Iterator[bytes]:
-    for start in range(0, len(body), _PIECE):
-        yield body[start : start + _PIECE]
+    for start in range(0, len(body), _CHUNK_BYTES):
+        yield body[start : start + _CHUNK_BYTES]
 
 
 def compress_as_gzip_member(data: bytes) -> bytes:
@@ -40,7 +42,11 @@ def compress_as_gzip_member(data: bytes) -> bytes:
     Small data is wrapped without compression. So is very large data, because compressing it would block the
     event loop.
     """
-    packer = zlib.compressobj(_LEVEL if THRESHOLD < len(data) <= 2 * _PIECE else 0, zlib.DEFLATED, _GZIP)
+    packer = zlib.compressobj(
+        _LEVEL if GZIP_THRESHOLD_BYTES < len(data) <= 2 * _CHUNK_BYTES else 0,
+        zlib.DEFLATED,
+        _GZIP_WINDOW_BITS,
+    )
     # Go's gzip reader holds back a member's final block until the next member arrives. Flush first, so that
     # the final block contains no data.
     return packer.compress(data) + packer.flush(zlib.Z_SYNC_FLUSH) + packer.flush()
@@ -48,4 +54,4 @@ def compress_as_gzip_member(data: bytes) -> bytes:
 
 def new_gzip_compressor() -> "_Compress":
     """Returns a new gzip compressor for one response."""
-    return zlib.compressobj(_LEVEL, zlib.DEFLATED, _GZIP)
+    return zlib.compressobj(_LEVEL, zlib.DEFLATED, _GZIP_WINDOW_BITS)

@@ -17,7 +17,12 @@ from urllib.parse import quote_from_bytes
 from httptools import HttpParserError, HttpParserUpgrade, HttpRequestParser
 from multidict import CIMultiDict
 
-from kube.apiserver.http.compression import THRESHOLD, accepts_gzip, new_gzip_compressor, split_into_chunks
+from kube.apiserver.http.compression import (
+    GZIP_THRESHOLD_BYTES,
+    accepts_gzip,
+    new_gzip_compressor,
+    split_into_chunks,
+)
 from kube.apiserver.http.framing import (
     CONTINUE,
     LAST_CHUNK,
@@ -26,7 +31,7 @@ from kube.apiserver.http.framing import (
     encode_response_head,
 )
 from kube.apiserver.http.messages import (
-    MAX_TARGET,
+    MAX_REQUEST_TARGET_BYTES,
     Answer,
     Handler,
     HttpRequest,
@@ -46,9 +51,9 @@ IDLE_SECONDS: Final = 90.0
 """A connection is closed after this long without data, unless a request is being handled (upstream's IdleTimeout)."""
 HEAD_SECONDS: Final = 32.0
 """The timeout for receiving the rest of a request's headers (upstream's ReadHeaderTimeout)."""
-_MAX_HEAD: Final = 1024 * 1024 + 4096
+_MAX_HEADER_BYTES: Final = 1024 * 1024 + 4096
 """The maximum size of the request line and headers, as in Go's server."""
-_SLICE: Final = 96 * 1024
+_MAX_WRITE_BYTES: Final = 96 * 1024
 """The maximum bytes per transport write. The limit saves memory, because a connection's TLS buffer never
 shrinks after a large write. Much lower limits slow down watches.
 """
@@ -146,7 +151,7 @@ class Connection(asyncio.Protocol):
             return
         if self._head_size:
             self._head_size += len(data)
-            if self._head_size > _MAX_HEAD:
+            if self._head_size > _MAX_HEADER_BYTES:
                 self._reject_malformed_request(HTTPStatus.REQUEST_HEADER_FIELDS_TOO_LARGE)
                 return
         try:
@@ -319,7 +324,7 @@ class Connection(asyncio.Protocol):
         try:
             while (request := await self._next_request()) is not None:
                 self._handled = request
-                if len(request.target) > MAX_TARGET:
+                if len(request.target) > MAX_REQUEST_TARGET_BYTES:
                     status = HTTPStatus.REQUEST_URI_TOO_LONG
                     answer: Answer = text_response(status, _status_text(status))
                 else:
@@ -377,7 +382,7 @@ class Connection(asyncio.Protocol):
         if request.method == "HEAD" or old:
             if pieces is not None:
                 body = b"".join([await _resolve_chunk(piece) for piece in pieces])
-        elif pieces is not None or len(body) > THRESHOLD:
+        elif pieces is not None or len(body) > GZIP_THRESHOLD_BYTES:
             gzipped = accepts_gzip(request.header("Accept-Encoding"))
             if pieces is None and gzipped:
                 pieces = split_into_chunks(body)
@@ -385,7 +390,7 @@ class Connection(asyncio.Protocol):
                 await self._send_chunked_body(answer, pieces, gzipped=gzipped)
                 return
         head = self._encode_response_head(answer, len(body))
-        if request.method == "HEAD" or len(body) <= THRESHOLD:
+        if request.method == "HEAD" or len(body) <= GZIP_THRESHOLD_BYTES:
             self.write(head + (body if request.method != "HEAD" else b""))
             if self.congested:
                 await self._drained.wait()
@@ -505,9 +510,9 @@ class Connection(asyncio.Protocol):
     # -- StreamWriter
 
     def write(self, frame: bytes) -> None:
-        if len(frame) > _SLICE:
-            for start in range(0, len(frame), _SLICE):
-                self.write(frame[start : start + _SLICE])
+        if len(frame) > _MAX_WRITE_BYTES:
+            for start in range(0, len(frame), _MAX_WRITE_BYTES):
+                self.write(frame[start : start + _MAX_WRITE_BYTES])
         elif self._transport is not None and not self._transport.is_closing():
             self._transport.write(frame)
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from httptools import HttpParserError, HttpParserUpgrade, HttpResponseParser
 
 from kube.apimachinery.errors import ApiError
-from kube.apiserver.http.compression import THRESHOLD
+from kube.apiserver.http.compression import GZIP_THRESHOLD_BYTES
 from kube.apiserver.http.framing import encode_forwarded_head
 from kube.apiserver.http.messages import Answer, HttpRequest, HttpResponse, HttpUpgrade, UpgradableConnection
 from kube.apiserver.http.upgrade import background_receive_loop, upgrade_to_raw_stream
@@ -22,8 +22,8 @@ from kube.base.streams import write_and_drain
 if TYPE_CHECKING:
     from kube.base.wire.channels import SpdyTransport
 
-_READ: Final = 64 * 1024
-_MAX_HEAD: Final = 1024 * 1024
+_READ_CHUNK_BYTES: Final = 64 * 1024
+_MAX_HEADER_BYTES: Final = 1024 * 1024
 _HOP_BY_HOP_HEADERS: Final = frozenset(
     (
         *("connection", "keep-alive", "proxy-authenticate", "proxy-authorization", "proxy-connection"),
@@ -37,7 +37,7 @@ _SERVER_SET_HEADERS: Final = frozenset(("date", "server", "content-type"))
 """Response headers that are not copied as they are. The API server writes its own Date and Server, and passes
 the content type on separately.
 """
-_BODILESS: Final = (204, 304)
+_STATUSES_WITHOUT_BODY: Final = (204, 304)
 
 Streams = tuple[asyncio.StreamReader, asyncio.StreamWriter]
 Open = Callable[[], Awaitable[Streams]]
@@ -74,7 +74,7 @@ async def proxy_request_to_backend(
     fields = [(name, value) for name, value in received.headers if name.lower() not in dropped]
     pieces = _stream_body(reader, writer, received)
     await anext(pieces)  # start the generator, so that closing it closes the connection
-    if received.status in _BODILESS or 0 <= received.length <= THRESHOLD:
+    if received.status in _STATUSES_WITHOUT_BODY or 0 <= received.length <= GZIP_THRESHOLD_BYTES:
         with request.cancel_on_disconnect():
             return HttpResponse(received.status, b"".join([piece async for piece in pieces]), kind, fields)
     return HttpResponse(received.status, pieces, kind, fields)
@@ -122,7 +122,7 @@ class _ResponseParser:
 
     async def read(self, reader: asyncio.StreamReader) -> None:
         """Reads and parses the next part of the response. Raises ConnectionError."""
-        data = await reader.read(_READ)
+        data = await reader.read(_READ_CHUNK_BYTES)
         self._size += len(data)
         if not data:
             if not self.has_head or self.length >= 0:
@@ -136,7 +136,7 @@ class _ResponseParser:
             self.is_complete = True
         except HttpParserError as error:
             raise ConnectionResetError(f"malformed HTTP response: {error}") from None
-        if not self.has_head and self._size > _MAX_HEAD:
+        if not self.has_head and self._size > _MAX_HEADER_BYTES:
             raise ConnectionResetError("the response headers are too large")
 
     def on_header(self, name: bytes, value: bytes) -> None:
@@ -150,7 +150,7 @@ class _ResponseParser:
         self.has_head = True
         lengths = [value for name, value in self.headers if name.lower() == "content-length"]
         self.length = int(lengths[0]) if lengths and lengths[0].isdecimal() else -1
-        if self._is_head or self.status in _BODILESS:
+        if self._is_head or self.status in _STATUSES_WITHOUT_BODY:
             self.is_complete = True
             self.length = -1
 
@@ -201,7 +201,7 @@ async def _tunnel(
         with suppress(ConnectionError), background_receive_loop(connection, receive()):
             if received.rest:
                 await client.write(received.rest)
-            while data := await reader.read(_READ):
+            while data := await reader.read(_READ_CHUNK_BYTES):
                 await client.write(data)
 
     try:

@@ -11,7 +11,7 @@ from kube.base.cache import memoize
 LAST_CHUNK: Final = b"0\r\n\r\n"
 CONTINUE: Final = b"HTTP/1.1 100 Continue\r\n\r\n"
 _PHRASES: Final = {status.value: status.phrase for status in HTTPStatus}
-_BODILESS: Final = (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_MODIFIED)
+_STATUSES_WITHOUT_BODY: Final = (HTTPStatus.NO_CONTENT, HTTPStatus.NOT_MODIFIED)
 
 
 def encode_chunk(piece: bytes) -> bytes:
@@ -46,7 +46,7 @@ def encode_response_head(
         parts.append(b"Cache-Control: no-cache, private\r\n")
     if length is None:
         parts.append(b"Transfer-Encoding: chunked\r\n")
-    elif status not in _BODILESS:
+    elif status not in _STATUSES_WITHOUT_BODY:
         parts.append(b"Content-Length: %d\r\n" % length)
     parts.append(b"Connection: close\r\n\r\n" if close else b"\r\n")
     return b"".join(parts)

@@ -18,12 +18,12 @@ from kube.base.offload import offload
 from kube.base.tasks import TaskOwner
 from kube.client.errors import ConnectionFailedError
 
-MAX_TARGET: Final = 256 * 1024
+MAX_REQUEST_TARGET_BYTES: Final = 256 * 1024
 """The maximum size of a URL's path and query, in bytes. It is twice the limit of a command-line argument,
 which leaves room for long kubectl selectors.
 """
 
-_SHORT_TARGET: Final = 8 * 1024
+_MAX_TARGET_BYTES_ON_LOOP: Final = 8 * 1024
 """Request targets longer than this are decoded off the event loop."""
 
 MAX_PARAMETERS: Final = 10_000
@@ -109,7 +109,7 @@ class HttpRequest:
         self.upgrade = upgrade
         self.path: str
         self.query: Query
-        if len(target) <= _SHORT_TARGET:
+        if len(target) <= _MAX_TARGET_BYTES_ON_LOOP:
             self.path, self.query = split_target(target)
         self.complete = False
         self.broken = False
@@ -142,7 +142,7 @@ class HttpRequest:
 
     async def decode_long_target(self) -> None:
         """Decodes a long request target off the event loop, setting `path` and `query`."""
-        if len(self.target) > _SHORT_TARGET:
+        if len(self.target) > _MAX_TARGET_BYTES_ON_LOOP:
             self.path, self.query = await offload(partial(split_target, self.target))
 
     def header(self, name: str) -> str:

@@ -15,14 +15,14 @@ if TYPE_CHECKING:
     from aiohttp import web
 
 _VERSIONS: Final = ("13", "8", "7")
-_KEY: Final = re.compile(r"[A-Za-z0-9+/]{22}==")
+_WEBSOCKET_KEY_PATTERN: Final = re.compile(r"[A-Za-z0-9+/]{22}==")
 
 
 def validate_websocket_handshake(request: HttpRequest) -> None:
     """Raises ApiError 400 unless the request can open a WebSocket (RFC 6455 §4.2.1)."""
     if request.header("Sec-WebSocket-Version").strip() not in _VERSIONS:
         raise bad_request("missing or bad WebSocket Version: Sec-WebSocket-Version must be 13")
-    if not _KEY.fullmatch(request.header("Sec-WebSocket-Key").strip()):
+    if not _WEBSOCKET_KEY_PATTERN.fullmatch(request.header("Sec-WebSocket-Key").strip()):
         raise bad_request("missing or bad WebSocket key: Sec-WebSocket-Key must be 16 bytes in base64")
 
 

@@ -12,10 +12,10 @@ from kube.apiserver.http.messages import HttpRequest, HttpStream, UpgradableConn
 
 _HEARTBEAT_SECONDS: Final = 60.0
 """The interval between pings that check whether a watch client is still connected."""
-_CONGESTED: Final = 1 << 20
+_CONGESTION_THRESHOLD_BYTES: Final = 1 << 20
 """The writer is congested when more than this many bytes are queued."""
-_UPGRADE: Final = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
-_PROTOCOL: Final = re.compile(r"[ -+\--~]{1,1024}")
+_HANDSHAKE_REQUEST_PREFIX: Final = "GET / HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+_SUBPROTOCOL_PATTERN: Final = re.compile(r"[ -+\--~]{1,1024}")
 """Matches a single subprotocol name: printable ASCII without commas."""
 
 
@@ -63,7 +63,7 @@ def _build_handshake_request(request: HttpRequest, protocol: str) -> bytes:
     """
     key = request.header("Sec-WebSocket-Key").strip()
     offer = f"Sec-WebSocket-Protocol: {protocol}\r\n" if protocol else ""
-    return f"{_UPGRADE}Sec-WebSocket-Key: {key}\r\n{offer}\r\n".encode()
+    return f"{_HANDSHAKE_REQUEST_PREFIX}Sec-WebSocket-Key: {key}\r\n{offer}\r\n".encode()
 
 
 async def stream_over_websocket(
@@ -92,7 +92,7 @@ async def stream_over_websocket(
         request,
         answer.headers,
         serve,
-        protocol=offered if _PROTOCOL.fullmatch(offered) else "",
+        protocol=offered if _SUBPROTOCOL_PATTERN.fullmatch(offered) else "",
         heartbeat=_HEARTBEAT_SECONDS,
         refused=answer.stream.on_connection_lost,
     )
@@ -112,7 +112,7 @@ class _WebSocketWriter:
 
     @property
     def congested(self) -> bool:
-        return self._bytes > _CONGESTED
+        return self._bytes > _CONGESTION_THRESHOLD_BYTES
 
     def finish(self) -> None:
         self._queue.put_nowait(None)
@@ -122,6 +122,6 @@ class _WebSocketWriter:
             while (frame := await self._queue.get()) is not None:
                 await socket.send_str(frame.decode())
                 self._bytes -= len(frame)
-                if self._bytes <= _CONGESTED < self._bytes + len(frame):
+                if self._bytes <= _CONGESTION_THRESHOLD_BYTES < self._bytes + len(frame):
                     answer.stream.on_resumed()
             await socket.close()

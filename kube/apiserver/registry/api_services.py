@@ -13,7 +13,7 @@ from kube.apiserver.registry.strategy import Strategy
 Outcome = tuple[str, str, str]
 """The (status, reason, message) of the Available condition."""
 
-LOCAL: Final = ("True", "Local", "Local APIServices are always available")
+LOCAL_AVAILABLE_CONDITION: Final = ("True", "Local", "Local APIServices are always available")
 
 
 def with_available_condition(service: APIService, outcome: Outcome, now: float) -> APIService:
@@ -38,4 +38,8 @@ class APIServiceStrategy(Strategy):
     def prepare_for_create(self, ctx: Context, obj: Any) -> Any:
         """Marks a local APIService as available immediately."""
         obj = super().prepare_for_create(ctx, obj)
-        return obj if obj.spec.service is not None else with_available_condition(obj, LOCAL, ctx.now)
+        return (
+            obj
+            if obj.spec.service is not None
+            else with_available_condition(obj, LOCAL_AVAILABLE_CONDITION, ctx.now)
+        )

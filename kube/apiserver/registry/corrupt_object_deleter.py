@@ -14,7 +14,7 @@ from kube.apiserver.registry.deletion import check_delete_options
 from kube.apiserver.registry.rest import StatusResult
 from kube.apiserver.storage.errors import CorruptObjectError, KeyNotFoundError, PreconditionError
 
-OPTION: Final = Path("ignoreStoreReadErrorWithClusterBreakingPotential")
+UNSAFE_DELETE_OPTION_PATH: Final = Path("ignoreStoreReadErrorWithClusterBreakingPotential")
 UNSAFE_DELETE: Final = "unsafe-delete-ignore-read-errors"
 """The verb that the user must be authorized for, in addition to `delete`, to use this option."""
 

@@ -15,13 +15,13 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from kube.apimachinery.json.text import JsonTree, parse_json
-from kube.apimachinery.managedfields.manager import RESET
+from kube.apimachinery.managedfields.manager import RESET_MANAGED_FIELDS
 from kube.apiserver.registry.metadata import with_managed_fields
 
 ListPath = tuple[str, ...]
 """The JSON field names on the path to a list."""
 
-ALWAYS_PRESENT: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] = {
+ALWAYS_SERIALIZED_LISTS: Final[Mapping[tuple[str, str], tuple[ListPath, ...]]] = {
     ("autoscaling/v2", "HorizontalPodAutoscaler"): (("status", "currentMetrics"),),
     ("discovery.k8s.io/v1", "EndpointSlice"): (("endpoints",), ("ports",)),
     ("rbac.authorization.k8s.io/v1", "ClusterRole"): (("rules",),),
@@ -48,9 +48,9 @@ EXPLICIT_EMPTY: Final = _ExplicitEmptyList()
 managedFields are computed.
 """
 
-_EMPTY: Final = re.compile(
+_EMPTY_LIST_PATTERN: Final = re.compile(
     rb'"(?:managedFields|resourceClaimStatuses|%s)"\s*:\s*\[\s*\]'
-    % b"|".join(sorted({path[-1].encode() for paths in ALWAYS_PRESENT.values() for path in paths}))
+    % b"|".join(sorted({path[-1].encode() for paths in ALWAYS_SERIALIZED_LISTS.values() for path in paths}))
 )
 
 
@@ -58,12 +58,12 @@ def mark_explicit_empty_lists(obj: Any, data: bytes) -> Any:
     """Returns ``obj`` with marker values in place of the lists that the client sent as `[]`. ``data`` is the
     JSON from which ``obj`` was decoded.
     """
-    if _EMPTY.search(data) is None:
+    if _EMPTY_LIST_PATTERN.search(data) is None:
         return obj
     tree = parse_json(data)
     if not obj.metadata.managed_fields and _get_json_value_at_path(tree, ("metadata", "managedFields")) == []:
-        obj = with_managed_fields(obj, RESET)
-    for path in ALWAYS_PRESENT.get((obj.api_version, obj.kind), ()):
+        obj = with_managed_fields(obj, RESET_MANAGED_FIELDS)
+    for path in ALWAYS_SERIALIZED_LISTS.get((obj.api_version, obj.kind), ()):
         if _get_json_value_at_path(tree, path) == []:
             obj = _replace_at_path(obj, path, EXPLICIT_EMPTY)
     if (obj.api_version, obj.kind) == ("v1", "Pod") and _get_json_value_at_path(tree, _CLAIM_STATUSES) == []:

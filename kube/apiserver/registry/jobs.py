@@ -19,7 +19,7 @@ CONTROLLER_UID: Final = f"{PREFIX}controller-uid"
 JOB_NAME: Final = f"{PREFIX}job-name"
 LEGACY_CONTROLLER_UID: Final = "controller-uid"
 LEGACY_JOB_NAME: Final = "job-name"
-_ORPHANS: Final = (
+_ORPHANED_PODS_WARNING: Final = (
     "child pods are preserved by default when jobs are deleted; set propagationPolicy=Background to remove them "
     "or set propagationPolicy=Orphan to suppress this warning"
 )
@@ -62,4 +62,8 @@ class JobStrategy(Strategy):
 
     def warnings_on_delete(self, options: DeleteOptions) -> Iterable[str]:
         """Warns that deleting a Job orphans its pods by default."""
-        return (_ORPHANS,) if options.propagation_policy is None and options.orphan_dependents is None else ()
+        return (
+            (_ORPHANED_PODS_WARNING,)
+            if options.propagation_policy is None and options.orphan_dependents is None
+            else ()
+        )

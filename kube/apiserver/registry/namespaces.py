@@ -63,7 +63,7 @@ class NamespaceFinalizeStrategy(StatusStrategy):
         return replace(new, status=old.status)
 
 
-class AlwaysFinalizedDeletionStore(Store):
+class TwoPhaseDeletionStore(Store):
     """The registry store for namespaces and CRDs. Deleting one always waits until a controller has removed
     its contents.
     """

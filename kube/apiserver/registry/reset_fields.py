@@ -21,7 +21,7 @@ _SPEC: Final = ("f:spec",)
 _STATUS: Final = ("f:status",)
 _METADATA: Final = ("f:metadata",)
 
-_METADATA_BY_STATUS: Final = frozenset(
+_STATUS_MAY_CHANGE_METADATA: Final = frozenset(
     (
         "cronjobs.batch",
         "customresourcedefinitions.apiextensions.k8s.io",
@@ -44,7 +44,7 @@ _METADATA_BY_STATUS: Final = frozenset(
 )
 """Resources whose status subresource can change metadata as well."""
 
-_SPECIAL: Final[dict[tuple[str, str], FieldSet]] = {
+_RESET_FIELD_OVERRIDES: Final[dict[tuple[str, str], FieldSet]] = {
     ("certificatesigningrequests.certificates.k8s.io", ""): frozenset((_SPEC, _STATUS)),
     ("certificatesigningrequests.certificates.k8s.io", "approval"): frozenset(
         (_SPEC, (*_STATUS, "f:certificate"))
@@ -62,7 +62,7 @@ _SPECIAL: Final[dict[tuple[str, str], FieldSet]] = {
 _Pattern = tuple[str | None, ...]
 """A field path prefix. None matches any element."""
 
-_ONLY: Final[dict[tuple[str, str], tuple[_Pattern, ...]]] = {
+_WRITABLE_FIELD_PATTERNS: Final[dict[tuple[str, str], tuple[_Pattern, ...]]] = {
     ("pods", "ephemeralcontainers"): (("f:spec", "f:ephemeralContainers"),),
     ("pods", "resize"): tuple(
         ("f:spec", containers, None, part)
@@ -76,14 +76,14 @@ _ONLY: Final[dict[tuple[str, str], tuple[_Pattern, ...]]] = {
 def reset_fields_filter(resource: Resource, subresource: str, features: EnabledFeatureGates) -> Filter:
     """Returns a filter that removes the fields that writes to this resource or subresource cannot change."""
     key = (resource.group_resource, subresource)
-    if key in _ONLY:
-        return partial(_keep_matching_fields, _ONLY[key])
+    if key in _WRITABLE_FIELD_PATTERNS:
+        return partial(_keep_matching_fields, _WRITABLE_FIELD_PATTERNS[key])
     if key == ("servicecidrs.networking.k8s.io", "") and "ServiceCIDRStatusFieldWiping" not in features:
         return identity_field_filter
-    excluded = _SPECIAL.get(key)
+    excluded = _RESET_FIELD_OVERRIDES.get(key)
     if excluded is None:
         if subresource == "status":
-            excluded = frozenset((_SPEC,) if key[0] in _METADATA_BY_STATUS else (_SPEC, _METADATA))
+            excluded = frozenset((_SPEC,) if key[0] in _STATUS_MAY_CHANGE_METADATA else (_SPEC, _METADATA))
         elif subresource or resource.subresource("status") is None:
             return identity_field_filter
         else:
@@ -94,7 +94,7 @@ def reset_fields_filter(resource: Resource, subresource: str, features: EnabledF
 def metadata_for_status_update(resource: Resource, new: ObjectMeta, old: ObjectMeta) -> ObjectMeta:
     """Returns the metadata to store after a write to the status subresource."""
     name = resource.group_resource
-    if name in _METADATA_BY_STATUS:
+    if name in _STATUS_MAY_CHANGE_METADATA:
         return new
     if name == "deployments.apps":
         return replace(new, labels=old.labels)

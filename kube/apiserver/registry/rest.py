@@ -25,7 +25,11 @@ from kube.apiserver.registry.context import Context
 from kube.apiserver.storage.interface import ListResult, StoredObjectVersion
 from kube.apiserver.storage.nil_lists import empty_lists_to_null
 
-METHODS: Final = {"update": "begin_update", "patch": "begin_update", "deletecollection": "delete_collection"}
+HANDLER_METHOD_BY_VERB: Final = {
+    "update": "begin_update",
+    "patch": "begin_update",
+    "deletecollection": "delete_collection",
+}
 """Maps verbs to handler method names where the two differ."""
 
 

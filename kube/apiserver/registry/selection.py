@@ -25,7 +25,7 @@ FieldGetter = Callable[[Any], str]
 
 _NAME = "metadata.name"
 _NAMESPACE = "metadata.namespace"
-_META: Mapping[str, FieldGetter] = {
+_METADATA_FIELD_GETTERS: Mapping[str, FieldGetter] = {
     _NAME: lambda obj: str(obj.metadata.name),
     _NAMESPACE: lambda obj: str(obj.metadata.namespace),
 }
@@ -37,7 +37,7 @@ def make_field_getter(resource: Resource, label: str, stored: Resource | None = 
 
     Pass ``stored`` if the objects are stored in a different API version than ``resource``.
     """
-    if (getter := _META.get(label)) is not None:
+    if (getter := _METADATA_FIELD_GETTERS.get(label)) is not None:
         return getter
     for field in resource.selectable_fields:
         if field.label == label:

@@ -35,9 +35,9 @@ from kube.apiserver.registry.devices.claims import (
 )
 from kube.apiserver.registry.jobs import JobStrategy
 from kube.apiserver.registry.namespaces import (
-    AlwaysFinalizedDeletionStore,
     NamespaceFinalizeStrategy,
     NamespaceStrategy,
+    TwoPhaseDeletionStore,
 )
 from kube.apiserver.registry.nodes import NodeStatusStrategy, NodeStrategy
 from kube.apiserver.registry.pods.binding import BindingRest
@@ -119,8 +119,8 @@ SUBRESOURCE_STRATEGIES: Final[Mapping[tuple[str, str, str], type[StatusStrategy]
 
 
 STORES: Final[Mapping[Name, type[Store]]] = {
-    ("", "namespaces"): AlwaysFinalizedDeletionStore,
-    ("apiextensions.k8s.io", "customresourcedefinitions"): AlwaysFinalizedDeletionStore,
+    ("", "namespaces"): TwoPhaseDeletionStore,
+    ("apiextensions.k8s.io", "customresourcedefinitions"): TwoPhaseDeletionStore,
 }
 
 

@@ -28,7 +28,7 @@ class ControllerDependency(Struct, frozen=True):
         return f"the controller {self.controller} is disabled: {self.consequence}"
 
 
-_NO_PODS: Final = "no pods will be created"
+_NO_PODS_CREATED_MESSAGE: Final = "no pods will be created"
 
 
 def _has_selector(service: Any) -> bool:
@@ -57,7 +57,9 @@ REQUIRED_CONTROLLERS: Final[Mapping[tuple[str, str], tuple[ControllerDependency,
             "ephemeral-volume", "the pod will wait for its ephemeral volumes", has_ephemeral_volume
         ),
     ),
-    ("", "replicationcontrollers"): (ControllerDependency("replicationcontroller", _NO_PODS),),
+    ("", "replicationcontrollers"): (
+        ControllerDependency("replicationcontroller", _NO_PODS_CREATED_MESSAGE),
+    ),
     ("", "resourcequotas"): (ControllerDependency("resourcequota", "the quota will not be enforced"),),
     ("", "secrets"): (
         ControllerDependency(
@@ -68,22 +70,24 @@ REQUIRED_CONTROLLERS: Final[Mapping[tuple[str, str], tuple[ControllerDependency,
         ControllerDependency("endpointslice", "the service will have no endpoints", _has_selector),
         ControllerDependency("endpoint", "the service will have no Endpoints object", _has_selector),
     ),
-    ("apps", "daemonsets"): (ControllerDependency("daemonset", _NO_PODS),),
+    ("apps", "daemonsets"): (ControllerDependency("daemonset", _NO_PODS_CREATED_MESSAGE),),
     ("apps", "deployments"): (
         ControllerDependency("deployment", "no ReplicaSet will be created"),
-        ControllerDependency("replicaset", _NO_PODS),
+        ControllerDependency("replicaset", _NO_PODS_CREATED_MESSAGE),
     ),
-    ("apps", "replicasets"): (ControllerDependency("replicaset", _NO_PODS),),
-    ("apps", "statefulsets"): (ControllerDependency("statefulset", _NO_PODS),),
+    ("apps", "replicasets"): (ControllerDependency("replicaset", _NO_PODS_CREATED_MESSAGE),),
+    ("apps", "statefulsets"): (ControllerDependency("statefulset", _NO_PODS_CREATED_MESSAGE),),
     ("autoscaling", "horizontalpodautoscalers"): (
         ControllerDependency("horizontalpodautoscaling", "nothing will be scaled"),
     ),
     ("batch", "cronjobs"): (
         ControllerDependency("cronjob", "no jobs will be started"),
-        ControllerDependency("job", _NO_PODS),
+        ControllerDependency("job", _NO_PODS_CREATED_MESSAGE),
     ),
     ("batch", "jobs"): (
-        ControllerDependency("job", _NO_PODS, lambda job: not get_external_controller_name(job)),
+        ControllerDependency(
+            "job", _NO_PODS_CREATED_MESSAGE, lambda job: not get_external_controller_name(job)
+        ),
         ControllerDependency(
             "ttl-after-finished",
             "spec.ttlSecondsAfterFinished will not delete the job",

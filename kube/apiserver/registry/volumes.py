@@ -14,7 +14,10 @@ from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 
 _PENDING: Final = "Pending"
-_SOURCES: Final = (("", "PersistentVolumeClaim"), ("snapshot.storage.k8s.io", "VolumeSnapshot"))
+_ALLOWED_DATA_SOURCE_KINDS: Final = (
+    ("", "PersistentVolumeClaim"),
+    ("snapshot.storage.k8s.io", "VolumeSnapshot"),
+)
 """The API groups and kinds that dataSource can name."""
 
 
@@ -67,7 +70,11 @@ def _drop_unsupported_data_sources(
         spec = replace(spec, data_source_ref=None)
     source = spec.data_source
     is_new = source is not None and before.data_source is None and spec.data_source_ref is None
-    if source is not None and is_new and (source.api_group or "", source.kind) not in _SOURCES:
+    if (
+        source is not None
+        and is_new
+        and (source.api_group or "", source.kind) not in _ALLOWED_DATA_SOURCE_KINDS
+    ):
         spec = replace(spec, data_source=None)
     return claim if spec is claim.spec else replace(claim, spec=spec)
 

@@ -34,7 +34,7 @@ class CacheCountsSource(Protocol):
 
 
 _LABELS: Final = ("group", "resource")
-_READINGS: Final[Mapping[str, tuple[str, str, Callable[[CacheCounts], float]]]] = {
+_PER_RESOURCE_METRICS: Final[Mapping[str, tuple[str, str, Callable[[CacheCounts], float]]]] = {
     "apiserver_cache_list_returned_objects_total": (
         "counter", "Objects in lists from the cache.", lambda counts: counts.returned
     ),
@@ -70,7 +70,7 @@ _READINGS: Final[Mapping[str, tuple[str, str, Callable[[CacheCounts], float]]]] 
     ),
     "watch_cache_capacity": ("gauge", "Maximum number of events in a watch cache's history.", lambda _: MAX_HISTORY),
 }  # fmt: skip
-_BY_INDEX: Final = {
+_PER_INDEX_METRICS: Final = {
     "apiserver_cache_list_total": ("Lists from the cache.", 0),
     "apiserver_cache_list_fetched_objects_total": ("Objects that the cache examined for lists.", 1),
 }
@@ -94,9 +94,9 @@ def add_cache_metrics(metrics: Metrics, caches: Mapping[tuple[str, str], CacheCo
             for index, numbers in counts.lists.items()
         ]
 
-    for name, (kind, help_, value) in _READINGS.items():
+    for name, (kind, help_, value) in _PER_RESOURCE_METRICS.items():
         metrics.register_callback(name, help_, build_cache_metric_reader(value), labels=_LABELS, kind=kind)
-    for name, (help_, part) in _BY_INDEX.items():
+    for name, (help_, part) in _PER_INDEX_METRICS.items():
         labels = ("group", "index", "resource")
         metrics.register_callback(
             name, help_, build_per_index_metric_reader(part), labels=labels, kind="counter"

@@ -9,7 +9,7 @@ from kube.base.metrics import Metrics
 from kube.store.errors import StoreError
 from kube.store.kv import Store
 
-FRESH_SECONDS: Final = 1.0
+RESULT_CACHE_SECONDS: Final = 1.0
 """How long a result is cached, so that anonymous requests to the health endpoints cannot overload the store."""
 TIMEOUT_SECONDS: Final = 2.0
 """Upstream's --etcd-healthcheck-timeout."""
@@ -29,7 +29,7 @@ class StoreHealthCheck:
     async def check(self) -> str:
         """Returns an error message, or "" if the store responds and has a leader. Also updates the size metric."""
         async with self._lock:
-            if self._clock.monotonic() - self._checked_at >= FRESH_SECONDS:
+            if self._clock.monotonic() - self._checked_at >= RESULT_CACHE_SECONDS:
                 self._problem = await self._query_store()
                 self._checked_at = self._clock.monotonic()
         return self._problem

@@ -18,15 +18,15 @@ log = get_logger(__name__)
 
 INTERVAL_SECONDS: Final = 300.0
 """Upstream's --etcd-compaction-interval."""
-CHECK_SECONDS: Final = 10.0
+SIZE_CHECK_INTERVAL: Final = 10.0
 """The interval between checks of the history size."""
-BUSY_CHECK_SECONDS: Final = 2.0
+LARGE_HISTORY_CHECK_INTERVAL: Final = 2.0
 """The check interval while the history uses more than half of its limit."""
-PRUNED_SECONDS: Final = 5.0
+POST_COMPACTION_DELAY: Final = 5.0
 """The delay before the next check after an oversized history was compacted. The store needs time to free the memory."""
 MAX_HISTORY_BYTES: Final = 128 * 1024 * 1024
 """The memory limit for the history, summed over all store members."""
-KEPT_SHARE: Final = 0.75
+RETAINED_HISTORY_FRACTION: Final = 0.75
 """The fraction of ``MAX_HISTORY_BYTES`` that remains after a compaction by size."""
 
 
@@ -47,7 +47,7 @@ class StoreCompactor:
         self._max_history_bytes = max_history_bytes
         self._seen = 0
         self._seen_at = clock.monotonic()
-        self._pause = CHECK_SECONDS
+        self._pause = SIZE_CHECK_INTERVAL
 
     async def run(self, grown: asyncio.Event | None = None) -> None:
         """Runs compaction until cancelled. Store errors are logged, and the next check retries.
@@ -60,7 +60,7 @@ class StoreCompactor:
                 tasks.start(self._compact_after_growth(grown), name="growth")
             while True:
                 until_due = self._seen_at + self._interval - self._clock.monotonic()
-                is_small = grown is not None and self._pause == CHECK_SECONDS
+                is_small = grown is not None and self._pause == SIZE_CHECK_INTERVAL
                 await self._clock.sleep(max(until_due if is_small else 0, min(self._pause, self._interval)))
                 await self._try_compact_if_needed()
 
@@ -80,15 +80,20 @@ class StoreCompactor:
         due = self._clock.monotonic() - self._seen_at >= self._interval
         status = await self._store.status()
         history = status.history_bytes
-        self._pause = CHECK_SECONDS if history <= self._max_history_bytes // 2 else BUSY_CHECK_SECONDS
+        self._pause = (
+            SIZE_CHECK_INTERVAL if history <= self._max_history_bytes // 2 else LARGE_HISTORY_CHECK_INTERVAL
+        )
         if history > self._max_history_bytes:
             # This assumes that all revisions have the same size. If that frees too little, the next check
             # compacts again.
             kept = int(
-                (status.revision - status.compact_revision) * KEPT_SHARE * self._max_history_bytes / history
+                (status.revision - status.compact_revision)
+                * RETAINED_HISTORY_FRACTION
+                * self._max_history_bytes
+                / history
             )
             await self._compact(status.revision - kept)
-            self._pause = PRUNED_SECONDS
+            self._pause = POST_COMPACTION_DELAY
             log.info("compacted by size", revision=status.revision - kept, history=history)
         if due:
             if self._seen:

@@ -19,13 +19,13 @@ from kube.apimachinery.meta.v1 import ListMeta, Status
 from kube.apimachinery.serializer import DecodeError
 
 VERSION: Final = "meta.k8s.io/v1"
-INCONSISTENT: Final = -1
+INCONSISTENT_LIST_REVISION: Final = -1
 
-_NOT_VALID: Final = "invalid continue token: continue key is not valid"
-_ILLEGAL: Final = re.compile(rb"[^\w\-\r\n]", re.ASCII)
-_TOO_OLD: Final = "The provided continue parameter is too old to display a consistent list result."
+_INVALID_MESSAGE: Final = "invalid continue token: continue key is not valid"
+_ILLEGAL_BASE64_CHARACTER: Final = re.compile(rb"[^\w\-\r\n]", re.ASCII)
+_EXPIRED_MESSAGE: Final = "The provided continue parameter is too old to display a consistent list result."
 _CONTINUE_EXPIRED_MESSAGE: Final = (
-    f"{_TOO_OLD} You can start a new list without the continue parameter, or use the continue token in this response to "
+    f"{_EXPIRED_MESSAGE} You can start a new list without the continue parameter, or use the continue token in this response to "
     "retrieve the remainder of the results. Continuing with the provided token results in an inconsistent list - objects "
     "that were created, modified, or deleted between the time the first chunk was returned and now may show up in the list."
 )
@@ -62,27 +62,29 @@ def decode_continue_token(token: str, prefix: bytes) -> tuple[bytes, int]:
     try:
         found = serializer.decode(continueToken, data)
     except DecodeError as error:
-        raise bad_request(f"{_NOT_VALID}: {error}") from None
+        raise bad_request(f"{_INVALID_MESSAGE}: {error}") from None
     if found.v != VERSION:
-        raise bad_request(f"{_NOT_VALID}: server does not recognize this encoded version {found.v}")
+        raise bad_request(f"{_INVALID_MESSAGE}: server does not recognize this encoded version {found.v}")
     if found.rv == 0:
-        raise bad_request(f"{_NOT_VALID}: incorrect encoded start resourceVersion (version meta.k8s.io/v1)")
+        raise bad_request(
+            f"{_INVALID_MESSAGE}: incorrect encoded start resourceVersion (version meta.k8s.io/v1)"
+        )
     if not found.start:
-        raise bad_request(f"{_NOT_VALID}: encoded start key empty (version meta.k8s.io/v1)")
+        raise bad_request(f"{_INVALID_MESSAGE}: encoded start key empty (version meta.k8s.io/v1)")
     key = found.start if found.start.startswith("/") else f"/{found.start}"
     if key.startswith("//") or posixpath.normpath(key) != key:  # the key must not escape the prefix
-        raise bad_request(f"{_NOT_VALID}: {found.start}")
+        raise bad_request(f"{_INVALID_MESSAGE}: {found.start}")
     return prefix + key[1:].encode(), found.rv
 
 
 def _decode_base64(raw: bytes) -> bytes:
     """Decodes as Go's RawURLEncoding does, which ignores line breaks. Raises ApiError (400)."""
-    illegal = _ILLEGAL.search(raw)
+    illegal = _ILLEGAL_BASE64_CHARACTER.search(raw)
     text = re.sub(rb"[\r\n]", b"", raw)
     if illegal is None and len(text) % 4 != 1:
         return b64decode(text + b"=" * (-len(text) % 4), b"-_")
     at = len(raw) - 1 if illegal is None else illegal.start()
-    raise bad_request(f"{_NOT_VALID}: illegal base64 data at input byte {at}")
+    raise bad_request(f"{_INVALID_MESSAGE}: illegal base64 data at input byte {at}")
 
 
 def parse_revision(text: str) -> int:

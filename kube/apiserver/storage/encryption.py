@@ -16,10 +16,10 @@ from kube.apimachinery.serializer import DecodeError
 Random = Callable[[int], bytes]
 """A function that returns the given number of random bytes."""
 
-_ENCRYPTED: Final = b"k8s:enc:"
-_TOO_SHORT: Final = "the stored data was shorter than the required size"
-_BLOCK: Final = 16
-_GCM_NONCE: Final = 12
+_ENCRYPTED_VALUE_PREFIX: Final = b"k8s:enc:"
+_TOO_SHORT_MESSAGE: Final = "the stored data was shorter than the required size"
+_AES_BLOCK_BYTES: Final = 16
+_GCM_NONCE_BYTES: Final = 12
 
 
 class _CipherScheme(NamedTuple):
@@ -32,18 +32,21 @@ class _CipherScheme(NamedTuple):
 
 
 def _encrypt_cbc(secret: bytes, text: bytes, _: bytes, random: Random) -> bytes:
-    vector, padder = random(_BLOCK), PKCS7(8 * _BLOCK).padder()
+    vector, padder = random(_AES_BLOCK_BYTES), PKCS7(8 * _AES_BLOCK_BYTES).padder()
     encryptor = Cipher(algorithms.AES(secret), modes.CBC(vector)).encryptor()
     return vector + encryptor.update(padder.update(text) + padder.finalize()) + encryptor.finalize()
 
 
 def _decrypt_cbc(secret: bytes, sealed: bytes, _: bytes) -> bytes:
-    if len(sealed) < _BLOCK:
-        raise DecodeError(_TOO_SHORT)
-    if len(sealed) % _BLOCK:
+    if len(sealed) < _AES_BLOCK_BYTES:
+        raise DecodeError(_TOO_SHORT_MESSAGE)
+    if len(sealed) % _AES_BLOCK_BYTES:
         raise DecodeError("the stored data is not a multiple of the block size")
-    decryptor = Cipher(algorithms.AES(secret), modes.CBC(sealed[:_BLOCK])).decryptor()
-    padded, remover = decryptor.update(sealed[_BLOCK:]) + decryptor.finalize(), PKCS7(8 * _BLOCK).unpadder()
+    decryptor = Cipher(algorithms.AES(secret), modes.CBC(sealed[:_AES_BLOCK_BYTES])).decryptor()
+    padded, remover = (
+        decryptor.update(sealed[_AES_BLOCK_BYTES:]) + decryptor.finalize(),
+        PKCS7(8 * _AES_BLOCK_BYTES).unpadder(),
+    )
     try:
         return remover.update(padded) + remover.finalize()
     except ValueError:
@@ -51,15 +54,15 @@ def _decrypt_cbc(secret: bytes, sealed: bytes, _: bytes) -> bytes:
 
 
 def _encrypt_gcm(secret: bytes, text: bytes, key: bytes, random: Random) -> bytes:
-    nonce = random(_GCM_NONCE)
+    nonce = random(_GCM_NONCE_BYTES)
     return nonce + AESGCM(secret).encrypt(nonce, text, key)
 
 
 def _decrypt_gcm(secret: bytes, sealed: bytes, key: bytes) -> bytes:
-    if len(sealed) < _GCM_NONCE:
-        raise DecodeError(_TOO_SHORT)
+    if len(sealed) < _GCM_NONCE_BYTES:
+        raise DecodeError(_TOO_SHORT_MESSAGE)
     try:
-        return AESGCM(secret).decrypt(sealed[:_GCM_NONCE], sealed[_GCM_NONCE:], key)
+        return AESGCM(secret).decrypt(sealed[:_GCM_NONCE_BYTES], sealed[_GCM_NONCE_BYTES:], key)
     except InvalidTag:
         raise DecodeError("cipher: message authentication failed") from None
 
@@ -75,7 +78,7 @@ def _decrypt_secretbox(secret: bytes, sealed: bytes, _: bytes) -> bytes:
     from nacl.secret import SecretBox  # noqa: PLC0415  # optional dependency
 
     if len(sealed) < SecretBox.NONCE_SIZE + SecretBox.MACBYTES:
-        raise DecodeError(_TOO_SHORT)
+        raise DecodeError(_TOO_SHORT_MESSAGE)
     try:
         return bytes(SecretBox(secret).decrypt(sealed))
     except CryptoError:
@@ -83,7 +86,7 @@ def _decrypt_secretbox(secret: bytes, sealed: bytes, _: bytes) -> bytes:
 
 
 def _decrypt_identity(_: bytes, stored: bytes, __: bytes) -> bytes:
-    if stored.startswith(_ENCRYPTED):
+    if stored.startswith(_ENCRYPTED_VALUE_PREFIX):
         raise DecodeError("identity transformer tried to read encrypted data")
     return stored
 

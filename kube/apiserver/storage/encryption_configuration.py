@@ -21,9 +21,9 @@ from kube.base.extras import build_pip_install_command
 
 _VERSION: Final = "apiserver.config.k8s.io/v1"
 _KIND: Final = "EncryptionConfiguration"
-_LENGTHS: Final = {"aescbc": (16, 24, 32), "aesgcm": (16, 24, 32), "secretbox": (32,)}
+_KEY_LENGTHS_BY_PROVIDER: Final = {"aescbc": (16, 24, 32), "aesgcm": (16, 24, 32), "secretbox": (32,)}
 _PROVIDERS: Final = ("aesgcm", "aescbc", "secretbox", "identity", "kms")
-_WITHOUT_API: Final = ("apiserveripinfo", "serviceipallocations", "servicenodeportallocations")
+_RESOURCES_WITHOUT_REST_API: Final = ("apiserveripinfo", "serviceipallocations", "servicenodeportallocations")
 
 
 class _NamedSecret(Struct):
@@ -134,7 +134,7 @@ def _validate_resource_name(name: str) -> str:
         return "resource name should not contain capital letters"
     if name == "*":
         return "use '*.' to encrypt all the resources from core API group or *.* to encrypt all resources"
-    if name in _WITHOUT_API:
+    if name in _RESOURCES_WITHOUT_REST_API:
         return "resources which do not have REST API/s cannot be encrypted"
     if group == "events.k8s.io":
         return "'*.events.k8s.io' objects are stored using the 'events' API group in etcd. Use 'events' instead in the config file"
@@ -162,7 +162,7 @@ def _validate_provider(provider: _EncryptionProviderConfig, path: Path) -> Itera
         yield field.forbidden(path.child("secretbox"), why)
     elif kinds[0] != "identity":
         yield from _validate_keys(
-            getattr(provider, kinds[0]).keys, path.child(kinds[0], "keys"), _LENGTHS[kinds[0]]
+            getattr(provider, kinds[0]).keys, path.child(kinds[0], "keys"), _KEY_LENGTHS_BY_PROVIDER[kinds[0]]
         )
 
 

@@ -6,7 +6,7 @@ The codes and messages come from k8s.io/apiserver/pkg/storage/errors.go and etcd
 from collections.abc import Sequence
 from typing import ClassVar, Final
 
-MAX_CORRUPT: Final = 100
+MAX_REPORTED_CORRUPT_OBJECTS: Final = 100
 """The maximum number of corrupt values that a list reports before it stops reading."""
 
 

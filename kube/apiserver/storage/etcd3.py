@@ -19,7 +19,7 @@ from kube.apimachinery.serializer import DecodeError
 from kube.apiserver.storage import continue_token
 from kube.apiserver.storage.codec import Codec
 from kube.apiserver.storage.errors import (
-    MAX_CORRUPT,
+    MAX_REPORTED_CORRUPT_OBJECTS,
     CorruptListError,
     CorruptObjectError,
     KeyExistsError,
@@ -206,7 +206,7 @@ class Etcd3Storage:
         except CompactedError:
             if not options.continue_:
                 raise expired("The resourceVersion for the provided list is too old.") from None
-            token = continue_token.encode(start, scope, continue_token.INCONSISTENT)
+            token = continue_token.encode(start, scope, continue_token.INCONSISTENT_LIST_REVISION)
             raise continue_token.ContinueExpiredError(token) from None
         except FutureRevisionError as error:
             raise resource_version_too_large_error(error.revision, error.current_revision, 1) from None
@@ -245,7 +245,7 @@ class Etcd3Storage:
                 try:
                     entry = self.decode_entry(kv)
                 except CorruptObjectError as error:
-                    if len(corrupt) == MAX_CORRUPT:
+                    if len(corrupt) == MAX_REPORTED_CORRUPT_OBJECTS:
                         raise CorruptListError(corrupt, truncated=True) from None
                     corrupt.append(error)
                     continue

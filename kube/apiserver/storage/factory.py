@@ -9,7 +9,7 @@ from kube.apiserver.storage.cache_metrics import add_cache_metrics
 from kube.apiserver.storage.cacher import Cacher
 from kube.apiserver.storage.codec import Codec
 from kube.apiserver.storage.etcd3 import Etcd3Storage
-from kube.apiserver.storage.lease_manager import MAX_EXPIRING, LeaseManager
+from kube.apiserver.storage.lease_manager import MAX_OBJECTS_WITH_TTL, LeaseManager
 from kube.apiserver.storage.measured_store import StoreMetrics
 from kube.apiserver.storage.watch_cache import FieldGetter
 from kube.base.clock import Clock
@@ -36,7 +36,7 @@ class StorageFactory:
         store: Store,
         clock: Clock,
         *,
-        max_events: int = MAX_EXPIRING,
+        max_events: int = MAX_OBJECTS_WITH_TTL,
         encryption: "Callable[[str, str], EncryptionTransformer] | None" = None,
         metrics: Metrics | None = None,
     ) -> None:

@@ -14,12 +14,12 @@ from kube.apiserver.storage.interface import StoredObjectVersion
 from kube.store.errors import RequestTooLargeError
 from kube.store.kv import MAX_REQUEST_BYTES, Store
 
-AFTER_CREATION: Final = 16 * 1024
-AFTER_GROWTH: Final = 8 * 1024
-AFTER_METADATA: Final = 1024
+CREATE_HEADROOM_BYTES: Final = 16 * 1024
+UPDATE_HEADROOM_BYTES: Final = 8 * 1024
+METADATA_UPDATE_HEADROOM_BYTES: Final = 1024
 """The bytes reserved for marking an object as deleted, which adds a timestamp, a grace period and a finalizer."""
 
-MAX_UNCHECKED_BYTES: Final = MAX_REQUEST_BYTES - 2 * AFTER_CREATION
+MAX_UNCHECKED_BYTES: Final = MAX_REQUEST_BYTES - 2 * CREATE_HEADROOM_BYTES
 """Values up to this size need no headroom check, because they are well below the default size limit."""
 
 
@@ -38,9 +38,13 @@ async def require_request_size_headroom(
 def _required_free_bytes(obj: Any, size: int, current: StoredObjectVersion | None) -> int:
     """Returns how many bytes must stay free when ``obj`` (``size`` bytes of JSON) replaces ``current``."""
     if current is None:
-        return AFTER_CREATION
+        return CREATE_HEADROOM_BYTES
     new, old = obj.metadata, replace(current.object.metadata, resource_version="")
     growth = size - (current.size or len(current.encoded))
     if growth <= 0 or (new.deletion_timestamp is not None and old.deletion_timestamp is None):
         return 0
-    return AFTER_METADATA if growth <= len(encode(new)) - len(encode(old)) else AFTER_GROWTH
+    return (
+        METADATA_UPDATE_HEADROOM_BYTES
+        if growth <= len(encode(new)) - len(encode(old))
+        else UPDATE_HEADROOM_BYTES
+    )

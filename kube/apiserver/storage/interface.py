@@ -30,7 +30,7 @@ EventKind = Literal["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]
 INITIAL_EVENTS_END: Final = "k8s.io/initial-events-end"
 """The annotation that is set to ``true`` on the bookmark that ends the initial events (KEP-3157)."""
 
-_UP_TO_UID: Final = re.compile(
+_JSON_THROUGH_UID_PATTERN: Final = re.compile(
     rb'\{"kind":%b,"apiVersion":%b,"metadata":\{"name":%b,(?:"generateName":%b,)?(?:"namespace":%b,)?"uid":%b,'
     % ((rb'"[^"\\]*"',) * 6)
 )
@@ -121,7 +121,11 @@ class StoredObjectVersion(DerivedFormCache, eq=False, gc=False):
         """
         if self._encoded is None:
             value = self.value or b""
-            if not self._version_at and (found := _UP_TO_UID.match(value)) and b"\n" not in value:
+            if (
+                not self._version_at
+                and (found := _JSON_THROUGH_UID_PATTERN.match(value))
+                and b"\n" not in value
+            ):
                 self._version_at = found.end()
             if at := self._version_at:
                 return value[start:at], b'"resourceVersion":"%d",' % self.revision, memoryview(value)[at:]

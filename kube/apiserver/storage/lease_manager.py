@@ -19,10 +19,10 @@ from kube.store.kv import LeaseOperations
 log = get_logger(__name__)
 
 REUSE_SECONDS: Final = 60
-REUSE_SHARE: Final = 0.05
+LEASE_REUSE_TTL_FRACTION: Final = 0.05
 MAX_OBJECTS: Final = 1000
 """The maximum number of objects per lease, so that an expiry does not delete too many keys at the same time."""
-MAX_EXPIRING: Final = 50_000
+MAX_OBJECTS_WITH_TTL: Final = 50_000
 """The maximum number of objects with a TTL that one API server keeps. Each uses a little over a kilobyte."""
 
 
@@ -42,7 +42,9 @@ class LeaseManager:
     lease.
     """
 
-    def __init__(self, leases: LeaseOperations, clock: Clock, *, max_expiring: int = MAX_EXPIRING) -> None:
+    def __init__(
+        self, leases: LeaseOperations, clock: Clock, *, max_expiring: int = MAX_OBJECTS_WITH_TTL
+    ) -> None:
         self._leases = leases
         self._clock = clock
         self._max_expiring = max_expiring
@@ -124,4 +126,4 @@ class LeaseManager:
 
 def _lease_reuse_seconds(ttl: int) -> float:
     """Returns how many seconds an object may outlive its TTL."""
-    return min(REUSE_SHARE * ttl, REUSE_SECONDS)
+    return min(LEASE_REUSE_TTL_FRACTION * ttl, REUSE_SECONDS)

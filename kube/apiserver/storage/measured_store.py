@@ -12,7 +12,7 @@ _BUCKETS: Final = (
     0.005, 0.025, 0.05, 0.1, 0.2, 0.4, 0.6, 0.8, 1.0, 1.25, 1.5, 2, 3, 4, 5, 6, 8, 10, 15, 20, 30, 45, 60,
 )  # fmt: skip
 _LABELS: Final = ("operation", "group", "resource")
-GROWTH_BYTES: Final = 32 << 20
+GROWTH_SIGNAL_BYTES: Final = 32 << 20
 
 T = TypeVar("T")
 
@@ -20,7 +20,7 @@ T = TypeVar("T")
 class StoreMetrics:
     def __init__(self, metrics: Metrics, clock: Clock) -> None:
         self.grown = asyncio.Event()
-        """Set each time another ``GROWTH_BYTES`` bytes have been written."""
+        """Set each time another ``GROWTH_SIGNAL_BYTES`` bytes have been written."""
         self._written = 0
         self._stopwatch = get_stopwatch(clock)
         self._seconds = metrics.histogram(
@@ -46,7 +46,7 @@ class StoreMetrics:
 
     def _record_write(self, size: int) -> None:
         self._written += size
-        if self._written >= GROWTH_BYTES:
+        if self._written >= GROWTH_SIGNAL_BYTES:
             self._written = 0
             self.grown.set()
 

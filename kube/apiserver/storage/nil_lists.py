@@ -17,12 +17,12 @@ from kube.apimachinery.time import ZERO_TIME
 _Paths = Mapping[tuple[str, str], tuple[str, ...]]
 """Maps (apiVersion, kind) to field paths. A ``*`` in a path matches every item of a list."""
 
-_POLICIES: Final = ("spec.podFailurePolicy.rules", "spec.successPolicy.rules")
-_LISTS: Final[_Paths] = {
+_JOB_POLICY_RULE_PATHS: Final = ("spec.podFailurePolicy.rules", "spec.successPolicy.rules")
+_NULLABLE_LIST_PATHS: Final[_Paths] = {
     ("apiextensions.k8s.io/v1", "CustomResourceDefinition"): ("status.conditions",),
     ("autoscaling/v2", "HorizontalPodAutoscaler"): ("status.currentMetrics",),
-    ("batch/v1", "CronJob"): tuple(f"spec.jobTemplate.{path}" for path in _POLICIES),
-    ("batch/v1", "Job"): _POLICIES,
+    ("batch/v1", "CronJob"): tuple(f"spec.jobTemplate.{path}" for path in _JOB_POLICY_RULE_PATHS),
+    ("batch/v1", "Job"): _JOB_POLICY_RULE_PATHS,
     ("discovery.k8s.io/v1", "EndpointSlice"): ("endpoints", "ports"),
     ("rbac.authorization.k8s.io/v1", "ClusterRole"): ("rules",),
     ("rbac.authorization.k8s.io/v1", "Role"): ("rules",),
@@ -32,7 +32,7 @@ _LISTS: Final[_Paths] = {
     ("v1", "LimitRange"): ("spec.limits",),
     ("v1", "Node"): ("status.images.*.names",),
 }
-_TIMES: Final[_Paths] = {
+_NULLABLE_TIME_PATHS: Final[_Paths] = {
     ("autoscaling/v2", "HorizontalPodAutoscaler"): ("status.lastScaleTime",),
     ("batch/v1", "CronJob"): ("status.lastScheduleTime", "status.lastSuccessfulTime"),
     ("batch/v1", "Job"): ("status.startTime", "status.completionTime"),
@@ -41,8 +41,8 @@ _TIMES: Final[_Paths] = {
     ("v1", "Pod"): ("status.startTime",),
 }
 
-_MEMBERS: Final = msgspec.json.Decoder(dict[str, Raw] | None).decode
-_ITEMS: Final = msgspec.json.Decoder(list[Raw] | None).decode
+_decode_raw_object: Final = msgspec.json.Decoder(dict[str, Raw] | None).decode
+_decode_raw_array: Final = msgspec.json.Decoder(list[Raw] | None).decode
 
 
 class _JsonFieldValueReplacer:
@@ -66,31 +66,32 @@ class _JsonFieldValueReplacer:
             return self._new if value == self._old else value
         name, *rest = path
         if name == "*":
-            items = _ITEMS(value)
+            items = _decode_raw_array(value)
             return (
                 Raw(msgspec.json.encode([self._replace_at_path(each, rest) for each in items]))
                 if items
                 else value
             )
-        members = _MEMBERS(value)
+        members = _decode_raw_object(value)
         if not members or name not in members:
             return value
         return Raw(msgspec.json.encode(members | {name: self._replace_at_path(members[name], rest)}))
 
 
-_WRITTEN: Final = {
-    kind: [_JsonFieldValueReplacer(path, "[]", "null") for path in paths] for kind, paths in _LISTS.items()
+_REPLACERS_ON_WRITE: Final = {
+    kind: [_JsonFieldValueReplacer(path, "[]", "null") for path in paths]
+    for kind, paths in _NULLABLE_LIST_PATHS.items()
 }
-_READ: Final = {
-    kind: [_JsonFieldValueReplacer(path, "null", "[]") for path in _LISTS.get(kind, ())]
-    + [_JsonFieldValueReplacer(path, "null", f'"{ZERO_TIME}"') for path in _TIMES.get(kind, ())]
-    for kind in (*_LISTS, *_TIMES)
+_REPLACERS_ON_READ: Final = {
+    kind: [_JsonFieldValueReplacer(path, "null", "[]") for path in _NULLABLE_LIST_PATHS.get(kind, ())]
+    + [_JsonFieldValueReplacer(path, "null", f'"{ZERO_TIME}"') for path in _NULLABLE_TIME_PATHS.get(kind, ())]
+    for kind in (*_NULLABLE_LIST_PATHS, *_NULLABLE_TIME_PATHS)
 }
 
 
 def empty_lists_to_null(obj: Any, data: bytes) -> bytes:
-    """Returns an object's JSON with the empty lists in ``_LISTS`` replaced by null."""
-    for swap in _WRITTEN.get((obj.api_version, obj.kind), ()):
+    """Returns an object's JSON with the empty lists in ``_NULLABLE_LIST_PATHS`` replaced by null."""
+    for swap in _REPLACERS_ON_WRITE.get((obj.api_version, obj.kind), ()):
         if swap.hint in data:
             data = swap(data)
     return data
@@ -101,7 +102,7 @@ def nulls_to_zero_values(zero: Any, data: bytes) -> bytes:
 
     ``zero`` is any object of the same kind as ``data``. Only its apiVersion and kind are used.
     """
-    for swap in _READ.get((zero.api_version, zero.kind), ()):
+    for swap in _REPLACERS_ON_READ.get((zero.api_version, zero.kind), ()):
         if swap.hint in data:
             data = swap(data)
     return data

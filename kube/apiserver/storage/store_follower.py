@@ -27,9 +27,9 @@ log = get_logger(__name__)
 
 WAIT_SECONDS: Final = 3.0
 """How long a request waits for the cache to start or to reach a revision (upstream's blockTimeout)."""
-PROGRESS_SECONDS: Final = 0.1
+PROGRESS_REQUEST_INTERVAL: Final = 0.1
 """While a request waits for the cache to catch up, a remote store is asked for a progress notification this often."""
-CORRUPT_SECONDS: Final = 1.0
+CORRUPT_VALUE_RETRY_INTERVAL: Final = 1.0
 """The interval between retries after a corrupt value has stopped the cache, as in upstream."""
 _RETRY: Final = Backoff(initial=0.1, cap=10.0)
 
@@ -165,7 +165,7 @@ class WatchCacheFeeder:
     async def _restart_when_key_is_repaired(self, key: bytes) -> None:
         """Restart the cache when the value under ``key`` can be read or is deleted."""
         while not self._closed and await self._is_corrupt(key):
-            await self._clock.sleep(CORRUPT_SECONDS)
+            await self._clock.sleep(CORRUPT_VALUE_RETRY_INTERVAL)
         if not self._closed:
             self._ensure_startup_task()
 
@@ -291,7 +291,7 @@ class WatchCacheFeeder:
         future = asyncio.get_running_loop().create_future()
         self._waiting[future] = revision
         try:
-            async with asyncio.timeout(PROGRESS_SECONDS):
+            async with asyncio.timeout(PROGRESS_REQUEST_INTERVAL):
                 await future
         except TimeoutError:
             self.request_progress()

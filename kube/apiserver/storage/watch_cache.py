@@ -24,7 +24,7 @@ MAX_HISTORY_BYTES: Final = 16 * 1024 * 1024
 """The limit on the total stored size of the objects in the history. Their decoded forms use at least as much
 additional memory.
 """
-FRESH_SECONDS: Final = 75.0
+HISTORY_MAX_AGE_SECONDS: Final = 75.0
 """Events older than this are dropped from the history, unless it is already small (upstream's eventFreshDuration)."""
 MIN_HISTORY_BYTES: Final = 256 * 1024
 
@@ -261,12 +261,12 @@ class WatchCache:
         history = self.history
         while len(history) > MIN_HISTORY or self.history_bytes > MIN_HISTORY_BYTES:
             is_full = len(history) > MAX_HISTORY or self.history_bytes > MAX_HISTORY_BYTES
-            if not is_full and now - history[0].time <= FRESH_SECONDS:
+            if not is_full and now - history[0].time <= HISTORY_MAX_AGE_SECONDS:
                 break
             oldest = history.popleft()
             self.history_bytes -= oldest.size
             self.floor = oldest.revision
-        self._fresh_until = history[0].time + FRESH_SECONDS if history else 0.0
+        self._fresh_until = history[0].time + HISTORY_MAX_AGE_SECONDS if history else 0.0
 
     def changes_since(self, revision: int) -> list[CacheEvent]:
         """Returns the changes after ``revision``, which must be at least ``floor``."""

@@ -6,7 +6,7 @@ from typing import Final
 
 from kube.apiserver.authentication.interface import NODE_PREFIX
 from kube.apiserver.interception import ApiRequestInterceptor
-from kube.apiserver.request_log import LIMIT, LoggedRequest
+from kube.apiserver.request_log import MAX_LOG_ENTRIES, LoggedRequest
 from kube.apiserver.testbench.spans import Span, parse_positive_duration
 
 _MAX_REPORTED_WRITES: Final = 10
@@ -25,7 +25,7 @@ async def wait_until_requests_settle(interceptor: ApiRequestInterceptor, quiet: 
         nonlocal last
         if request.is_write and not _is_heartbeat(request):
             last = now()
-            if len(writes) == LIMIT:
+            if len(writes) == MAX_LOG_ENTRIES:
                 writes.popitem()
             writes[_describe_request(request)] += 1
 

@@ -8,7 +8,7 @@ from kube.apimachinery.durations import parse_seconds
 Span = float | str | timedelta
 """A duration: a number of seconds, a timedelta, or a string such as ``500ms`` or ``1h30m``."""
 
-_LONGEST: Final = 1e9
+_MAX_DURATION_SECONDS: Final = 1e9
 
 
 def parse_positive_duration(given: object, what: str, *, is_jump: bool = False) -> float:
@@ -18,7 +18,7 @@ def parse_positive_duration(given: object, what: str, *, is_jump: bool = False) 
     seconds = _try_parse_duration(given)
     if is_jump and seconds is not None and seconds < 0:
         raise ValueError(f"time does not go back: give a positive duration, not {given!r}")
-    if seconds is None or not 0 <= seconds < _LONGEST or not (seconds or is_jump):
+    if seconds is None or not 0 <= seconds < _MAX_DURATION_SECONDS or not (seconds or is_jump):
         raise ValueError(
             f"{what} must be a positive number of seconds or a string such as 500ms, 1h30m or 7d, "
             f"up to 30 years, not {given!r}"

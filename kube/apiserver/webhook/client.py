@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from kube.apimachinery.netip import join_host_port
 from kube.apiserver.webhook.addresses import is_ip_address
-from kube.apiserver.webhook.errors import DEADLINE, OutgoingRequestError, TrustError
+from kube.apiserver.webhook.errors import DEADLINE_EXCEEDED_MESSAGE, OutgoingRequestError, TrustError
 from kube.apiserver.webhook.services import ServiceResolver
 from kube.apiserver.webhook.target import (
     HTTPS_PORT,
@@ -37,7 +37,7 @@ if TYPE_CHECKING:
 _MAX_PORT: Final = 65535
 MAX_RESPONSE_BYTES: Final = 1024 * 1024
 """Large enough for a review response, a user with thousands of groups, or a discovery document."""
-_REDIRECTS: Final = {301: False, 302: False, 303: False, 307: True, 308: True}
+_REDIRECT_KEEPS_METHOD: Final = {301: False, 302: False, 303: False, 307: True, 308: True}
 """Maps each redirect status to whether it preserves the method and body."""
 _MAX_REDIRECTS: Final = 10
 OVERDUE_SECONDS: Final = 0.5
@@ -149,11 +149,11 @@ class WebhookClient:
         for _ in range(_MAX_REDIRECTS):
             response = await self._send(target, method, path, headers, body)
             location = response.headers.get("Location")
-            if target.is_guarded or response.status not in _REDIRECTS or not location:
+            if target.is_guarded or response.status not in _REDIRECT_KEEPS_METHOD or not location:
                 return response
             response.close()
             target, path = _redirect_target(target, urljoin(target.url + path, location)), ""
-            if not _REDIRECTS[response.status]:
+            if not _REDIRECT_KEEPS_METHOD[response.status]:
                 method, body = "GET", b""
         raise OutgoingRequestError(f"stopped after {_MAX_REDIRECTS} redirects")
 
@@ -213,7 +213,7 @@ class WebhookClient:
         try:
             yield
         except TimeoutError:
-            raise OutgoingRequestError(f"{subject}: {DEADLINE}", timed_out=True) from None
+            raise OutgoingRequestError(f"{subject}: {DEADLINE_EXCEEDED_MESSAGE}", timed_out=True) from None
         except TrustError:
             raise
         except self._library.FAILURES as error:

@@ -9,9 +9,9 @@ from kube.apimachinery.errors import ApiError, from_status, generic_server_respo
 from kube.apimachinery.meta.v1 import Status
 from kube.apimachinery.serializer import DecodeError, decode, peek_type_meta
 
-DEADLINE: Final = "context deadline exceeded"
+DEADLINE_EXCEEDED_MESSAGE: Final = "context deadline exceeded"
 
-_SHOWN_BYTES: Final = 2048
+_MAX_ERROR_BODY_BYTES: Final = 2048
 
 
 class OutgoingRequestError(Exception):
@@ -34,5 +34,5 @@ def error_from_response(status: int, method: str, headers: Mapping[str, str], bo
     except DecodeError:
         pass  # Most servers respond with plain text.
     is_text = headers.get("Content-Type", "").startswith("text/")
-    said = body[:_SHOWN_BYTES].decode("utf-8", "replace").strip() if is_text else "unknown"
+    said = body[:_MAX_ERROR_BODY_BYTES].decode("utf-8", "replace").strip() if is_text else "unknown"
     return generic_server_response(status, method, server_message=said, unexpected=True)

@@ -18,7 +18,7 @@ from kube.base.clock import Clock
 
 VERSIONS: Final = ("v1", "v1beta1")
 """The API versions in which reviews can be sent to webhooks, in order of preference."""
-_SECONDS: Final = 30.0
+_DEFAULT_TIMEOUT_SECONDS: Final = 30.0
 _ATTEMPTS: Final = 5
 _BACKOFF: Final = Backoff(initial=0.5, cap=3.0, factor=1.5)
 _RETRYABLE_STATUSES: Final = (429, 500, 504)
@@ -28,7 +28,7 @@ class _ReviewResponse(Struct):
     status: dict[str, Any]
 
 
-_answer: Final = msgspec.json.Decoder(_ReviewResponse)
+_RESPONSE_DECODER: Final = msgspec.json.Decoder(_ReviewResponse)
 
 
 class ReviewWebhook(Struct, frozen=True, kw_only=True):
@@ -53,7 +53,9 @@ class ReviewWebhookClient:
         self._client = client
         self._clock = clock
 
-    async def send_review(self, spec: Mapping[str, Any], seconds: float = _SECONDS) -> dict[str, Any]:
+    async def send_review(
+        self, spec: Mapping[str, Any], seconds: float = _DEFAULT_TIMEOUT_SECONDS
+    ) -> dict[str, Any]:
         """Sends a review and returns the response's status field. ``seconds`` is the timeout per attempt.
         Raises OutgoingRequestError.
         """
@@ -73,6 +75,6 @@ class ReviewWebhookClient:
                 f'Post "{self._target.display_url}": the server answered {answer.status}'
             )
         try:
-            return _answer.decode(answer.body).status
+            return _RESPONSE_DECODER.decode(answer.body).status
         except msgspec.DecodeError as error:
             raise OutgoingRequestError(f'Post "{self._target.display_url}": {error}') from None

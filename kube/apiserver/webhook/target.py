@@ -17,7 +17,7 @@ HTTPS_PORT: Final = 443
 
 Headers = Iterable[tuple[str, str]]
 
-_DROPPED: Final = frozenset(
+_UNFORWARDED_HEADERS: Final = frozenset(
     (
         *("authorization", "cookie", "host", "content-length", "accept-encoding"),
         *("connection", "keep-alive", "proxy-authorization", "proxy-connection", "te", "trailer"),
@@ -72,7 +72,7 @@ class WebhookResponse(Struct, frozen=True):
 
 def filter_forwarded_headers(headers: Headers) -> list[tuple[str, str]]:
     """Returns the headers of a client's request that may be forwarded to other servers."""
-    return [(name, value) for name, value in headers if name.lower() not in _DROPPED]
+    return [(name, value) for name, value in headers if name.lower() not in _UNFORWARDED_HEADERS]
 
 
 def target_from_config(config: "WebhookClientConfig | ConversionConfig") -> Target:

@@ -7,7 +7,7 @@ from cryptography import x509
 from cryptography.x509.oid import NameOID
 from msgspec import Struct
 
-_BEGIN: Final = b"-----BEGIN CERTIFICATE REQUEST-----"
+_CSR_PEM_HEADER: Final = b"-----BEGIN CERTIFICATE REQUEST-----"
 
 
 class CertificateRequest(Struct, frozen=True, kw_only=True):
@@ -25,7 +25,7 @@ class CertificateRequest(Struct, frozen=True, kw_only=True):
 
 def parse_certificate_request(pem: bytes) -> CertificateRequest:
     """Parses a PEM-encoded CSR. Raises ValueError if it is malformed or its signature does not match its key."""
-    if not pem.strip().startswith(_BEGIN):
+    if not pem.strip().startswith(_CSR_PEM_HEADER):
         raise ValueError("PEM block type must be CERTIFICATE REQUEST")
     request = x509.load_pem_x509_csr(pem)
     if not request.is_signature_valid:

@@ -26,12 +26,12 @@ from kube.base.wire.spdy import (
 if TYPE_CHECKING:
     from aiohttp import web
 
-BUFFER: Final = 64 * 1024
+MAX_UNREAD_BYTES: Final = 64 * 1024
 """The maximum number of unread bytes per channel. Above it, reading from the connection pauses."""
 MAX_CHANNELS: Final = 500
 """The maximum number of open channels per client."""
 _CHUNK_BYTES: Final = 32 * 1024
-_CLOSE: Final = 255
+_CLOSE_CHANNEL_SIGNAL: Final = 255
 """The first byte of a message that closes a channel (``v5.channel.k8s.io``)."""
 
 Send = Callable[[bytes, bool], Awaitable[None]]
@@ -81,7 +81,7 @@ class Channel:
             self._chunks.append(data)
             self._size += len(data)
             self._arrived.set()
-        while self._size > BUFFER and not self._is_ended:
+        while self._size > MAX_UNREAD_BYTES and not self._is_ended:
             self._taken.clear()
             await self._taken.wait()
 
@@ -108,7 +108,7 @@ class TcpPipe:
         self._writer = writer
 
     async def read(self) -> bytes:
-        return await self._reader.read(BUFFER)
+        return await self._reader.read(MAX_UNREAD_BYTES)
 
     async def write(self, data: bytes) -> None:
         await write_and_drain(self._writer, data)
@@ -240,7 +240,7 @@ class WebSocketChannels:
                 data = message.data.encode() if isinstance(message.data, str) else message.data
                 if not data:
                     continue
-                if self._has_close and data[0] == _CLOSE:
+                if self._has_close and data[0] == _CLOSE_CHANNEL_SIGNAL:
                     if len(data) != 2 or data[1] not in self.channels:
                         return
                     self.channels[data[1]].feed_eof()

@@ -13,7 +13,7 @@ TEXT: Final = "text/plain; charset=utf-8"
 JSON: Final = "application/json"
 TIMEOUT: Final = 10.0
 """The timeout in seconds for receiving the request, and separately for sending the response."""
-_MAX_HEAD: Final = 16_384
+_MAX_HEADER_BYTES: Final = 16_384
 
 
 class HttpPageResponse(NamedTuple):
@@ -59,7 +59,7 @@ class SingleRequestHTTPProtocol(asyncio.Protocol):
             return
         self._received += data
         head, is_complete, _body = self._received.partition(b"\r\n\r\n")
-        if not is_complete and len(head) <= _MAX_HEAD:
+        if not is_complete and len(head) <= _MAX_HEADER_BYTES:
             return
         self._received = None
         self._timeout.cancel()

@@ -14,9 +14,9 @@ from kube.base import text
 
 BLOCK: Final = re.compile(rb"-----BEGIN ([A-Z0-9 ]+)-----.*?-----END \1-----", re.DOTALL)
 """Matches a PEM block in raw bytes and captures its type."""
-_BLOCK: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----", re.DOTALL)
+_TEXT_BLOCK_PATTERN: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----(.*?)-----END \1-----", re.DOTALL)
 _NOT_BASE64: Final = re.compile(r"[^A-Za-z0-9+/=\s]")
-_LINE: Final = 64
+_PEM_LINE_LENGTH: Final = 64
 
 
 class PEMError(ValueError):
@@ -34,7 +34,9 @@ def normalize_certificates(data: bytes) -> bytes:
 
 def certificates_to_der(data: bytes) -> tuple[bytes, ...]:
     """Returns all certificates in a file, DER-encoded. Raises ValueError."""
-    return tuple(b64decode(body) for _, body in _BLOCK.findall(normalize_certificates(data).decode()))
+    return tuple(
+        b64decode(body) for _, body in _TEXT_BLOCK_PATTERN.findall(normalize_certificates(data).decode())
+    )
 
 
 def normalize_private_key(data: bytes) -> bytes:
@@ -52,9 +54,9 @@ def _extract_blocks(data: bytes, kind: str) -> bytes:
         content = text.decode_and_normalize_text(data)
     except text.EncodingError:
         content = data.decode("latin-1")  # the blocks are ASCII, so the comments' encoding doesn't matter
-    found = [block for block in _BLOCK.finditer(content) if block[1].endswith(kind)]
+    found = [block for block in _TEXT_BLOCK_PATTERN.finditer(content) if block[1].endswith(kind)]
     if kind and not found:
-        others = sorted({label for label, _ in _BLOCK.findall(content)})
+        others = sorted({label for label, _ in _TEXT_BLOCK_PATTERN.findall(content)})
         there = f"it has {', '.join(others)}" if others else "it has no line -----BEGIN"
         if not others and (begin := content.find("-----BEGIN")) >= 0:
             there = f"the block in line {_line_number(content, begin)} has no line -----END"
@@ -74,7 +76,9 @@ def _line_number(content: str, position: int) -> int:
 
 
 def _format_block(label: str, body: str) -> str:
-    lines = "\n".join(body[start : start + _LINE] for start in range(0, len(body), _LINE))
+    lines = "\n".join(
+        body[start : start + _PEM_LINE_LENGTH] for start in range(0, len(body), _PEM_LINE_LENGTH)
+    )
     return f"-----BEGIN {label}-----\n{lines}\n-----END {label}-----\n"
 
 

@@ -11,9 +11,9 @@ from typing import Final
 VARINT: Final = 0
 FIXED64: Final = 1
 BYTES: Final = 2
-FIXED: Final = {1: 8, 5: 4}
+FIXED_WIRE_TYPE_SIZES: Final = {1: 8, 5: 4}
 """Maps each fixed-size wire type to its size in bytes."""
-_MASK: Final = 2**64 - 1
+_UINT64_MASK: Final = 2**64 - 1
 _MAX_VARINT_BYTES: Final = 10
 
 Value = int | bytes
@@ -28,7 +28,7 @@ def encode_varint(number: int) -> bytes:
     """Encodes a 64-bit integer as a varint. A negative number takes ten bytes."""
     if 0x80 <= number < 0x4000:  # fast path: two bytes, enough for the length of most objects
         return (number << 8 & 0x7F00 | 0x8000 | number >> 7).to_bytes(2)
-    number &= _MASK
+    number &= _UINT64_MASK
     found = bytearray()
     while number > 0x7F:
         found.append(number & 0x7F | 0x80)
@@ -37,7 +37,7 @@ def encode_varint(number: int) -> bytes:
     return bytes(found)
 
 
-_SMALL: Final = tuple(map(encode_varint, range(1024)))
+_SMALL_VARINTS: Final = tuple(map(encode_varint, range(1024)))
 
 
 @cache
@@ -48,7 +48,7 @@ def field_tag(field: int, wire_type: int) -> bytes:
 def with_length_prefix(data: bytes) -> bytes:
     """Prefixes the data with its length as a varint."""
     size = len(data)
-    return (_SMALL[size] if size < 1024 else encode_varint(size)) + data
+    return (_SMALL_VARINTS[size] if size < 1024 else encode_varint(size)) + data
 
 
 def encode_bytes_field(field: int, data: bytes) -> bytes:
@@ -79,7 +79,7 @@ def decode_varint(data: bytes, at: int) -> tuple[int, int]:
         at += 1
         number |= (byte & 0x7F) << shift
         if byte < 0x80:
-            return number & _MASK, at
+            return number & _UINT64_MASK, at
         shift += 7
     raise WireError("unexpected EOF" if at >= len(data) else "proto: integer overflow")
 
@@ -109,7 +109,7 @@ def iter_fields(data: bytes) -> Iterator[tuple[int, Value]]:
             yield number, value
             continue
         else:
-            size = FIXED.get(wire_type)
+            size = FIXED_WIRE_TYPE_SIZES.get(wire_type)
         if size is None or number == 0:
             raise WireError(f"proto: illegal wireType {wire_type}")
         if at + size > end:

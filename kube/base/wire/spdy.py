@@ -11,10 +11,10 @@ from enum import IntEnum
 from types import MappingProxyType
 from typing import Final, NamedTuple
 
-MAX_CONTROL: Final = 64 * 1024
+MAX_CONTROL_FRAME_BYTES: Final = 64 * 1024
 """The maximum size of a control frame, and of its decompressed headers."""
 
-_WORDS: Final = [
+_DICTIONARY_WORDS: Final = [
     "options",
     "head",
     "post",
@@ -81,7 +81,7 @@ _WORDS: Final = [
     "keep-alive",
     "origin",
 ]
-_REST: Final = (
+_DICTIONARY_SUFFIX: Final = (
     "100101201202205206300302303304305306307402405406407408409410411412413414415416417502504505"
     "203 Non-Authoritative Information204 No Content301 Moved Permanently400 Bad Request401 Unauthorized"
     "403 Forbidden404 Not Found500 Internal Server Error501 Not Implemented503 Service Unavailable"
@@ -96,11 +96,14 @@ def _encode_string(text: str) -> bytes:
     return len(data).to_bytes(4, "big") + data
 
 
-DICTIONARY: Final = b"".join(_encode_string(word.replace("_", " ")) for word in _WORDS) + _REST.encode()
+DICTIONARY: Final = (
+    b"".join(_encode_string(word.replace("_", " ")) for word in _DICTIONARY_WORDS)
+    + _DICTIONARY_SUFFIX.encode()
+)
 """The zlib dictionary for header compression, from section 2.6.10.1 of the SPDY draft."""
 
 _FIN: Final = 1
-_CONTROL: Final = 0x80030000
+_CONTROL_FRAME_PREFIX: Final = 0x80030000
 """The first word of a control frame (control bit and version 3), without the frame type."""
 
 
@@ -177,7 +180,7 @@ class SpdyFrameParser:
                 del self._buffer[:8]
                 self._data = head, size, is_last
                 continue
-            if size > MAX_CONTROL or head & 0xFFFF0000 != _CONTROL:
+            if size > MAX_CONTROL_FRAME_BYTES or head & 0xFFFF0000 != _CONTROL_FRAME_PREFIX:
                 raise SpdyError("the peer's frame is too large or of an unknown version")
             if len(self._buffer) < 8 + size:
                 return
@@ -211,7 +214,7 @@ class SpdyFrameParser:
 
     def _decode_headers(self, packed: bytes) -> Mapping[str, str]:
         try:
-            block = self._inflate.decompress(packed, MAX_CONTROL)
+            block = self._inflate.decompress(packed, MAX_CONTROL_FRAME_BYTES)
         except zlib.error as error:
             raise SpdyError(f"the peer's headers cannot be unpacked: {error}") from None
         if self._inflate.unconsumed_tail:
@@ -266,4 +269,4 @@ class SpdyFrameWriter:
 
 
 def _encode_control_frame(type_: int, body: bytes) -> bytes:
-    return (_CONTROL | type_).to_bytes(4, "big") + len(body).to_bytes(4, "big") + body
+    return (_CONTROL_FRAME_PREFIX | type_).to_bytes(4, "big") + len(body).to_bytes(4, "big") + body

@@ -11,7 +11,7 @@ from kube.cel.interpreter.steps import (
     Run,
     build_constant_evaluator,
     charge_cost,
-    deduct_from_cost_budget,
+    charge_work_budget,
 )
 from kube.cel.patterns import compile_pattern, regex_match_cost
 from kube.cel.standard import traversal_cost
@@ -23,7 +23,7 @@ def plan_call(node: Call, arguments: list[Node], steps: list[CompiledEvalStep]) 
     """Plans a call. `steps` evaluate the arguments, receiver first. Raises EvaluationError if constant
     folding fails.
     """
-    special = _SPECIAL.get(node.function)
+    special = _SPECIAL_CALL_PLANNERS.get(node.function)
     return (special and special(node, steps)) or _plan_generic_call(node, arguments, steps)
 
 
@@ -60,7 +60,7 @@ def _build_metered_call(call: Callable[..., Any], cost: Callable[..., int], runs
         result = call(*arguments)
         charge_cost(frame, cost(*arguments, result))
         if type(result) is list:
-            deduct_from_cost_budget(frame, 100 * len(result))
+            charge_work_budget(frame, 100 * len(result))
         return result
 
     return run
@@ -77,14 +77,14 @@ def _plan_in_constant_list(_: Call, steps: list[CompiledEvalStep]) -> CompiledEv
     if not elements:
         return build_constant_evaluator(False)
     run = value.run
-    for kind, equals in _HASHED.items():
+    for kind, equals in _SET_LOOKUP_TYPES.items():
         if all(type(element) is kind for element in elements):
             known = frozenset(elements)
             return CompiledEvalStep(_build_set_lookup(run, known, equals), value.cost)
 
     def evaluate_membership(frame: Frame) -> bool:
         found = run(frame)
-        deduct_from_cost_budget(frame, 20 * len(elements))
+        charge_work_budget(frame, 20 * len(elements))
         return any(equal(element, found) for element in elements)
 
     return CompiledEvalStep(evaluate_membership, value.cost)
@@ -94,7 +94,7 @@ def _build_set_lookup(run: Run, known: frozenset[Any], kinds: tuple[type, ...]) 
     return lambda frame: type(found := run(frame)) in kinds and found in known
 
 
-_HASHED: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, float)}
+_SET_LOOKUP_TYPES: Final[dict[type, tuple[type, ...]]] = {str: (str,), int: (int, Uint, float)}
 """The element types for which `x in [...]` can use a set. Each maps to the types of `x` that can equal such
 an element.
 """
@@ -117,7 +117,7 @@ def _plan_regex_matches_call(node: Call, steps: list[CompiledEvalStep]) -> Compi
             raise EvaluationError("no such overload")
         charge_cost(frame, regex_match_cost(text, source) if member else 1)
         expression = known or compile_pattern(source)
-        deduct_from_cost_budget(frame, expression.size * (len(text) if known else 100 + len(text)))
+        charge_work_budget(frame, expression.size * (len(text) if known else 100 + len(text)))
         return expression.matches(text)
 
     return CompiledEvalStep(run, subject.cost + pattern.cost)
@@ -142,7 +142,7 @@ def _plan_equality(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalSte
         frame[0] -= traversal_cost(min(cel_size(one), cel_size(other)))
         seen = EqualityVisitTracker()
         result = equal(one, other, seen) is expected
-        deduct_from_cost_budget(frame, 50 * seen.elements)
+        charge_work_budget(frame, 50 * seen.elements)
         return result
 
     return CompiledEvalStep(run, sum(step.cost for step in steps))
@@ -160,7 +160,7 @@ def _plan_list_or_dynamic_addition(node: Call, steps: list[CompiledEvalStep]) ->
     def run(frame: Frame) -> Any:
         result = call(left(frame), right(frame))
         if type(result) in (str, bytes, list):
-            deduct_from_cost_budget(frame, 20 * len(result))
+            charge_work_budget(frame, 20 * len(result))
         return result
 
     return CompiledEvalStep(run, sum(step.cost for step in steps) + 1)
@@ -177,7 +177,9 @@ def _plan_regex_find(node: Call, steps: list[CompiledEvalStep]) -> CompiledEvalS
     return CompiledEvalStep(lambda frame, _=held: step.run(frame), step.cost)  # type: ignore[misc]
 
 
-_SPECIAL: Final[dict[str, Callable[[Call, list[CompiledEvalStep]], CompiledEvalStep | None]]] = {
+_SPECIAL_CALL_PLANNERS: Final[
+    dict[str, Callable[[Call, list[CompiledEvalStep]], CompiledEvalStep | None]]
+] = {
     "_==_": _plan_equality,
     "_!=_": _plan_equality,
     "_+_": _plan_list_or_dynamic_addition,

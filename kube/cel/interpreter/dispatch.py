@@ -8,12 +8,12 @@ from kube.cel.functions import Overload
 from kube.cel.types import Kind, Type
 from kube.cel.values import type_of
 
-_ANY: Final = (Kind.DYN, Kind.PARAMETER)
-_BARE: Final = frozenset(("contains", "endsWith", "matches", "startsWith"))
+_WILDCARD_KINDS: Final = (Kind.DYN, Kind.PARAMETER)
+_FUNCTIONS_UNNAMED_IN_ERRORS: Final = frozenset(("contains", "endsWith", "matches", "startsWith"))
 """The functions whose "no such overload" error omits the function name."""
 _NUMBERS: Final = (Kind.INT, Kind.UINT, Kind.DOUBLE)
-_TEXTS: Final = (Kind.STRING, Kind.TIMESTAMP, Kind.DURATION)
-_OPERANDS: Final[dict[str, tuple[Kind, ...]]] = {
+_STRING_AND_TIME_KINDS: Final = (Kind.STRING, Kind.TIMESTAMP, Kind.DURATION)
+_FIRST_OPERAND_KINDS: Final[dict[str, tuple[Kind, ...]]] = {
     "size": (Kind.BYTES, Kind.LIST, Kind.MAP),
     "-_": (*_NUMBERS, Kind.BOOL),
     "!_": tuple(Kind),
@@ -52,7 +52,7 @@ def build_dispatcher(
 
 
 def _is_static_type_match(given: Type, wanted: Type) -> bool:
-    return wanted.kind in _ANY or given.kind is wanted.kind
+    return wanted.kind in _WILDCARD_KINDS or given.kind is wanted.kind
 
 
 def _choose_overload(name: str, overloads: Sequence[Overload], values: Sequence[Any]) -> Callable[..., Any]:
@@ -60,13 +60,16 @@ def _choose_overload(name: str, overloads: Sequence[Overload], values: Sequence[
     for overload in overloads:
         if all(map(_accepts_type, overload.arguments, types)):
             return overload.implementation
-    if name in _BARE or (name in _OPERANDS and types[0].kind in (*_OPERANDS[name], *_TEXTS)):
+    if name in _FUNCTIONS_UNNAMED_IN_ERRORS or (
+        name in _FIRST_OPERAND_KINDS
+        and types[0].kind in (*_FIRST_OPERAND_KINDS[name], *_STRING_AND_TIME_KINDS)
+    ):
         raise EvaluationError("no such overload")
-    signature = "" if name in _OPERANDS else f"({', '.join(found.name for found in types)})"
+    signature = "" if name in _FIRST_OPERAND_KINDS else f"({', '.join(found.name for found in types)})"
     raise EvaluationError(f"no such overload: {name}{signature}")
 
 
 def _accepts_type(wanted: Type, found: Type) -> bool:
-    return wanted.kind in _ANY or (
+    return wanted.kind in _WILDCARD_KINDS or (
         wanted.kind is found.kind and (wanted.kind is not Kind.OPAQUE or wanted.name == found.name)
     )

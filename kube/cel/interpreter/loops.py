@@ -15,15 +15,15 @@ from kube.cel.interpreter.steps import (
     Frame,
     Run,
     charge_cost,
-    deduct_from_cost_budget,
+    charge_work_budget,
     wrap_with_bool_check,
 )
 from kube.cel.syntax.tree import Comprehension, Node
 
-_END: Final = object()
-_CHECK: Final = {"all": 2, "exists": 3}
+_END_OF_ITERATION: Final = object()
+_LOOP_CONDITION_COSTS: Final = {"all": 2, "exists": 3}
 """The cost of the loop condition, which checks before each iteration whether the result is already decided."""
-_KEEP: Final = {"entries": 2, "exists_one": 2, "list": 12, "map": 3}
+_APPEND_COSTS: Final = {"entries": 2, "exists_one": 2, "list": 12, "map": 3}
 """The cost of adding one element to a macro's result, by kind of macro. Adding a literal to a list costs 2
 instead of 12.
 """
@@ -58,10 +58,10 @@ def plan_comprehension(planner: LoopExpressionPlanner, node: Comprehension) -> C
     body = planner.plan_node(node.body)
     planner.names = outer
     values = _build_range_evaluator(over.run, node)
-    if node.macro in _CHECK:
+    if node.macro in _LOOP_CONDITION_COSTS:
         return CompiledEvalStep(_build_all_or_exists_evaluator(values, slot, node, body), over.cost)
     cheaper = 10 if node.macro == "list" and body.is_constant else 0
-    rounds = _build_filtered_loop(values, slot, node, test, _KEEP[node.macro] + body.cost - cheaper)
+    rounds = _build_filtered_loop(values, slot, node, test, _APPEND_COSTS[node.macro] + body.cost - cheaper)
     return CompiledEvalStep(_COLLECTORS[node.macro](rounds, slot, body.run), over.cost)
 
 
@@ -75,7 +75,7 @@ def _build_range_evaluator(run: Run, node: Comprehension) -> Run:
         if pairs or type(found) is not list:
             found = iterable_for_comprehension(found, pairs=pairs)
         frame[0] -= cost
-        deduct_from_cost_budget(frame, 50 * len(found))
+        charge_work_budget(frame, 50 * len(found))
         return found
 
     return evaluate_range
@@ -86,7 +86,7 @@ def _build_all_or_exists_evaluator(
 ) -> Run:
     """Plans `all` or `exists`. An error for one element is ignored if another element decides the result."""
     decisive = node.macro == "exists"
-    check = _CHECK[node.macro]
+    check = _LOOP_CONDITION_COSTS[node.macro]
     cost = check + 1 + body.cost
     test = wrap_with_bool_check(body.run, node.body.type)
 
@@ -99,13 +99,13 @@ def _build_all_or_exists_evaluator(
                 charge_cost(frame, 0)
             try:
                 if test(frame) is decisive:
-                    frame[0] -= 0 if next(rest, _END) is _END else check
+                    frame[0] -= 0 if next(rest, _END_OF_ITERATION) is _END_OF_ITERATION else check
                     return decisive
             except CostExceeded:
                 raise
             except EvaluationError as error:
                 failure = failure or error
-                deduct_from_cost_budget(frame, IGNORED_ERROR_WORK)
+                charge_work_budget(frame, IGNORED_ERROR_WORK)
         if failure:
             raise failure
         return not decisive
@@ -135,7 +135,7 @@ def _build_filtered_loop(
                 raise
             except EvaluationError as error:
                 failure = error
-                deduct_from_cost_budget(frame, IGNORED_ERROR_WORK)
+                charge_work_budget(frame, IGNORED_ERROR_WORK)
                 continue
             if kept:
                 charge_cost(frame, cost)

@@ -19,14 +19,14 @@ from kube.cel.interpreter.steps import (
     Frame,
     Run,
     build_constant_evaluator,
-    deduct_from_cost_budget,
+    charge_work_budget,
     wrap_with_bool_check,
 )
 from kube.cel.syntax import tree as syntax
 from kube.cel.types import Kind, Type
 from kube.cel.values import NONE, Optional, type_of
 
-_INDEXING: Final = ("_[_]", "_[?_]", "_?._")
+_INDEX_OPERATORS: Final = ("_[_]", "_[?_]", "_?._")
 
 
 class EvaluationPlanner:
@@ -53,7 +53,7 @@ class EvaluationPlanner:
         """Returns the step that evaluates a node to a CEL value."""
         step = self.plan_reference(node)
         if step is None:
-            planned: CompiledEvalStep = _PLANS[type(node)](self, node)
+            planned: CompiledEvalStep = _PLANNERS_BY_NODE_TYPE[type(node)](self, node)
             return planned
         if not (step.is_constant or _is_conditional(node) or (isinstance(node, syntax.Select) and node.test)):
             step = step._replace(cost=step.cost + 1)
@@ -69,7 +69,7 @@ class EvaluationPlanner:
             return self.names[node.name.removeprefix(".")]
         if isinstance(node, syntax.Select):
             return self.names.get(syntax.qualified_name(node)) or self.plan_select(node)
-        if isinstance(node, syntax.Call) and node.function in _INDEXING:
+        if isinstance(node, syntax.Call) and node.function in _INDEX_OPERATORS:
             return self.plan_index(node)
         if isinstance(node, syntax.Call) and node.function == "_?_:_":
             return self.plan_conditional(node)
@@ -172,7 +172,7 @@ class EvaluationPlanner:
                     raise
                 except EvaluationError as error:
                     failure = failure or error
-                    deduct_from_cost_budget(frame, IGNORED_ERROR_WORK)
+                    charge_work_budget(frame, IGNORED_ERROR_WORK)
             if failure:
                 raise failure
             return not decisive
@@ -211,7 +211,7 @@ def _is_conditional(node: syntax.Node) -> bool:
     while True:
         if isinstance(node, syntax.Select):
             node = node.operand
-        elif isinstance(node, syntax.Call) and node.function in _INDEXING:
+        elif isinstance(node, syntax.Call) and node.function in _INDEX_OPERATORS:
             node = node.arguments[0]
         else:
             return isinstance(node, syntax.Call) and node.function == "_?_:_"
@@ -270,7 +270,7 @@ def _evaluate_map_literal(frame: Frame, rows: list[tuple[Run, Run, bool]]) -> di
     return built
 
 
-_PLANS: Final[dict[type[syntax.Node], Callable[..., CompiledEvalStep]]] = {
+_PLANNERS_BY_NODE_TYPE: Final[dict[type[syntax.Node], Callable[..., CompiledEvalStep]]] = {
     syntax.Call: EvaluationPlanner.plan_call_node,
     syntax.Comprehension: plan_comprehension,
     syntax.ListLiteral: EvaluationPlanner.plan_list_literal,

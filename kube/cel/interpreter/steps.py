@@ -13,7 +13,7 @@ from kube.cel.types import BOOL, Type
 
 Frame = list[Any]
 Run = Callable[[Frame], Any]
-_VARIABLE: Final = object()
+_NOT_CONSTANT: Final = object()
 
 
 class CompiledEvalStep(NamedTuple):
@@ -25,12 +25,12 @@ class CompiledEvalStep(NamedTuple):
 
     run: Run
     cost: int = 0
-    constant: Any = _VARIABLE
+    constant: Any = _NOT_CONSTANT
     raw: bool = False
 
     @property
     def is_constant(self) -> bool:
-        return self.constant is not _VARIABLE
+        return self.constant is not _NOT_CONSTANT
 
     def with_conversion(self, declared: Type) -> "CompiledEvalStep":
         """Returns a step that converts this step's raw JSON result to a CEL value."""
@@ -61,7 +61,7 @@ WORK_PER_COST: Final = 10
 """The number of work units that take about as long as one unit of CEL cost."""
 
 
-def deduct_from_cost_budget(frame: Frame, steps: int) -> None:
+def charge_work_budget(frame: Frame, steps: int) -> None:
     frame[1] -= steps
     if frame[1] < 0:
         raise CostExceeded("operation cancelled: actual cost limit exceeded")

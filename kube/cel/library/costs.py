@@ -12,7 +12,15 @@ from typing import Any, Final
 
 from kube.cel.costs import CostEstimator
 from kube.cel.patterns import regex_match_cost as matching_cost
-from kube.cel.ranges import ONE, PATTERN, TRAVERSAL, UNLIMITED, Estimate, EstimateRange, exact_range
+from kube.cel.ranges import (
+    COST_PER_CHARACTER,
+    COST_PER_REGEX_CHARACTER,
+    ONE,
+    UNLIMITED,
+    Estimate,
+    EstimateRange,
+    exact_range,
+)
 from kube.cel.standard import traversal_cost
 from kube.cel.standard_costs import estimate_regex_match
 from kube.cel.syntax.tree import Literal, Node
@@ -20,7 +28,7 @@ from kube.cel.types import Kind
 from kube.cel.values import cel_size
 
 Rule = Mapping[str, Any]
-_NEW_LIST: Final = 10
+_LIST_CREATION_COST: Final = 10
 
 
 def _build_cost_rule(cost: Callable[..., int] | int, estimate: Callable[..., Estimate]) -> Rule:
@@ -32,19 +40,21 @@ def _build_traversal_cost_rule(times: int, keeps_length: bool = False) -> Rule:
 
     def estimate(sizes: CostEstimator, text: Node, *_: Node) -> Estimate:
         length = sizes.estimate_size(text)
-        return length.scaled(times * TRAVERSAL), length if keeps_length else None
+        return length.scaled(times * COST_PER_CHARACTER), length if keeps_length else None
 
     return _build_cost_rule(lambda text, *_: traversal_cost(times * cel_size(text)), estimate)
 
 
-READS_TEXT: Final = _build_traversal_cost_rule(1)
-READS_TEXT_TWICE: Final = _build_traversal_cost_rule(2)
-KEEPS_LENGTH: Final = _build_traversal_cost_rule(1, keeps_length=True)
+STRING_SCAN_COST: Final = _build_traversal_cost_rule(1)
+DOUBLE_STRING_SCAN_COST: Final = _build_traversal_cost_rule(2)
+SAME_LENGTH_TRANSFORM_COST: Final = _build_traversal_cost_rule(1, keeps_length=True)
 
 
 def _estimate_quote(sizes: CostEstimator, text: Node) -> Estimate:
     length = sizes.estimate_size(text)
-    return length.scaled(TRAVERSAL), EstimateRange(length.least + 2, (length.most * 2 + 2) & UNLIMITED)
+    return length.scaled(COST_PER_CHARACTER), EstimateRange(
+        length.least + 2, (length.most * 2 + 2) & UNLIMITED
+    )
 
 
 QUOTE: Final = _build_cost_rule(lambda text, _: traversal_cost(len(text)), _estimate_quote)
@@ -54,7 +64,7 @@ def _estimate_replace(sizes: CostEstimator, text: Node, old: Node, new: Node, *_
     length, found, put = sizes.estimate_size(text), sizes.estimate_size(old), sizes.estimate_size(new)
     fewest, kept_least = _count_replacements(length.least, found.most, found.most <= put.least)
     most, kept_most = _count_replacements(length.most, found.least, put.most <= found.least)
-    return length.scaled(2 * TRAVERSAL), EstimateRange(fewest, most).times(put).plus(
+    return length.scaled(2 * COST_PER_CHARACTER), EstimateRange(fewest, most).times(put).plus(
         EstimateRange(kept_least, kept_most)
     )
 
@@ -76,7 +86,7 @@ def _estimate_split(sizes: CostEstimator, text: Node, _: Node, limit: Node | Non
     most = length.most
     if isinstance(limit, Literal) and isinstance(limit.value, int):
         most = limit.value & UNLIMITED
-    return length.scaled(2 * TRAVERSAL), EstimateRange(0, most)
+    return length.scaled(2 * COST_PER_CHARACTER), EstimateRange(0, most)
 
 
 SPLIT: Final = _build_cost_rule(lambda text, *_: traversal_cost(2 * cel_size(text)), _estimate_split)
@@ -88,7 +98,7 @@ def _estimate_join(sizes: CostEstimator, texts: Node, separator: Node | None = N
     if separator:
         gaps = EstimateRange(max(count.least - 1, 0), max(count.most - 1, 0))
         length = length.plus(sizes.estimate_size(separator).times(gaps))
-    return length.scaled(TRAVERSAL), length
+    return length.scaled(COST_PER_CHARACTER), length
 
 
 JOIN: Final = _build_cost_rule(lambda *values: traversal_cost(2 * cel_size(values[-1])), _estimate_join)
@@ -98,7 +108,7 @@ def _estimate_regex_search(sizes: CostEstimator, text: Node, pattern: Node, *_: 
     return estimate_regex_match(sizes, text, pattern)[0], EstimateRange(0, sizes.estimate_size(text).most)
 
 
-SEARCH: Final = _build_cost_rule(
+REGEX_SEARCH_COST: Final = _build_cost_rule(
     lambda text, pattern, *_: matching_cost(text, pattern), _estimate_regex_search
 )
 
@@ -116,14 +126,14 @@ def _value_traversal_cost(value: Any) -> int:
 
 def _estimate_value_traversal(sizes: CostEstimator, value: Node, *_: Node) -> Estimate:
     if not value.type.parameters:
-        return sizes.estimate_size(value).scaled(TRAVERSAL), None
+        return sizes.estimate_size(value).scaled(COST_PER_CHARACTER), None
     each = ONE
     if value.type.parameters[0].kind in (Kind.STRING, Kind.BYTES):
-        each = each.plus(sizes.element_size(value).scaled(TRAVERSAL))
+        each = each.plus(sizes.element_size(value).scaled(COST_PER_CHARACTER))
     return sizes.estimate_size(value).times(each), None
 
 
-READS_CONTENT: Final = _build_cost_rule(
+VALUE_TRAVERSAL_COST: Final = _build_cost_rule(
     lambda value, *_: _value_traversal_cost(value), _estimate_value_traversal
 )
 
@@ -138,7 +148,7 @@ def build_set_operation_cost_rule(passes: int) -> Rule:
 
 
 def _estimate_list_creation(size: EstimateRange, factor: float = 1) -> Estimate:
-    return size.scaled(factor).plus(ONE).plus(exact_range(_NEW_LIST)), size
+    return size.scaled(factor).plus(ONE).plus(exact_range(_LIST_CREATION_COST)), size
 
 
 def _int_literal_or_default(node: Node, default: int) -> int:
@@ -155,20 +165,20 @@ def _estimate_slice(sizes: CostEstimator, elements: Node, start: Node, end: Node
 
 
 def _build_list_creation_cost_rule(estimate: Callable[..., Estimate]) -> Rule:
-    return _build_cost_rule(lambda *values: len(values[-1]) + 1 + _NEW_LIST, estimate)
+    return _build_cost_rule(lambda *values: len(values[-1]) + 1 + _LIST_CREATION_COST, estimate)
 
 
 SLICE: Final = _build_list_creation_cost_rule(_estimate_slice)
 REVERSE: Final = _build_list_creation_cost_rule(
     lambda sizes, elements: _estimate_list_creation(sizes.estimate_size(elements))
 )
-COUNT_UP: Final = _build_list_creation_cost_rule(
+LIST_RANGE_COST: Final = _build_list_creation_cost_rule(
     lambda _, count: _estimate_list_creation(exact_range(_int_literal_or_default(count, UNLIMITED)))
 )
 
 
 def _flatten_cost(elements: Any, *depth: Any) -> int:
-    return len(elements) * (depth[0] if len(depth) == 2 else 1) + 1 + _NEW_LIST
+    return len(elements) * (depth[0] if len(depth) == 2 else 1) + 1 + _LIST_CREATION_COST
 
 
 def _estimate_flatten(sizes: CostEstimator, elements: Node, depth: Node | None = None) -> Estimate:
@@ -185,12 +195,12 @@ def _build_pairwise_cost_rule(argument: int, texts: bool = False) -> Rule:
 
     def compute_actual_cost(*values: Any) -> int:
         keys = values[argument]
-        factor = 2 + TRAVERSAL if keys and isinstance(keys[0], (str, bytes)) else 2
-        return int(len(keys) ** 2 * factor) + 1 + _NEW_LIST
+        factor = 2 + COST_PER_CHARACTER if keys and isinstance(keys[0], (str, bytes)) else 2
+        return int(len(keys) ** 2 * factor) + 1 + _LIST_CREATION_COST
 
     def estimate_comparison_cost(sizes: CostEstimator, *arguments: Node) -> Estimate:
         length = sizes.estimate_size(arguments[argument])
-        return _estimate_list_creation(length.times(length), 2 + TRAVERSAL if texts else 2)
+        return _estimate_list_creation(length.times(length), 2 + COST_PER_CHARACTER if texts else 2)
 
     return _build_cost_rule(compute_actual_cost, estimate_comparison_cost)
 
@@ -214,11 +224,11 @@ def _build_ip_address_cost_rule(passes: int, base: int) -> Rule:
 
     def estimate(sizes: CostEstimator, _: Node, other: Node) -> Estimate:
         octets = EstimateRange(4, 16)
-        total = octets.plus(octets).scaled(TRAVERSAL)
+        total = octets.plus(octets).scaled(COST_PER_CHARACTER)
         if passes == 3:
-            total = total.plus(octets.scaled(TRAVERSAL))
+            total = total.plus(octets.scaled(COST_PER_CHARACTER))
         if other.type.kind is Kind.STRING:
-            total = total.plus(sizes.estimate_size(other).scaled(TRAVERSAL))
+            total = total.plus(sizes.estimate_size(other).scaled(COST_PER_CHARACTER))
         return total.plus(exact_range(base)), None
 
     return _build_cost_rule(compute_cost, estimate)
@@ -227,14 +237,16 @@ def _build_ip_address_cost_rule(passes: int, base: int) -> Rule:
 CONTAINS_IP: Final = _build_ip_address_cost_rule(2, 0)
 CONTAINS_CIDR: Final = _build_ip_address_cost_rule(3, 1)
 
-_LONGEST_PATTERN: Final = 128
+_MAX_FORMAT_PATTERN_LENGTH: Final = 128
 
 
 def _estimate_format_validation(sizes: CostEstimator, _: Node, text: Node) -> Estimate:
-    return sizes.estimate_size(text).scaled(TRAVERSAL).scaled(_LONGEST_PATTERN * PATTERN), None
+    return sizes.estimate_size(text).scaled(COST_PER_CHARACTER).scaled(
+        _MAX_FORMAT_PATTERN_LENGTH * COST_PER_REGEX_CHARACTER
+    ), None
 
 
-VALIDATE: Final = _build_cost_rule(
+FORMAT_VALIDATION_COST: Final = _build_cost_rule(
     lambda subject, text, _: traversal_cost(len(text) + 1) * -(-subject.pattern_length // 4),
     _estimate_format_validation,
 )
@@ -245,7 +257,7 @@ def _estimate_selector_parse_cost(length: EstimateRange) -> EstimateRange:
     which allocates a list and an object.
     """
     requirements = length.scaled(0.5).scaled(50)
-    return exact_range(_NEW_LIST).plus(length.scaled(TRAVERSAL)).plus(requirements)
+    return exact_range(_LIST_CREATION_COST).plus(length.scaled(COST_PER_CHARACTER)).plus(requirements)
 
 
 SELECTOR: Final = _build_cost_rule(

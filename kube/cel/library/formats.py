@@ -47,7 +47,7 @@ def _check_uri(text: str) -> Sequence[str]:
     return ()
 
 
-_NAMED: Final[Mapping[str, NamedStringFormat]] = {
+_FORMATS_BY_NAME: Final[Mapping[str, NamedStringFormat]] = {
     "dns1123Label": NamedStringFormat("DNS1123Label", names.name_is_dns_label, 30),
     "dns1123Subdomain": NamedStringFormat("DNS1123Subdomain", names.name_is_dns_subdomain, 60),
     "dns1035Label": NamedStringFormat("DNS1035Label", names.check_dns1035_label, 30),
@@ -76,7 +76,7 @@ def _validate_named_format(subject: NamedStringFormat, text: str) -> Optional:
 
 
 def _find_format(name: str) -> Optional:
-    found = _NAMED.get(name)
+    found = _FORMATS_BY_NAME.get(name)
     return Optional(found) if found else NONE
 
 
@@ -92,8 +92,8 @@ FUNCTIONS: Final = (
         optional_of(list_of(STRING)),
         _validate_named_format,
         member=True,
-        **costs.VALIDATE,
+        **costs.FORMAT_VALIDATION_COST,
     ),
     Overload("format.named", "format-named", (STRING,), optional_of(FORMAT), _find_format),
-    *(_build_constant_overload(name, value) for name, value in _NAMED.items()),
+    *(_build_constant_overload(name, value) for name, value in _FORMATS_BY_NAME.items()),
 )

@@ -25,7 +25,7 @@ _DEFAULT_PRECISION: Final = 6
 _LARGEST_PRECISION: Final = 1_000_000
 _NUMBERS: Final = (Kind.INT, Kind.UINT)
 
-ACCEPTED: Final[dict[str, tuple[tuple[Kind, ...], str]]] = {
+ACCEPTED_KINDS_BY_VERB: Final[dict[str, tuple[tuple[Kind, ...], str]]] = {
     "s": (
         (
             *_NUMBERS,
@@ -56,7 +56,9 @@ ACCEPTED: Final[dict[str, tuple[tuple[Kind, ...], str]]] = {
 
 
 def unsupported_type_error(verb: str, found: Type) -> EvaluationError:
-    return EvaluationError(f"error during formatting: {ACCEPTED[verb.lower()][1]}, was given {found.name}")
+    return EvaluationError(
+        f"error during formatting: {ACCEPTED_KINDS_BY_VERB[verb.lower()][1]}, was given {found.name}"
+    )
 
 
 def interpolate_format_string(text: str, count: int, render: Callable[[int, str, int | None], str]) -> str:
@@ -95,7 +97,7 @@ def _parse_clause(text: str) -> tuple[str, int | None, str]:
             fault = f"error while converting precision to integer: strconv.Atoi: parsing {quote(written)}: {reason}"
             raise _clause_parse_error(f"error while parsing precision: {fault}")
         precision = int(written)
-    if text[0].lower() not in ACCEPTED or text[0] not in "sdfebxXo":
+    if text[0].lower() not in ACCEPTED_KINDS_BY_VERB or text[0] not in "sdfebxXo":
         raise _clause_parse_error(f'unrecognized formatting clause "{chr(text[0].encode()[0])}"')
     return text[0], precision, text[1:]
 
@@ -108,11 +110,11 @@ def format_cel_string(text: str, values: Sequence[Any]) -> str:
     def render(index: int, verb: str, precision: int | None) -> str:
         value = values[index]
         found = type_of(value)
-        if found.kind not in ACCEPTED[verb.lower()][0] or (
+        if found.kind not in ACCEPTED_KINDS_BY_VERB[verb.lower()][0] or (
             verb in "fe" and found.kind is Kind.STRING and value not in _NOT_FINITE
         ):
             raise unsupported_type_error(verb, found)
-        return _RENDER[verb](value, precision)
+        return _FORMATTERS_BY_VERB[verb](value, precision)
 
     return interpolate_format_string(text, len(values), render)
 
@@ -154,8 +156,8 @@ def _format_hex(value: Any, _: Any) -> str:
 
 def _format_as_string(value: Any, _: Any = None) -> str:
     kind = type(value)
-    if kind in _TEXTS:
-        return _TEXTS[kind](value)
+    if kind in _STRING_CONVERTERS:
+        return _STRING_CONVERTERS[kind](value)
     enforce_work_limit(10 * count_nested_elements(value))
     if isinstance(value, Mapping):
         entries = sorted((_format_map_key(key), _format_element(found)) for key, found in value.items())
@@ -196,7 +198,7 @@ def _decode_utf8(value: bytes) -> str:
         ) from None
 
 
-_TEXTS: Final[dict[type, Callable[[Any], str]]] = {
+_STRING_CONVERTERS: Final[dict[type, Callable[[Any], str]]] = {
     bool: lambda value: "true" if value else "false",
     bytes: _decode_utf8,
     Duration: lambda value: f"{arithmetic.format_fixed(value / 1e9)}s",
@@ -208,7 +210,7 @@ _TEXTS: Final[dict[type, Callable[[Any], str]]] = {
     Type: lambda value: value.name,
     Uint: lambda value: str(int(value)),
 }
-_RENDER: Final[dict[str, Callable[[Any, int | None], str]]] = {
+_FORMATTERS_BY_VERB: Final[dict[str, Callable[[Any, int | None], str]]] = {
     "s": _format_as_string,
     "d": lambda value, _: str(int(value)),
     "f": _format_fixed_point,

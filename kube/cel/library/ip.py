@@ -110,18 +110,18 @@ def _build_predicate_overload(name: str, check: Any) -> Overload:
     return Overload(name, f"ip_{words}", (IP,), BOOL, check, member=True)
 
 
-_FROM_TEXT: Final = (STRING,)
+_STRING_ARGUMENT: Final = (STRING,)
 
 FUNCTIONS: Final = (
-    Overload("ip", "string_to_ip", _FROM_TEXT, IP, _parse_ip, **costs.READS_TEXT),
-    Overload("isIP", "is_ip", _FROM_TEXT, BOOL, _is_ip, **costs.READS_TEXT),
+    Overload("ip", "string_to_ip", _STRING_ARGUMENT, IP, _parse_ip, **costs.STRING_SCAN_COST),
+    Overload("isIP", "is_ip", _STRING_ARGUMENT, BOOL, _is_ip, **costs.STRING_SCAN_COST),
     Overload(
         "ip.isCanonical",
         "ip_is_canonical",
-        _FROM_TEXT,
+        _STRING_ARGUMENT,
         BOOL,
         lambda text: str(_parse_ip(text).address) == text,
-        **costs.READS_TEXT_TWICE,
+        **costs.DOUBLE_STRING_SCAN_COST,
     ),
     Overload("string", "ip_to_string", (IP,), STRING, lambda ip: str(ip.address)),
     Overload("family", "ip_family", (IP,), INT, lambda ip: ip.address.version, member=True),
@@ -130,8 +130,8 @@ FUNCTIONS: Final = (
     _build_predicate_overload("isLinkLocalMulticast", _is_link_local_multicast),
     _build_predicate_overload("isLinkLocalUnicast", lambda ip: ip.address.is_link_local),
     _build_predicate_overload("isGlobalUnicast", _is_global_unicast),
-    Overload("cidr", "string_to_cidr", _FROM_TEXT, CIDR, _parse_cidr, **costs.READS_TEXT),
-    Overload("isCIDR", "is_cidr", _FROM_TEXT, BOOL, _is_cidr, **costs.READS_TEXT),
+    Overload("cidr", "string_to_cidr", _STRING_ARGUMENT, CIDR, _parse_cidr, **costs.STRING_SCAN_COST),
+    Overload("isCIDR", "is_cidr", _STRING_ARGUMENT, BOOL, _is_cidr, **costs.STRING_SCAN_COST),
     Overload("string", "cidr_to_string", (CIDR,), STRING, lambda cidr: str(cidr.prefix)),
     Overload("ip", "cidr_ip", (CIDR,), IP, lambda cidr: Ip(cidr.prefix.address), member=True),
     Overload("prefixLength", "cidr_prefix_length", (CIDR,), INT, lambda cidr: cidr.prefix.bits, member=True),

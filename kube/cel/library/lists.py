@@ -38,7 +38,7 @@ _COMPARABLE: Final = {
     "string": STRING,
     "bytes": BYTES,
 }
-_SUMS: Final[dict[str, tuple[Any, Callable[[Any, Any], Any]]]] = {
+_ZERO_AND_ADD_BY_TYPE: Final[dict[str, tuple[Any, Callable[[Any, Any], Any]]]] = {
     "int": (0, arithmetic.add),
     "uint": (Uint(0), lambda left, right: arithmetic.check_uint64(int(left) + int(right))),
     "double": (0.0, lambda left, right: left + right),
@@ -52,7 +52,7 @@ def _is_sorted(elements: Sequence[Any]) -> bool:
 
 
 def _build_sum_function(kind: str) -> Callable[[Iterable[Any]], Any]:
-    zero, add = _SUMS[kind]
+    zero, add = _ZERO_AND_ADD_BY_TYPE[kind]
 
     def sum_elements(elements: Iterable[Any]) -> Any:
         result = zero
@@ -179,7 +179,7 @@ def _build_range(count: int) -> list[int]:
 _A: Final = type_parameter("A")
 _T: Final = type_parameter("T")
 _LIST: Final = list_of(_T)
-_TWO: Final = (_LIST, _LIST)
+_TWO_LISTS: Final = (_LIST, _LIST)
 
 
 def _build_per_element_type_overloads() -> list[Overload]:
@@ -195,13 +195,25 @@ def _build_per_element_type_overloads() -> list[Overload]:
                 BOOL,
                 _is_sorted,
                 member=True,
-                **costs.READS_CONTENT,
+                **costs.VALUE_TRAVERSAL_COST,
             ),
             Overload(
-                "min", f"list_{name}_min_{name}", (elements,), kind, _MIN, member=True, **costs.READS_CONTENT
+                "min",
+                f"list_{name}_min_{name}",
+                (elements,),
+                kind,
+                _MIN,
+                member=True,
+                **costs.VALUE_TRAVERSAL_COST,
             ),
             Overload(
-                "max", f"list_{name}_max_{name}", (elements,), kind, _MAX, member=True, **costs.READS_CONTENT
+                "max",
+                f"list_{name}_max_{name}",
+                (elements,),
+                kind,
+                _MAX,
+                member=True,
+                **costs.VALUE_TRAVERSAL_COST,
             ),
             Overload(
                 "sort",
@@ -222,7 +234,7 @@ def _build_per_element_type_overloads() -> list[Overload]:
                 **costs.build_sort_cost_rule(kind.kind, by_keys=True),
             ),
         ]
-        if name in _SUMS:
+        if name in _ZERO_AND_ADD_BY_TYPE:
             rows.append(
                 Overload(
                     "sum",
@@ -231,7 +243,7 @@ def _build_per_element_type_overloads() -> list[Overload]:
                     kind,
                     _build_sum_function(name),
                     member=True,
-                    **costs.READS_CONTENT,
+                    **costs.VALUE_TRAVERSAL_COST,
                 )
             )
     return rows
@@ -246,7 +258,7 @@ FUNCTIONS: Final = (
         INT,
         _index_of,
         member=True,
-        **costs.READS_CONTENT,
+        **costs.VALUE_TRAVERSAL_COST,
     ),
     Overload(
         "lastIndexOf",
@@ -255,7 +267,7 @@ FUNCTIONS: Final = (
         INT,
         _last_index_of,
         member=True,
-        **costs.READS_CONTENT,
+        **costs.VALUE_TRAVERSAL_COST,
     ),
     Overload("slice", "list_slice", (_LIST, INT, INT), _LIST, _slice, member=True, **costs.SLICE),
     Overload("flatten", "list_flatten", (list_of(_LIST),), _LIST, _flatten, member=True, **costs.FLATTEN),
@@ -278,11 +290,11 @@ FUNCTIONS: Final = (
         **costs.REVERSE,
     ),
     Overload("distinct", "list_distinct", (_LIST,), _LIST, _distinct, member=True, **costs.DISTINCT),
-    Overload("lists.range", "lists_range", (INT,), list_of(INT), _build_range, **costs.COUNT_UP),
+    Overload("lists.range", "lists_range", (INT,), list_of(INT), _build_range, **costs.LIST_RANGE_COST),
     Overload(
         "sets.contains",
         "list_sets_contains_list",
-        _TWO,
+        _TWO_LISTS,
         BOOL,
         _contains_all,
         **costs.build_set_operation_cost_rule(1),
@@ -290,7 +302,7 @@ FUNCTIONS: Final = (
     Overload(
         "sets.equivalent",
         "list_sets_equivalent_list",
-        _TWO,
+        _TWO_LISTS,
         BOOL,
         _equivalent,
         **costs.build_set_operation_cost_rule(2),
@@ -298,7 +310,7 @@ FUNCTIONS: Final = (
     Overload(
         "sets.intersects",
         "list_sets_intersects_list",
-        _TWO,
+        _TWO_LISTS,
         BOOL,
         _intersects,
         **costs.build_set_operation_cost_rule(1),

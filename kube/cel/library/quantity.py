@@ -105,35 +105,49 @@ def _sign(quantity: Quantity) -> int:
     return (quantity.number > 0) - (quantity.number < 0)
 
 
-_PAIR: Final = (QUANTITY, QUANTITY)
-_WITH_INT: Final = (QUANTITY, INT)
+_TWO_QUANTITIES: Final = (QUANTITY, QUANTITY)
+_QUANTITY_AND_INT: Final = (QUANTITY, INT)
 
 FUNCTIONS: Final = (
-    Overload("quantity", "string_to_quantity", (STRING,), QUANTITY, parse_quantity_value, **costs.READS_TEXT),
-    Overload("isQuantity", "is_quantity_string", (STRING,), BOOL, _is_quantity, **costs.READS_TEXT),
+    Overload(
+        "quantity", "string_to_quantity", (STRING,), QUANTITY, parse_quantity_value, **costs.STRING_SCAN_COST
+    ),
+    Overload("isQuantity", "is_quantity_string", (STRING,), BOOL, _is_quantity, **costs.STRING_SCAN_COST),
     Overload("sign", "quantity_sign", (QUANTITY,), INT, _sign),
     Overload(
-        "isGreaterThan", "quantity_is_greater_than", _PAIR, BOOL, lambda a, b: a.nano > b.nano, member=True
+        "isGreaterThan",
+        "quantity_is_greater_than",
+        _TWO_QUANTITIES,
+        BOOL,
+        lambda a, b: a.nano > b.nano,
+        member=True,
     ),
-    Overload("isLessThan", "quantity_is_less_than", _PAIR, BOOL, lambda a, b: a.nano < b.nano, member=True),
-    Overload("compareTo", "quantity_compare_to", _PAIR, INT, _compare_quantities, member=True),
+    Overload(
+        "isLessThan",
+        "quantity_is_less_than",
+        _TWO_QUANTITIES,
+        BOOL,
+        lambda a, b: a.nano < b.nano,
+        member=True,
+    ),
+    Overload("compareTo", "quantity_compare_to", _TWO_QUANTITIES, INT, _compare_quantities, member=True),
     Overload("asApproximateFloat", "quantity_get_float", (QUANTITY,), DOUBLE, _as_float, member=True),
     Overload("asInteger", "quantity_get_int", (QUANTITY,), INT, _as_integer, member=True),
     Overload("isInteger", "quantity_is_integer", (QUANTITY,), BOOL, _is_integer, member=True),
-    Overload("add", "quantity_add", _PAIR, QUANTITY, _add, member=True),
+    Overload("add", "quantity_add", _TWO_QUANTITIES, QUANTITY, _add, member=True),
     Overload(
         "add",
         "quantity_add_int",
-        _WITH_INT,
+        _QUANTITY_AND_INT,
         QUANTITY,
         lambda a, b: _add(a, _quantity_from_int(b)),
         member=True,
     ),
-    Overload("sub", "quantity_sub", _PAIR, QUANTITY, _subtract_quantities, member=True),
+    Overload("sub", "quantity_sub", _TWO_QUANTITIES, QUANTITY, _subtract_quantities, member=True),
     Overload(
         "sub",
         "quantity_sub_int",
-        _WITH_INT,
+        _QUANTITY_AND_INT,
         QUANTITY,
         lambda a, b: _subtract_quantities(a, _quantity_from_int(b)),
         member=True,

@@ -29,13 +29,35 @@ def _find_all(text: str, pattern: str, limit: int = -1) -> list[str]:
     return [*islice(_iter_matches(text, pattern), limit if limit >= 0 else None)]
 
 
-_TWO: Final = (STRING, STRING)
-_TEXTS: Final = list_of(STRING)
+_TWO_STRINGS: Final = (STRING, STRING)
+_STRING_LIST: Final = list_of(STRING)
 
 FUNCTIONS: Final = (
-    Overload("find", "string_find_string", _TWO, STRING, _find_first_match, member=True, **costs.SEARCH),
-    Overload("findAll", "string_find_all_string", _TWO, _TEXTS, _find_all, member=True, **costs.SEARCH),
     Overload(
-        "findAll", "string_find_all_string_int", (*_TWO, INT), _TEXTS, _find_all, member=True, **costs.SEARCH
+        "find",
+        "string_find_string",
+        _TWO_STRINGS,
+        STRING,
+        _find_first_match,
+        member=True,
+        **costs.REGEX_SEARCH_COST,
+    ),
+    Overload(
+        "findAll",
+        "string_find_all_string",
+        _TWO_STRINGS,
+        _STRING_LIST,
+        _find_all,
+        member=True,
+        **costs.REGEX_SEARCH_COST,
+    ),
+    Overload(
+        "findAll",
+        "string_find_all_string_int",
+        (*_TWO_STRINGS, INT),
+        _STRING_LIST,
+        _find_all,
+        member=True,
+        **costs.REGEX_SEARCH_COST,
     ),
 )

@@ -14,9 +14,9 @@ from kube.cel.library import costs
 from kube.cel.types import BOOL, INT, STRING, Type, opaque_type
 
 SEMVER: Final = opaque_type("kubernetes.Semver")
-_WORD: Final = re.compile("[0-9A-Za-z-]*")
-_MOST: Final = (1 << 64) - 1
-_PARTS: Final = ("major", "minor", "patch")
+_IDENTIFIER_PATTERN: Final = re.compile("[0-9A-Za-z-]*")
+_MAX_UINT64: Final = (1 << 64) - 1
+_VERSION_PART_NAMES: Final = ("major", "minor", "patch")
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +58,7 @@ def _parse_version_number(text: str, part: str) -> int:
 
 
 def _parse_uint64(text: str) -> int:
-    if len(text) > 20 or int(text) > _MOST:
+    if len(text) > 20 or int(text) > _MAX_UINT64:
         raise EvaluationError(f"strconv.ParseUint: parsing {quote(text)}: value out of range")
     return int(text)
 
@@ -76,7 +76,7 @@ def _prerelease_sort_key(text: str) -> tuple[bool, int, str]:
 
 
 def _validate_identifier(text: str, part: str) -> None:
-    if not _WORD.fullmatch(text):
+    if not _IDENTIFIER_PATTERN.fullmatch(text):
         raise EvaluationError(f"Invalid character(s) found in {part} {quote(text)}")
 
 
@@ -108,23 +108,32 @@ def _compare_versions(left: Semver, right: Semver) -> int:
 
 
 def _build_version_part_overload(index: int) -> Overload:
-    name = _PARTS[index]
+    name = _VERSION_PART_NAMES[index]
     return Overload(
         name, f"semver_{name}", (SEMVER,), INT, lambda version: version.numbers[index], member=True
     )
 
 
-_PAIR: Final = (SEMVER, SEMVER)
+_TWO_VERSIONS: Final = (SEMVER, SEMVER)
 
 FUNCTIONS: Final = (
-    Overload("semver", "string_to_semver", (STRING,), SEMVER, parse_semver, **costs.READS_TEXT),
-    Overload("semver", "string_bool_to_semver", (STRING, BOOL), SEMVER, parse_semver, **costs.READS_TEXT),
-    Overload("isSemver", "is_semver_string", (STRING,), BOOL, _is_semver, **costs.READS_TEXT),
-    Overload("isSemver", "is_semver_string_bool", (STRING, BOOL), BOOL, _is_semver, **costs.READS_TEXT),
+    Overload("semver", "string_to_semver", (STRING,), SEMVER, parse_semver, **costs.STRING_SCAN_COST),
     Overload(
-        "isGreaterThan", "semver_is_greater_than", _PAIR, BOOL, lambda a, b: a.order > b.order, member=True
+        "semver", "string_bool_to_semver", (STRING, BOOL), SEMVER, parse_semver, **costs.STRING_SCAN_COST
     ),
-    Overload("isLessThan", "semver_is_less_than", _PAIR, BOOL, lambda a, b: a.order < b.order, member=True),
-    Overload("compareTo", "semver_compare_to", _PAIR, INT, _compare_versions, member=True),
+    Overload("isSemver", "is_semver_string", (STRING,), BOOL, _is_semver, **costs.STRING_SCAN_COST),
+    Overload("isSemver", "is_semver_string_bool", (STRING, BOOL), BOOL, _is_semver, **costs.STRING_SCAN_COST),
+    Overload(
+        "isGreaterThan",
+        "semver_is_greater_than",
+        _TWO_VERSIONS,
+        BOOL,
+        lambda a, b: a.order > b.order,
+        member=True,
+    ),
+    Overload(
+        "isLessThan", "semver_is_less_than", _TWO_VERSIONS, BOOL, lambda a, b: a.order < b.order, member=True
+    ),
+    Overload("compareTo", "semver_compare_to", _TWO_VERSIONS, INT, _compare_versions, member=True),
     *map(_build_version_part_overload, range(3)),
 )

@@ -54,7 +54,7 @@ def _build_getter_overload(name: str, part: str) -> Overload:
 
 
 FUNCTIONS: Final = (
-    Overload("url", "string_to_url", (STRING,), URL, _parse_url, **costs.KEEPS_LENGTH),
+    Overload("url", "string_to_url", (STRING,), URL, _parse_url, **costs.SAME_LENGTH_TRANSFORM_COST),
     Overload("isURL", "is_url_string", (STRING,), BOOL, _is_url),
     _build_getter_overload("Scheme", "scheme"),
     _build_getter_overload("Host", "host"),

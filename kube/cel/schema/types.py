@@ -11,14 +11,14 @@ import msgspec
 from kube.apimachinery.meta.struct import NO_RAW
 from kube.cel.schema import values
 from kube.cel.schema.names import escape_property_name
-from kube.cel.syntax.words import WORDS
+from kube.cel.syntax.words import RESERVED_AND_KEYWORDS
 from kube.cel.types import Field, Kind, Type
 
-MAX_REQUEST: Final = 3 * 1024 * 1024
+MAX_REQUEST_BYTES: Final = 3 * 1024 * 1024
 """The maximum request size, which bounds the length of any string or list in an object."""
 
-_LONGEST_TEXT: Final = MAX_REQUEST - 2
-_QUOTED_TIME: Final = 32
+_MAX_STRING_LENGTH: Final = MAX_REQUEST_BYTES - 2
+_MAX_JSON_TIME_LENGTH: Final = 32
 
 
 class Schema(Protocol):
@@ -61,9 +61,9 @@ class Schema(Protocol):
 _BOOL: Final = Type(Kind.BOOL, "bool", min_size=4)
 _INT: Final = Type(Kind.INT, "int", min_size=1)
 _DOUBLE: Final = Type(Kind.DOUBLE, "double", convert=float, min_size=1)
-_KEY: Final = Type(Kind.STRING, "string", min_size=2)
-_TEXT: Final = Type(Kind.STRING, "string", min_size=2, max_elements=_LONGEST_TEXT)
-_LONGEST_NAMES: Final = {"name": 253, "generateName": 252}
+_MAP_KEY_TYPE: Final = Type(Kind.STRING, "string", min_size=2)
+_UNBOUNDED_STRING_TYPE: Final = Type(Kind.STRING, "string", min_size=2, max_elements=_MAX_STRING_LENGTH)
+_MAX_NAME_LENGTHS: Final = {"name": 253, "generateName": 252}
 
 
 def cel_type_for_schema(schema: Schema, name: str, *, is_resource: bool = False) -> Type | None:
@@ -73,7 +73,7 @@ def cel_type_for_schema(schema: Schema, name: str, *, is_resource: bool = False)
     `metadata` fields.
     """
     if schema.x_kubernetes_int_or_string:
-        length = _LONGEST_TEXT if schema.max_length is None else _max_utf8_bytes(schema.max_length)
+        length = _MAX_STRING_LENGTH if schema.max_length is None else _max_utf8_bytes(schema.max_length)
         return Type(Kind.DYN, "dyn", min_size=1, max_elements=length)
     match schema.type:
         case "object":
@@ -110,7 +110,7 @@ def _cel_type_for_string_schema(schema: Schema) -> Type:
     if known is not None:
         return known
     if schema.format == "byte":
-        length = _LONGEST_TEXT if schema.max_length is None else max(schema.max_length, 0)
+        length = _MAX_STRING_LENGTH if schema.max_length is None else max(schema.max_length, 0)
         return Type(Kind.BYTES, "bytes", convert=values.decode_bytes_value, min_size=2, max_elements=length)
     if schema.max_length is not None:
         return Type(Kind.STRING, "string", min_size=2, max_elements=_max_utf8_bytes(schema.max_length))
@@ -118,7 +118,7 @@ def _cel_type_for_string_schema(schema: Schema) -> Type:
         choices = map(msgspec.json.decode, schema.enum)
         length = max(len(choice.encode()) if isinstance(choice, str) else 0 for choice in choices)
         return Type(Kind.STRING, "string", min_size=2, max_elements=length)
-    return _TEXT
+    return _UNBOUNDED_STRING_TYPE
 
 
 _FORMATS: Final = {
@@ -130,14 +130,14 @@ _FORMATS: Final = {
         "google.protobuf.Timestamp",
         convert=values.to_timestamp,
         min_size=21,
-        max_elements=_QUOTED_TIME,
+        max_elements=_MAX_JSON_TIME_LENGTH,
     ),
     "duration": Type(
         Kind.DURATION,
         "google.protobuf.Duration",
         convert=values.to_duration,
         min_size=3,
-        max_elements=_QUOTED_TIME,
+        max_elements=_MAX_JSON_TIME_LENGTH,
     ),
 }
 
@@ -147,7 +147,9 @@ def _list_type(schema: Schema, name: str) -> Type | None:
     if element is None:
         return None
     most = (
-        (MAX_REQUEST - 2) // (element.min_size + 1) if schema.max_items is None else max(schema.max_items, 0)
+        (MAX_REQUEST_BYTES - 2) // (element.min_size + 1)
+        if schema.max_items is None
+        else max(schema.max_items, 0)
     )
     convert = _element_converter(schema.items, element)
     whole = values.make_list_converter(convert) if convert else None
@@ -168,13 +170,13 @@ def _map_type(schema: Schema, name: str) -> Type | None:
     if value is None:
         return None
     most = (
-        (MAX_REQUEST - 2) // (value.min_size + 6)
+        (MAX_REQUEST_BYTES - 2) // (value.min_size + 6)
         if schema.max_properties is None
         else max(schema.max_properties, 0)
     )
     convert = _element_converter(schema.additional_properties, value)
     whole = values.make_map_converter(convert) if convert else None
-    return Type(Kind.MAP, "map", (_KEY, value), convert=whole, min_size=2, max_elements=most)
+    return Type(Kind.MAP, "map", (_MAP_KEY_TYPE, value), convert=whole, min_size=2, max_elements=most)
 
 
 def _element_converter(schema: Schema, declared: Type) -> values.Convert | None:
@@ -192,7 +194,11 @@ def _object_type(schema: Schema, name: str, is_resource: bool) -> Type:
     }
     if is_resource and not _declares_type_and_object_meta(schema):
         metadata = Type(Kind.OBJECT, f"{name}.metadata", fields=_metadata_name_fields(schema), min_size=2)
-        parts |= {"kind": (_TEXT, NO_RAW), "apiVersion": (_TEXT, NO_RAW), "metadata": (metadata, NO_RAW)}
+        parts |= {
+            "kind": (_UNBOUNDED_STRING_TYPE, NO_RAW),
+            "apiVersion": (_UNBOUNDED_STRING_TYPE, NO_RAW),
+            "metadata": (metadata, NO_RAW),
+        }
     fields: dict[str, Field] = {}
     conversions: dict[str, values.Convert] = {}
     size = 2
@@ -201,7 +207,7 @@ def _object_type(schema: Schema, name: str, is_resource: bool) -> Type:
             continue
         if escaped := escape_property_name(key):
             fields[escaped] = Field(declared, key)
-            if key in WORDS:
+            if key in RESERVED_AND_KEYWORDS:
                 fields[key] = fields[escaped]  # After a dot, a reserved word needs no escaping.
         if declared.convert:
             conversions[key] = values.make_nullable_converter(declared.convert)
@@ -217,7 +223,7 @@ def _metadata_name_fields(schema: Schema) -> dict[str, Field]:
     """
     declared = schema.properties["metadata"].properties if "metadata" in schema.properties else {}
     fields = {}
-    for key, longest in _LONGEST_NAMES.items():
+    for key, longest in _MAX_NAME_LENGTHS.items():
         limit = declared[key].max_length if key in declared else None
         length = _max_utf8_bytes(longest if limit is None else min(limit, longest))
         fields[key] = Field(Type(Kind.STRING, "string", min_size=2, max_elements=length), key)
@@ -233,6 +239,7 @@ def _declares_type_and_object_meta(schema: Schema) -> bool:
         and metadata is not None
         and metadata.type == "object"
         and all(
-            key in metadata.properties and metadata.properties[key].type == "string" for key in _LONGEST_NAMES
+            key in metadata.properties and metadata.properties[key].type == "string"
+            for key in _MAX_NAME_LENGTHS
         )
     )

@@ -28,11 +28,11 @@ def expand_macro(
     key = function, len(arguments)
     if target is None:
         return _expand_has(position, arguments[0]) if key == ("has", 1) else None
-    if key in _OPTIONALS:
+    if key in _OPTIONAL_MACROS:
         return _expand_optional_map(position, function, target, arguments)
     if key == ("sortBy", 2):
         return _expand_sort_by(position, target, arguments)
-    loop = _LOOPS.get(key)
+    loop = _COMPREHENSION_MACROS.get(key)
     return _expand_comprehension(position, loop, target, arguments) if loop else None
 
 
@@ -205,8 +205,8 @@ class _ComprehensionMacro(NamedTuple):
     filters: bool = False
 
 
-_NO_NAME: Final = "argument is not an identifier"
-_LOOPS: Final = {
+_NOT_AN_IDENTIFIER_MESSAGE: Final = "argument is not an identifier"
+_COMPREHENSION_MACROS: Final = {
     ("all", 2): _ComprehensionMacro(1, "all"),
     ("all", 3): _ComprehensionMacro(2, "all"),
     ("exists", 2): _ComprehensionMacro(1, "exists"),
@@ -215,9 +215,9 @@ _LOOPS: Final = {
     ("exists_one", 3): _ComprehensionMacro(2, "exists_one"),
     ("existsOne", 2): _ComprehensionMacro(1, "exists_one"),
     ("existsOne", 3): _ComprehensionMacro(2, "exists_one"),
-    ("filter", 2): _ComprehensionMacro(1, "list", _NO_NAME, filters=True),
-    ("map", 2): _ComprehensionMacro(1, "list", _NO_NAME),
-    ("map", 3): _ComprehensionMacro(1, "list", _NO_NAME),
+    ("filter", 2): _ComprehensionMacro(1, "list", _NOT_AN_IDENTIFIER_MESSAGE, filters=True),
+    ("map", 2): _ComprehensionMacro(1, "list", _NOT_AN_IDENTIFIER_MESSAGE),
+    ("map", 3): _ComprehensionMacro(1, "list", _NOT_AN_IDENTIFIER_MESSAGE),
     ("transformList", 3): _ComprehensionMacro(2, "list"),
     ("transformList", 4): _ComprehensionMacro(2, "list"),
     ("transformMap", 3): _ComprehensionMacro(2, "map"),
@@ -225,7 +225,7 @@ _LOOPS: Final = {
     ("transformMapEntry", 3): _ComprehensionMacro(2, "entries"),
     ("transformMapEntry", 4): _ComprehensionMacro(2, "entries"),
 }
-_OPTIONALS: Final = {("optMap", 2), ("optFlatMap", 2)}
+_OPTIONAL_MACROS: Final = {("optMap", 2), ("optFlatMap", 2)}
 
 
 def _expand_optional_map(
@@ -254,7 +254,9 @@ def _expand_sort_by(position: int, target: syntax.Node, arguments: list[syntax.N
         only = "a list, identifier, comprehension, call or select expression"
         raise MacroError(target.position, f"sortBy can only be applied to {only}")
     name = "@__sortBy_input__"
-    keys = _expand_comprehension(position, _LOOPS["map", 2], syntax.Identifier(position, name), arguments)
+    keys = _expand_comprehension(
+        position, _COMPREHENSION_MACROS["map", 2], syntax.Identifier(position, name), arguments
+    )
     body = syntax.Call(position, "@sortByAssociatedKeys", [keys], syntax.Identifier(position, name))
     return _build_binding(_AstNodeFactory(position), name, target, body)
 

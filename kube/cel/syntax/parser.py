@@ -16,7 +16,7 @@ from kube.cel.syntax.words import RESERVED
 
 _MAX_SOURCE_LENGTH: Final = 100_000
 _MAX_DEPTH: Final = 250
-_BINARY: Final = {
+_BINARY_OPERATORS: Final = {
     "||": (1, "_||_"),
     "&&": (2, "_&&_"),
     **{sign: (3, f"_{sign}_") for sign in ("<", "<=", ">=", ">", "==", "!=")},
@@ -27,7 +27,7 @@ _BINARY: Final = {
     "/": (5, "_/_"),
     "%": (5, "_%_"),
 }
-_OPENING: Final = frozenset(
+_EXPRESSION_START_KINDS: Final = frozenset(
     ("NAME", "INT", "UINT", "FLOAT", "STRING", "BYTES", "true", "false", "null", "(", "[", "{", ".", "-", "!")
 )
 _CONSTANTS: Final = {"true": True, "false": False, "null": None}
@@ -75,8 +75,8 @@ class _Parser(TokenStream):
     def parse_binary(self, *more: str) -> syntax.Node:
         operands = [self.parse_unary(*more)]
         operators: list[tuple[int, str, int]] = []
-        while self.token.kind in _BINARY:
-            strength, function = _BINARY[self.token.kind]
+        while self.token.kind in _BINARY_OPERATORS:
+            strength, function = _BINARY_OPERATORS[self.token.kind]
             while operators and operators[-1][0] >= strength:
                 self.reduce_top_operator(operands, operators)
             operators.append((strength, function, self.advance().position))
@@ -199,7 +199,7 @@ class _Parser(TokenStream):
         if token.kind in _LITERALS:
             return self.parse_literal()
         if token.kind not in ("(", "[", "{"):
-            self.skip_unexpected_token(format_expected_tokens(*more), _OPENING)
+            self.skip_unexpected_token(format_expected_tokens(*more), _EXPRESSION_START_KINDS)
             return self.parse_member(*more)
         self.advance()
         if token.kind == "[":

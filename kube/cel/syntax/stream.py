@@ -24,8 +24,8 @@ _TOKENS: Final = (
     "ESC_IDENTIFIER",
 )
 """The tokens that "expecting ..." messages can list, in the order in which they appear there."""
-_START: Final = frozenset(("[", "{", "(", ".", "-", "!", *_TOKENS[11:-1]))
-_FOLLOWING: Final = frozenset(
+_EXPRESSION_START_TOKENS: Final = frozenset(("[", "{", "(", ".", "-", "!", *_TOKENS[11:-1]))
+_TOKENS_AFTER_BRACKET: Final = frozenset(
     ("EOF", ")", "]", "}", "?", ":", "||", "&&", "in", *"<>+-*/%", "<=", ">=", "==", "!=")
 )
 """The tokens that can follow a closing bracket. If the parser expects the bracket and finds one of these, it
@@ -33,7 +33,7 @@ reports a missing bracket.
 """
 
 
-def format_expected_tokens(*more: str, start: Collection[str] = _START) -> str:
+def format_expected_tokens(*more: str, start: Collection[str] = _EXPRESSION_START_TOKENS) -> str:
     """Formats the expected tokens for an error message: the tokens that can start an expression, plus `more`."""
     shown = [
         token if token.isupper() else f"'{token}'" for token in _TOKENS if token in start or token in more
@@ -96,7 +96,7 @@ class TokenStream:
         """Consumes the closing bracket, or reports that it is missing and continues."""
         if self.consume_if_kind(kind):
             return
-        if self.token.kind in _FOLLOWING and self.peek_next_kind() != kind:
+        if self.token.kind in _TOKENS_AFTER_BRACKET and self.peek_next_kind() != kind:
             self.report_error(f"missing '{kind}' at '{self.token.text}'")
         else:
             self.skip_unexpected_token(f"'{kind}'", (kind,))

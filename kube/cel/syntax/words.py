@@ -10,5 +10,5 @@ RESERVED: Final = frozenset(
 )
 """Words that are reserved for future use."""
 
-WORDS: Final = RESERVED | {"true", "false", "null", "in"}
+RESERVED_AND_KEYWORDS: Final = RESERVED | {"true", "false", "null", "in"}
 """All reserved words and keywords."""

@@ -33,8 +33,8 @@ Start = Callable[[ActorSystem, HTTPTransport, AsyncExitStack, Say], Awaitable[No
 """A function that starts a component in an actor system. It registers cleanup on the exit stack, which is
 closed after the actors have stopped. It calls ``Say`` to report that the component is running or on standby.
 """
-RUNS: Final = "runs against"
-STANDS_BY: Final = "stands by, since another process leads, at"
+RUNNING_MESSAGE: Final = "runs against"
+STANDBY_MESSAGE: Final = "stands by, since another process leads, at"
 
 CONNECT_SECONDS: Final = 10.0
 """The timeout for the API server's first response, as in upstream's WaitForAPIServer."""

@@ -13,7 +13,13 @@ from kube.actors.network.dns import (
 )
 from kube.actors.runtime.errors import AskTimeoutError
 from kube.actors.runtime.system import ActorSystem
-from kube.cli.components.component import CONNECT_SECONDS, RUNS, Say, add_component_cli_options, run_component
+from kube.cli.components.component import (
+    CONNECT_SECONDS,
+    RUNNING_MESSAGE,
+    Say,
+    add_component_cli_options,
+    run_component,
+)
 from kube.cli.errors import CommandError
 from kube.cli.flags.text import HOST
 from kube.client.http.transport import HTTPTransport
@@ -71,6 +77,6 @@ def dns(  # noqa: PLR0917  # click passes them by name
             ) from None
         except OSError as error:
             raise CommandError(f"cannot listen at {host}:{port}: {error.strerror}") from None
-        say(f"at {address}:{chosen} {RUNS}")
+        say(f"at {address}:{chosen} {RUNNING_MESSAGE}")
 
     run_component("DNS server", kubeconfig, log_level, start)

@@ -9,7 +9,7 @@ from kube.actors.runtime.actor import Actor
 from kube.actors.runtime.system import ActorSystem
 from kube.api.resources import OPTIONAL_VERSIONS, ResourceTable, build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
-from kube.cli.components.component import RUNS, STANDS_BY, Say, Start
+from kube.cli.components.component import RUNNING_MESSAGE, STANDBY_MESSAGE, Say, Start
 from kube.cli.flags.leader_election import build_election_config
 from kube.client.http.transport import HTTPTransport
 from kube.client.interface import Transport
@@ -35,7 +35,7 @@ def with_leader_election(
 
         def create_component(own: Transport) -> Actor[Any]:
             made = make(own, resources)
-            say(RUNS)
+            say(RUNNING_MESSAGE)
             return made
 
         if not config:
@@ -53,7 +53,7 @@ def with_leader_election(
             name=f"{component}-election",
         )
         if system.lookup(f"/{component}") is None:
-            say(STANDS_BY)
+            say(STANDBY_MESSAGE)
 
     return start
 

@@ -6,7 +6,7 @@ from pathlib import Path
 import click
 
 from kube.actors.runtime.system import ActorSystem
-from kube.cli.components.component import RUNS, Say, add_component_cli_options, run_component
+from kube.cli.components.component import RUNNING_MESSAGE, Say, add_component_cli_options, run_component
 from kube.cli.components.node import start_node
 from kube.cli.flags.options import port_option, registry_options, runtime_option
 from kube.cli.flags.programs import load_image_rules, program_options
@@ -50,6 +50,6 @@ def kubelet(  # noqa: PLR0917  # click passes them by name
             node_name=node_name, node_ip=node_ip, runtime=runtime, static_pod_path=pod_manifest_path
         )
         await start_node(system, transport, stack, config, port, rules=rules, registries=registries)
-        say(RUNS)
+        say(RUNNING_MESSAGE)
 
     run_component(f"node {node_name}", kubeconfig, log_level, start)

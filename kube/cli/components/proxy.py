@@ -10,7 +10,7 @@ import click
 
 from kube.actors.network.kube_proxy import KubeProxy, WaitUntilSynced
 from kube.actors.runtime.system import ActorSystem
-from kube.cli.components.component import RUNS, Say, add_component_cli_options, run_component
+from kube.cli.components.component import RUNNING_MESSAGE, Say, add_component_cli_options, run_component
 from kube.cli.errors import CommandError
 from kube.cli.runner import run
 from kube.client.http.transport import HTTPTransport
@@ -116,6 +116,6 @@ def proxy(  # noqa: PLR0917  # click passes them by name
             lambda: KubeProxy(transport, name, make, health, nodeport_addresses), name="kube-proxy"
         )
         await actor.ask(WaitUntilSynced(), timeout=math.inf)
-        say(RUNS)
+        say(RUNNING_MESSAGE)
 
     run_component(f"proxy of node {name}", kubeconfig, log_level, start)

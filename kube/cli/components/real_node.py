@@ -35,7 +35,7 @@ from kube.cri.registries import RegistrySettings
 from kube.cri.relay import Streams, TCPProxy
 from kube.kubelet.config import KubeletConfig
 
-RANGE_SECONDS: Final = 15.0
+POD_CIDR_TIMEOUT_SECONDS: Final = 15.0
 
 
 async def create_real_node(
@@ -145,7 +145,7 @@ async def _wait_for_pod_cidrs(client: TypedClient, name: str) -> tuple[str, ...]
         if not is_already_exists(error):
             raise CommandError(f"the cluster rejected the new node: {error.message}") from None
     try:
-        async with asyncio.timeout(RANGE_SECONDS):
+        async with asyncio.timeout(POD_CIDR_TIMEOUT_SECONDS):
             await watch_until_predicate_holds(
                 client, Node, [("", name)], lambda node: bool(node.spec.pod_cidr)
             )

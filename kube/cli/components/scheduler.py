@@ -15,7 +15,7 @@ from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.serving import make_serving_options_decorator
 from kube.client.interface import Transport
 
-_TIMES: Final = ("lease_duration", "renew_deadline", "retry_period")
+_ELECTION_DURATION_FIELDS: Final = ("lease_duration", "renew_deadline", "retry_period")
 
 
 @click.command()
@@ -43,7 +43,7 @@ def scheduler(config: Path | None, kubeconfig: Path | None, log_level: str, **le
             "lease_namespace": lease_namespace,
         }
         if found.leader_election is not None:
-            written |= {name: getattr(found.leader_election, name) for name in _TIMES}
+            written |= {name: getattr(found.leader_election, name) for name in _ELECTION_DURATION_FIELDS}
         leader_election |= {name: value for name, value in written.items() if not is_flag_set(name)}
 
     def create_scheduler(transport: Transport, resources: ResourceTable) -> SchedulerActor:

@@ -47,7 +47,7 @@ _FLAGS: Final[dict[str, dict[str, Any]]] = {
     "proxy-client-cert-file": {"type": _FILE, "help": "The certificate that extension servers see."},
     "proxy-client-key-file": {"type": _FILE, "help": "Its key."},
 }  # fmt: skip
-_LISTS: Final = (
+_LIST_FLAG_SUFFIXES: Final = (
     "-admission-plugins", "-allowed-names", "-headers", "-headers-prefix", "api-audiences", "authorization-mode",
     "emulated-version", "etcd-servers", "feature-gates", "oidc-signing-algs", "runtime-config",
 )  # fmt: skip
@@ -79,7 +79,7 @@ class _PflagCommand(click.Command):
 def _normalize_flag_values(name: str, option: click.Option, values: list[str]) -> list[str]:
     if option.multiple:
         return values
-    if name.endswith(_LISTS):
+    if name.endswith(_LIST_FLAG_SUFFIXES):
         items = [
             item for each in values for item in pflag.convert_flag_value(name, each, pflag.parse_string_list)
         ]

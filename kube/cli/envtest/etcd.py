@@ -24,15 +24,15 @@ Options:
   --listen-client-urls URL  Where to serve: http://HOST:PORT.
   --data-dir FOLDER         Where the data is kept.  [default: default.etcd]
 """
-_IMPLIED: Final = (
+_IGNORED_FLAGS: Final = (
     *("advertise-client-urls", "initial-advertise-peer-urls", "initial-cluster", "listen-peer-urls"),
     *("unsafe-no-fsync", "wal-dir"),
 )
 """Flags that launchers pass but that have no effect here, because the store has one member and never syncs to
 disk.
 """
-_HEALTH: Final = b"GET /health"
-_HEALTHY: Final = (
+_HEALTH_REQUEST_PREFIX: Final = b"GET /health"
+_HEALTHY_RESPONSE: Final = (
     b"HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nContent-Length: 29\r\nConnection: close\r\n\r\n"
     b'{"health":"true","reason":""}'
 )
@@ -55,8 +55,8 @@ class _EtcdProxy:
                 if not (data := client.recv(65536)):
                     return
                 head += data
-            if head.startswith((_HEALTH + b" ", _HEALTH + b"?")):
-                client.sendall(_HEALTHY)
+            if head.startswith((_HEALTH_REQUEST_PREFIX + b" ", _HEALTH_REQUEST_PREFIX + b"?")):
+                client.sendall(_HEALTHY_RESPONSE)
             elif head == REQUEST:
                 self._hand_over_store(client)
             else:
@@ -167,7 +167,7 @@ def main() -> None:
         folder.mkdir(0o700, parents=True, exist_ok=True)
     except OSError as error:
         _fail(f"--data-dir: {error}")
-    if others := [f"--{name}" for name in flags if name not in _IMPLIED]:
+    if others := [f"--{name}" for name in flags if name not in _IGNORED_FLAGS]:
         sys.stderr.write(f"Warning: these flags of etcd have no effect: {' '.join(others)}\n")
     etcd = _EtcdProxy(folder)
     while True:

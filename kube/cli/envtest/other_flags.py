@@ -13,7 +13,7 @@ import click
 from kube.cli.envtest import pflag
 from kube.cli.errors import warn
 
-_HARMLESS: Final = {
+_IGNORED_FLAGS_BY_REASON: Final = {
     "the address of --bind-address is advertised": "advertise-address= external-hostname=",
     "the Service kubernetes always leads to this server": "endpoint-reconciler-type=lease apiserver-count=1",
     "each audit event is written immediately": """audit-log-mode=blocking audit-log-batch-buffer-size=10000
@@ -52,7 +52,7 @@ _HARMLESS: Final = {
     "the log is unbuffered text, and -v sets its level": """logging-format=text vmodule= log-flush-frequency=5s
         log-json-info-buffer-size= log-json-split-stream=false log-text-info-buffer-size= log-text-split-stream=false""",
 }
-_FIXED: Final = """
+_FIXED_VALUE_FLAGS: Final = """
     admission-control= admission-control-config-file= allow-privileged=true
     audit-log-format=json audit-log-truncate-enabled=false audit-log-version=audit.k8s.io/v1 audit-webhook-mode=batch
     audit-webhook-truncate-enabled=false audit-webhook-version=audit.k8s.io/v1 authorization-policy-file=
@@ -68,7 +68,7 @@ _FIXED: Final = """
 
 FLAGS: Final = {
     name: (value, why)
-    for why, flags in (*_HARMLESS.items(), ("", _FIXED))
+    for why, flags in (*_IGNORED_FLAGS_BY_REASON.items(), ("", _FIXED_VALUE_FLAGS))
     for name, _, value in (each.partition("=") for each in flags.split())
 }
 """Maps each flag to (value, reason). The value matches this server's behavior. The reason explains why other

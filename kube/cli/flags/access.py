@@ -16,7 +16,7 @@ from kube.apiserver.audit.options import AuditOptions, WebhookOptions
 from kube.apiserver.audit.policy import load_policy
 from kube.apiserver.authentication import token_file
 from kube.apiserver.authentication.configuration import (
-    ANYONE,
+    ALLOW_ANONYMOUS,
     NO_ONE,
     AuthenticationConfiguration,
     ClaimMappings,
@@ -158,7 +158,7 @@ def _load_authentication_config(
         raise click.UsageError(
             "--anonymous-auth flag cannot be set when anonymous field is configured in authentication configuration file"
         )
-    return replace(found, anonymous=ANYONE if flags["anonymous-auth"] else NO_ONE)
+    return replace(found, anonymous=ALLOW_ANONYMOUS if flags["anonymous-auth"] else NO_ONE)
 
 
 def _parse_authentication_config(path: Path, issuer: str, data: bytes) -> AuthenticationConfiguration:

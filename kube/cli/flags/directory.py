@@ -18,4 +18,4 @@ class _NonEmptyDirectoryPathType(click.Path):
 
 
 DATA_DIRECTORY: Final = _NonEmptyDirectoryPathType(path_type=Path, file_okay=False)
-STORED_DIRECTORY: Final = _NonEmptyDirectoryPathType(path_type=Path, file_okay=False, exists=True)
+EXISTING_DATA_DIRECTORY: Final = _NonEmptyDirectoryPathType(path_type=Path, file_okay=False, exists=True)

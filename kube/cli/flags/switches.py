@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 import click
 
-from kube.api.releases.features import CHANGES, LATEST
+from kube.api.releases.features import FEATURE_SPECS, LATEST
 from kube.cli.errors import warn
 from kube.cli.flags.text import split_comma_list
 
@@ -15,7 +15,7 @@ def parse_feature_gates(text: str, flag: str) -> dict[str, bool]:
     warn(
         f"{flag}: {name} has no effect: it does not change any API response"
         for name, is_on in gates.items()
-        if name in CHANGES and CHANGES[name].effect == "none" and is_on != (name in LATEST)
+        if name in FEATURE_SPECS and FEATURE_SPECS[name].effect == "none" and is_on != (name in LATEST)
     )
     return gates
 

@@ -46,8 +46,8 @@ from kube.tracing.options import TracingOptions
 
 SIGN_SECONDS: Final = 60.0
 """How long the cluster may take to approve and sign the node's certificate."""
-SERVER_SECONDS: Final = 10.0
-_NO_SERVER: Final = (
+SERVING_CERT_TIMEOUT_SECONDS: Final = 10.0
+_SERVING_CERT_PENDING_WARNING: Final = (
     "the certificate of the kubelet's server is not approved yet, so kubectl logs and exec don't reach this node; "
     "see kubectl get csr, and approve it with kubectl certificate approve"
 )
@@ -121,10 +121,10 @@ async def run_joined_node(wanted: JoinOptions) -> AsyncIterator[ActorSystem]:
             )
             api.register_expiry_metric("client", lambda: identity.current)
             try:
-                async with asyncio.timeout(SERVER_SECONDS):
+                async with asyncio.timeout(SERVING_CERT_TIMEOUT_SECONDS):
                     await api.certified.wait()
             except TimeoutError:
-                get_logger(__name__).warning(_NO_SERVER)
+                get_logger(__name__).warning(_SERVING_CERT_PENDING_WARNING)
             yield system
 
 

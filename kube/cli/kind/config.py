@@ -17,11 +17,11 @@ from kube.cri.network.node_network import NODE_CIDRS
 
 CONTROL_PLANE: Final = "node-role.kubernetes.io/control-plane"
 _NO_LOAD_BALANCER: Final = "node.kubernetes.io/exclude-from-external-load-balancers"
-_NODE_FILES: Final = ("/etc/containerd", "/etc/kubernetes", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet")  # fmt: skip
+_NODE_CONFIG_DIRECTORIES: Final = ("/etc/containerd", "/etc/kubernetes", "/var/lib/containerd", "/var/lib/etcd", "/var/lib/kubelet")  # fmt: skip
 """The directories that configure containerd, etcd and Kubernetes in a real kind node. Mounting files there
 does not configure a node here.
 """
-_REMEDY: Final = "leave it out, or use the real kind"
+_UNSUPPORTED_FIELD_ADVICE: Final = "leave it out, or use the real kind"
 
 
 class _ConfigSection(Struct, rename="camel"):
@@ -29,7 +29,7 @@ class _ConfigSection(Struct, rename="camel"):
         """Raises FieldError if one of these fields is set."""
         for name, written in zip(self.__struct_fields__, self.__struct_encode_fields__, strict=True):
             if written in names and getattr(self, name):
-                raise FieldError(written, f"this is not supported: {_REMEDY}")
+                raise FieldError(written, f"this is not supported: {_UNSUPPORTED_FIELD_ADVICE}")
 
 
 class Mount(_ConfigSection):
@@ -42,7 +42,10 @@ class Mount(_ConfigSection):
     def __post_init__(self) -> None:
         self.reject_unsupported("selinuxRelabel")
         if Path(self.host_path).resolve().is_relative_to("/run"):
-            raise FieldError("hostPath", f"nodes have a /run of their own, and can't see yours: {_REMEDY}")
+            raise FieldError(
+                "hostPath",
+                f"nodes have a /run of their own, and can't see yours: {_UNSUPPORTED_FIELD_ADVICE}",
+            )
 
 
 class PortMapping(_ConfigSection):
@@ -76,7 +79,9 @@ def _labels_from_patches(patches: list[str]) -> dict[str, dict[str, str]]:
         try:
             patch = ConfigFile(text.encode()).decode(_KubeadmNodeLabelPatch)
         except ConfigFileError:
-            why = f"the only supported patch sets node-labels in kubeletExtraArgs: {_REMEDY}"
+            why = (
+                f"the only supported patch sets node-labels in kubeletExtraArgs: {_UNSUPPORTED_FIELD_ADVICE}"
+            )
             raise FieldError("kubeadmConfigPatches", why, index) from None
         flags = patch.node_registration.kubelet_extra_args
         for value in flags.values() if isinstance(flags, dict) else [flag.value for flag in flags]:
@@ -252,7 +257,7 @@ def _ignored_setting_warnings(config: KindConfig, image: str, runtime: str) -> I
         if any(port.listen_address != "127.0.0.1" for port in node.extra_port_mappings):
             yield "listenAddress has no effect: the ports are open on 127.0.0.1 only"
         for mount in node.extra_mounts:
-            if any(map(Path(mount.container_path).is_relative_to, _NODE_FILES)):
+            if any(map(Path(mount.container_path).is_relative_to, _NODE_CONFIG_DIRECTORIES)):
                 yield f"extraMounts: only pods can read {mount.container_path}: it does not configure the node"
     if sum(node.role == "control-plane" for node in config.nodes) > 1:
         yield "the control-plane nodes share one API server, so there is no failover"

@@ -11,7 +11,7 @@ import click
 from kube.base import logging
 from kube.cli.flags.options import build_log_level_option, controllers_option, is_flag_set, output_option
 
-_REPLAYED: Final = (
+_REPLAY_COMMAND_FLAGS: Final = (
     "setup",
     "samples",
     "program",
@@ -25,7 +25,7 @@ _REPLAYED: Final = (
     "controllers",
 )
 """The flags that are repeated in the printed ``kube shake --replay`` command, which reruns the test with one fault."""
-_EXCLUSIVE: Final = {
+_CONFLICTING_FLAGS: Final = {
     "replay": ("only", "shard", "list", "accept"),
     "list": ("junit", "known"),
 }
@@ -151,14 +151,14 @@ def shake(replay: str | None, output: str, log_level: str, **flags: Any) -> None
     from kube.shake.core.plan import validate_fault_pattern  # noqa: PLC0415  # keeps --help fast
     from kube.shake.settings import ShakeSetupError, build_settings  # noqa: PLC0415  # keeps --help fast
 
-    for name, others in _EXCLUSIVE.items():
+    for name, others in _CONFLICTING_FLAGS.items():
         for other in filter(is_flag_set, others if is_flag_set(name) else ()):
             raise click.UsageError(f"--{other} has no effect with --{name}: leave out --{other}")
     is_listing = flags.pop("list")
     files = {name: flags.pop(name) for name in ("junit", "known", "accept")}
     command = partial(
         _format_replay_command,
-        [word for name in _REPLAYED for word in _flag_to_args(name, flags[name])],
+        [word for name in _REPLAY_COMMAND_FLAGS for word in _flag_to_args(name, flags[name])],
         flags["operator"],
     )
     cluster = {name: flags.pop(name) for name in ("nodes", "controllers")}

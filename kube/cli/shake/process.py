@@ -25,9 +25,9 @@ from kube.shake.core.report import ShakeResult, exit_status, format_count
 from kube.shake.settings import ShakeSettings, ShakeSetupError
 from kube.shake.shaker import ShakeRunner
 
-_BROKEN: Final = 2
-_INTERRUPTED: Final = 130
-_LONG_SECONDS: Final = 600
+_EXIT_TEST_BROKEN: Final = 2
+_EXIT_INTERRUPTED: Final = 130
+_LONG_RUN_SECONDS: Final = 600
 _SET_CHILD_SUBREAPER: Final = 36
 
 
@@ -64,13 +64,13 @@ class ShakeProcess:
             else:
                 self._reports.write_junit(result, str(error))
             click.echo(f"Error: {error}", err=True)
-            sys.exit(_BROKEN)
+            sys.exit(_EXIT_TEST_BROKEN)
         finally:
             kill_all(descendants(os.getpid()))
         if not is_complete and not self._is_reported:
             result.notes.append("Interrupted.")
             self._publish_report_once("the trials were interrupted")
-            sys.exit(_INTERRUPTED)
+            sys.exit(_EXIT_INTERRUPTED)
         self._publish_report_once()
         sys.exit(exit_status(result))
 
@@ -105,7 +105,7 @@ class ShakeProcess:
     def _show_progress(self, result: ShakeResult) -> None:
         description = f"Trials, {format_count(len(result.findings), 'finding')}"
         self._bar.update(self._row, description=description, total=result.planned, completed=result.trials)
-        if not result.outcomes and (seconds := self._shaker.expected_seconds) > _LONG_SECONDS:
+        if not result.outcomes and (seconds := self._shaker.expected_seconds) > _LONG_RUN_SECONDS:
             estimate = (
                 f"The {result.planned} trials will take about {seconds / 60:.0f} minutes. The most promising come first, and Ctrl-C or "
                 "--budget ends them with a report. While the processors are idle, more --jobs help."

@@ -112,10 +112,10 @@ def simulate(  # noqa: PLR0917  # click passes them by name
       steps: [{at: 20m, drain: {zone: a}}]
       expect: [{stepsComplete: true}]
     """  # noqa: D301  # click keeps the lines of a paragraph that begins with a backspace
-    from kube.cli.simulate.process import NOT_CONFIGURED, ScenarioCommandRunner  # noqa: PLC0415  # keeps --help fast
+    from kube.cli.simulate.process import EXTERNAL_SCHEDULER_CONFIG_ERROR, ScenarioCommandRunner  # noqa: PLC0415  # keeps --help fast
 
     if kubeconfig is not None and schedulers:
-        raise CommandError(f"--scheduler-config: {NOT_CONFIGURED}")
+        raise CommandError(f"--scheduler-config: {EXTERNAL_SCHEDULER_CONFIG_ERROR}")
     logging.configure(level=log_level.upper())
     if not scenarios:
         _validate_question_flags(question, schedulers, output)

@@ -45,7 +45,7 @@ from kube.simulation.scenario.run import Progress, ScenarioRun, run_in_virtual_t
 INTERRUPTED = 130
 """The exit code that shells report after Ctrl-C."""
 _MAX_ROWS: Final = 20
-NOT_CONFIGURED: Final = (
+EXTERNAL_SCHEDULER_CONFIG_ERROR: Final = (
     "the scheduler of --scheduler-kubeconfig can't be configured here: start it with its own --config"
 )
 
@@ -117,7 +117,7 @@ class ScenarioCommandRunner:
         for path in scenarios:
             loaded = load_scenario(path)
             if self._kubeconfig is not None and loaded.scheduler is not None:
-                raise loaded.build_field_error(("scheduler",), NOT_CONFIGURED)
+                raise loaded.build_field_error(("scheduler",), EXTERNAL_SCHEDULER_CONFIG_ERROR)
             found += [loaded, *[loaded.with_scheduler(file) for file in schedulers]]
         return found
 

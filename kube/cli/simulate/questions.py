@@ -47,10 +47,12 @@ from kube.simulation.scenario.run import ScenarioRun, run_in_virtual_time
 
 _MAX_DRAIN_SECONDS: Final = 1500
 """The simulated seconds allowed for draining one node, including the waits for replacement pods."""
-_MOST_ROWS: Final = 20
-_MOST_REASONS: Final = 10
-_NO_BUDGETS: Final = "The dump has no PodDisruptionBudgets. If the cluster has some, add pdb to kubectl get."
-_MARK: Final = "# Written by kube simulate.\n"
+_MAX_ROWS_SHOWN: Final = 20
+_MAX_REASONS_SHOWN: Final = 10
+_NO_PDBS_NOTE: Final = (
+    "The dump has no PodDisruptionBudgets. If the cluster has some, add pdb to kubectl get."
+)
+_GENERATED_FILE_HEADER: Final = "# Written by kube simulate.\n"
 
 
 class SimulateQuestionFlags(Struct, frozen=True, kw_only=True):
@@ -134,7 +136,7 @@ class SimulationQuestionRunner:
             and question.fit is None
             and not origin.objects_of_kind(PodDisruptionBudget)
         ):
-            answer = replace(answer, notes=(_NO_BUDGETS, *answer.notes))
+            answer = replace(answer, notes=(_NO_PDBS_NOTE, *answer.notes))
         return replace(
             answer,
             notes=(
@@ -150,7 +152,7 @@ class SimulationQuestionRunner:
         """Runs a scenario, and saves it to ``path`` with its ``duration`` set to the simulated time that the
         run took.
         """
-        _refuse_foreign_file_overwrite(path, _MARK.encode())
+        _refuse_foreign_file_overwrite(path, _GENERATED_FILE_HEADER.encode())
         loaded = load_scenario_from_bytes(_to_yaml(tree), path, origin)
         with TerminalProgressLine(loaded) as line:
             result = run_in_virtual_time(ScenarioRun(loaded, None, line, ends_with_steps=ends_with_steps))
@@ -159,7 +161,9 @@ class SimulationQuestionRunner:
 
 
 def _to_yaml(tree: Mapping[str, Any]) -> bytes:
-    return f"{_MARK}{yaml.safe_dump(tree, sort_keys=False, default_flow_style=None)}".encode()
+    return (
+        f"{_GENERATED_FILE_HEADER}{yaml.safe_dump(tree, sort_keys=False, default_flow_style=None)}".encode()
+    )
 
 
 def _refuse_foreign_file_overwrite(path: Path, beginning: bytes) -> None:
@@ -184,11 +188,11 @@ async def _dump_cluster(path: Path | None, context: str | None) -> tuple[bytes, 
 
 
 def _format_answer(answer: SimulationAnswer) -> str:
-    hidden = len(answer.rows[_MOST_ROWS:]) + len(answer.reasons[_MOST_REASONS:])
+    hidden = len(answer.rows[_MAX_ROWS_SHOWN:]) + len(answer.reasons[_MAX_REASONS_SHOWN:])
     parts = (
         answer.summary,
-        format_table(answer.headings, answer.rows[:_MOST_ROWS]) if answer.rows else "",
-        "\n".join(answer.reasons[:_MOST_REASONS]),
+        format_table(answer.headings, answer.rows[:_MAX_ROWS_SHOWN]) if answer.rows else "",
+        "\n".join(answer.reasons[:_MAX_REASONS_SHOWN]),
         f"-o json has {hidden:,} more lines." if hidden else "",
         format_model_limitations(answer.notes),
     )

@@ -42,11 +42,11 @@ from kube.store.wal.directory import StoreDirectory, open_member_directory, read
 from kube.store.wal.disk import DataDirectoryError
 from kube.store.wal.segment import WalIdentity
 
-TICKS: Final = 2
+TICKS_PER_HEARTBEAT: Final = 2
 """The number of Raft ticks per heartbeat. Election timeouts are a random number of ticks, so shorter ticks
 make it less likely that two members time out together.
 """
-HAND_OVER_SECONDS: Final = 0.7
+LEADER_TRANSFER_SECONDS: Final = 0.7
 REMOVAL_GRACE_SECONDS: Final = 0.5
 """How long a removed member keeps running so that it can send its last messages."""
 
@@ -106,9 +106,9 @@ def _build_store_config(flags: dict[str, Any], limits: dict[str, Any]) -> StoreC
             "late heartbeat would already cause an election"
         )
     return StoreConfig(
-        tick=heartbeat / 1000 / TICKS,
-        heartbeat_ticks=TICKS,
-        election_ticks=round(election * TICKS / heartbeat),
+        tick=heartbeat / 1000 / TICKS_PER_HEARTBEAT,
+        heartbeat_ticks=TICKS_PER_HEARTBEAT,
+        election_ticks=round(election * TICKS_PER_HEARTBEAT / heartbeat),
         snapshot_entries=flags["snapshot_count"],
         catch_up_entries=max(1, flags["snapshot_count"] // 2),
         **limits,
@@ -209,7 +209,7 @@ class _MemberProcess:
         front = self._running = self._create_frontend(identity, network, await self._open_storage(identity))
         store, system = await self._start_store(identity.member, front, network)
         served = await self._api.serve_store(store, self._clock, parts)
-        parts.push_async_callback(front.hand_over_leadership, HAND_OVER_SECONDS)
+        parts.push_async_callback(front.hand_over_leadership, LEADER_TRANSFER_SECONDS)
         self._tasks.start(front.publish_attributes(flags["name"], served.advertised), name="publish")
         self._tasks.start(self._api.run_auto_compaction(store, self._clock), name="auto-compaction")
         _print_ready_message(flags, identity, peer_urls, served)

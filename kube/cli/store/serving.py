@@ -20,8 +20,8 @@ from kube.store.local import LocalStore
 
 KEEPALIVE_INTERVAL: Final = 7_200.0
 """gRPC's default keepalive interval in seconds, which etcd uses if the flag is 0."""
-_CLIENTS: Final = "--listen-client-urls"
-_METRICS: Final = "--listen-metrics-urls"
+_CLIENT_URLS_FLAG: Final = "--listen-client-urls"
+_METRICS_URLS_FLAG: Final = "--listen-metrics-urls"
 _UNIX: Final = ("unix", "unixs")
 
 
@@ -47,10 +47,10 @@ class EtcdApiServer:
 
     def __init__(self, flags: dict[str, Any]) -> None:
         """Parses the flags. Raises CommandError if a flag is invalid."""
-        self._clients = parse_listen_urls(flags["listen_client_urls"], _CLIENTS)
+        self._clients = parse_listen_urls(flags["listen_client_urls"], _CLIENT_URLS_FLAG)
         if not self._clients:
-            raise CommandError(f"{_CLIENTS} is empty: give http://HOST:PORT")
-        self._metrics = parse_listen_urls(flags["listen_metrics_urls"], _METRICS)
+            raise CommandError(f"{_CLIENT_URLS_FLAG} is empty: give http://HOST:PORT")
+        self._metrics = parse_listen_urls(flags["listen_metrics_urls"], _METRICS_URLS_FLAG)
         self._tls = _tls_files_from_flags(
             flags, secure=any(url.secure for url in (*self._clients, *self._metrics))
         )
@@ -80,8 +80,8 @@ class EtcdApiServer:
     ) -> ServedUrls:
         """Serve the store until ``parts`` closes. Raises CommandError."""
         server = await parts.enter_async_context(EtcdServer(store, clock, self._config))
-        clients = [await self._listen(server, url, _CLIENTS) for url in self._clients]
-        metrics = [await self._listen(server, url, _METRICS) for url in self._metrics]
+        clients = [await self._listen(server, url, _CLIENT_URLS_FLAG) for url in self._clients]
+        metrics = [await self._listen(server, url, _METRICS_URLS_FLAG) for url in self._metrics]
         return ServedUrls(clients, metrics, self._advertised or tuple(clients))
 
     async def run_auto_compaction(self, store: LocalStore, clock: Clock) -> None:
@@ -93,7 +93,7 @@ class EtcdApiServer:
 
     async def _listen(self, server: EtcdServer, url: Address | SocketFile, flag: str) -> str:
         """Starts listening and returns the URL with the actual port."""
-        pages_alone = flag == _METRICS
+        pages_alone = flag == _METRICS_URLS_FLAG
         try:
             tls = self._tls.server_context() if url.secure and self._tls is not None else None
             if isinstance(url, SocketFile):
@@ -120,7 +120,7 @@ def _tls_files_from_flags(flags: dict[str, Any], *, secure: bool) -> TLSFiles | 
     cert, key, authority, client_cert_auth = (flags[name] for name in names)
     if not secure:
         if cert or key or authority or client_cert_auth:
-            raise CommandError(f"certificates are given, but {_CLIENTS} has no https:// URL")
+            raise CommandError(f"certificates are given, but {_CLIENT_URLS_FLAG} has no https:// URL")
         return None
     if cert is None or key is None:
         raise CommandError("a URL with https:// needs a certificate: give --cert-file and --key-file")

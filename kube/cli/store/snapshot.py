@@ -8,7 +8,7 @@ import click
 
 from kube.base import logging
 from kube.cli.errors import CommandError
-from kube.cli.flags.directory import DATA_DIRECTORY, STORED_DIRECTORY
+from kube.cli.flags.directory import DATA_DIRECTORY, EXISTING_DATA_DIRECTORY
 from kube.cli.flags.options import is_flag_set
 from kube.cli.runner import run
 from kube.cli.store import backups
@@ -17,7 +17,7 @@ from kube.etcd.urls import AddressError
 from kube.store.wal.disk import DataDirectoryError
 
 DEFAULT_ENDPOINT: Final = "127.0.0.1:2379"
-_BACKUP: Final = click.Path(path_type=Path, dir_okay=False)
+_BACKUP_FILE_TYPE: Final = click.Path(path_type=Path, dir_okay=False)
 
 
 @click.group()
@@ -29,10 +29,10 @@ def snapshot() -> None:
 
 
 @snapshot.command()
-@click.argument("file", type=_BACKUP)
+@click.argument("file", type=_BACKUP_FILE_TYPE)
 @click.option(
     "--data-dir",
-    type=STORED_DIRECTORY,
+    type=EXISTING_DATA_DIRECTORY,
     help="The data directory of a stopped store.",
 )
 @click.option(
@@ -85,7 +85,7 @@ def save(  # noqa: PLR0917  # click passes them by name
 
 
 @snapshot.command()
-@click.argument("file", type=_BACKUP)
+@click.argument("file", type=_BACKUP_FILE_TYPE)
 @click.option(
     "--output",
     "-o",
@@ -150,7 +150,7 @@ def format_etcdutl_table(headings: tuple[str, ...], row: tuple[str, ...]) -> str
 
 
 @snapshot.command()
-@click.argument("file", type=_BACKUP)
+@click.argument("file", type=_BACKUP_FILE_TYPE)
 @click.option(
     "--data-dir",
     required=True,

@@ -27,7 +27,7 @@ from kube.client.wait import watch_until_predicate_holds
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNATURE_PREFIX
 
 SIGN_SECONDS: Final = 15.0
-ACCESS_SECONDS: Final = 24 * 3600
+ACCESS_TOKEN_TTL_SECONDS: Final = 24 * 3600
 COLUMNS: Final = ("token", "ttl", "expires", "description")
 
 
@@ -83,7 +83,7 @@ async def create_access_token(
         subjects=(Subject(kind="ServiceAccount", name=name, namespace=NAMESPACE),),
     )
     await _ensure_object_exists(client, binding)
-    asked = TokenRequest(spec=TokenRequestSpec(expiration_seconds=ACCESS_SECONDS))
+    asked = TokenRequest(spec=TokenRequestSpec(expiration_seconds=ACCESS_TOKEN_TTL_SECONDS))
     answer = await client.create_subresource(ServiceAccount, name, "token", asked, namespace=NAMESPACE)
     try:
         write_owner_only_file(authority, connection.ca)  # atomically, because other jobs may be reading it

@@ -25,21 +25,21 @@ from kube.cli.token.join_token import JoinToken
 from kube.controllers.bootstrap_tokens import CLUSTER_INFO, PUBLIC, SIGNED_KEY
 
 RBAC: Final = "rbac.authorization.k8s.io"
-NEW_NODES: Final = "system:bootstrappers:kubeadm:default-node-token"
+BOOTSTRAPPERS_GROUP: Final = "system:bootstrappers:kubeadm:default-node-token"
 NODES: Final = "system:nodes"
-_ANYONE: Final = Subject(kind="User", api_group=RBAC, name="system:anonymous")
-_CSR: Final = "system:certificates.k8s.io:certificatesigningrequests"
-_ROLES: Final = {
-    "kubeadm:kubelet-bootstrap": ("system:node-bootstrapper", NEW_NODES),
-    "kubeadm:node-autoapprove-bootstrap": (f"{_CSR}:nodeclient", NEW_NODES),
-    "kubeadm:node-autoapprove-certificate-rotation": (f"{_CSR}:selfnodeclient", NODES),
+_ANONYMOUS_USER: Final = Subject(kind="User", api_group=RBAC, name="system:anonymous")
+_CSR_ROLE_PREFIX: Final = "system:certificates.k8s.io:certificatesigningrequests"
+_CLUSTER_ROLE_BINDINGS: Final = {
+    "kubeadm:kubelet-bootstrap": ("system:node-bootstrapper", BOOTSTRAPPERS_GROUP),
+    "kubeadm:node-autoapprove-bootstrap": (f"{_CSR_ROLE_PREFIX}:nodeclient", BOOTSTRAPPERS_GROUP),
+    "kubeadm:node-autoapprove-certificate-rotation": (f"{_CSR_ROLE_PREFIX}:selfnodeclient", NODES),
     "kube-actors:node-proxier": ("system:node-proxier", NODES),
     "kube-actors:node-network": ("kube-actors:node-network", NODES),
-    "kubeadm:get-nodes": ("kubeadm:get-nodes", NEW_NODES),
+    "kubeadm:get-nodes": ("kubeadm:get-nodes", BOOTSTRAPPERS_GROUP),
 }
 """Maps each ClusterRoleBinding name to its ClusterRole and group."""
-_READ: Final = ("get", "list", "watch")
-_KUBELET: Final = {
+_READ_VERBS: Final = ("get", "list", "watch")
+_KUBELET_CONFIG: Final = {
     "apiVersion": "kubelet.config.k8s.io/v1beta1",
     "kind": "KubeletConfiguration",
     "authentication": {
@@ -65,11 +65,13 @@ def build_bootstrap_objects(server: str, authority: bytes, service_cidr: str) ->
     yield ClusterRole(
         metadata=ObjectMeta(name="kube-actors:node-network"),
         rules=(
-            PolicyRule(api_groups=("",), resources=("namespaces", "persistentvolumes", "pods"), verbs=_READ),
-            PolicyRule(api_groups=("networking.k8s.io",), resources=("networkpolicies",), verbs=_READ),
+            PolicyRule(
+                api_groups=("",), resources=("namespaces", "persistentvolumes", "pods"), verbs=_READ_VERBS
+            ),
+            PolicyRule(api_groups=("networking.k8s.io",), resources=("networkpolicies",), verbs=_READ_VERBS),
         ),
     )
-    for name, (role, group) in _ROLES.items():
+    for name, (role, group) in _CLUSTER_ROLE_BINDINGS.items():
         yield ClusterRoleBinding(
             metadata=ObjectMeta(name=name),
             role_ref=RoleRef(api_group=RBAC, kind="ClusterRole", name=role),
@@ -92,13 +94,20 @@ def build_bootstrap_objects(server: str, authority: bytes, service_cidr: str) ->
         "controlPlaneEndpoint": server.partition("://")[2],
         "networking": {"serviceSubnet": service_cidr, "dnsDomain": "cluster.local"},
     }
-    groups = _build_rbac_group_subject(NEW_NODES), _build_rbac_group_subject(NODES)
+    groups = _build_rbac_group_subject(BOOTSTRAPPERS_GROUP), _build_rbac_group_subject(NODES)
     yield from _config_map_with_rbac(
         "kubeadm:nodes-kubeadm-config", groups, "kubeadm-config", "ClusterConfiguration", cluster
     )
-    yield from _config_map_with_rbac("kubeadm:kubelet-config", groups, "kubelet-config", "kubelet", _KUBELET)
     yield from _config_map_with_rbac(
-        "kubeadm:bootstrap-signer-clusterinfo", (_ANYONE,), CLUSTER_INFO, SIGNED_KEY, info, namespace=PUBLIC
+        "kubeadm:kubelet-config", groups, "kubelet-config", "kubelet", _KUBELET_CONFIG
+    )
+    yield from _config_map_with_rbac(
+        "kubeadm:bootstrap-signer-clusterinfo",
+        (_ANONYMOUS_USER,),
+        CLUSTER_INFO,
+        SIGNED_KEY,
+        info,
+        namespace=PUBLIC,
     )
 
 
@@ -134,7 +143,7 @@ def build_token_secret(token: JoinToken, expires: float | None, description: str
         "token-secret": token.secret,
         "usage-bootstrap-authentication": "true",
         "usage-bootstrap-signing": "true",
-        "auth-extra-groups": NEW_NODES,
+        "auth-extra-groups": BOOTSTRAPPERS_GROUP,
     }
     if description:
         data["description"] = description

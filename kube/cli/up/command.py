@@ -30,7 +30,7 @@ from kube.cli.flags.scheduler_config import read_scheduler_config
 from kube.cli.flags.text import HOST, split_comma_list
 from kube.cli.flags.tracing import add_tracing_cli_options, load_tracing_options
 from kube.cli.runner import exit_on_ctrl_c, run
-from kube.etcd.protobuf.extra import MESSAGES_AND_CLIENT
+from kube.etcd.protobuf.extra import SERVER_AND_CLIENT_MODULES
 
 REPLICAS: Final = (1, 3, 5)
 GROUPS: Final = {
@@ -450,7 +450,7 @@ def _parse_store_url(url: str, **files: str) -> Any:
 
     # Silence gRPC's own error output, because this command reports the same errors more clearly.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
-    require_etcd_dependencies(MESSAGES_AND_CLIENT)
+    require_etcd_dependencies(SERVER_AND_CLIENT_MODULES)
     try:
         return parse_url(url, **files)
     except EtcdURLError as error:

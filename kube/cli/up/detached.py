@@ -15,7 +15,7 @@ from kube.cli.up.announcement import print_ready_message
 
 FLAG: Final = "--is-detached"
 """The flag that replaces --detach in the arguments of the background process."""
-_NAMED: Final = "cluster name: "
+_CLUSTER_NAME_LINE_PREFIX: Final = "cluster name: "
 
 if sys.platform == "win32":
     DETACHED_POPEN_OPTIONS: Final[dict[str, Any]] = {
@@ -77,8 +77,8 @@ def _read_cluster_name(process: subprocess.Popen[str]) -> NamedCluster:
     assert process.stdout is not None
     with process.stdout:
         for line in process.stdout:
-            if line.startswith(_NAMED):
-                return NamedCluster(line.removeprefix(_NAMED).strip())
+            if line.startswith(_CLUSTER_NAME_LINE_PREFIX):
+                return NamedCluster(line.removeprefix(_CLUSTER_NAME_LINE_PREFIX).strip())
             click.echo(line, nl=False, err=True)
     sys.exit(process.wait() or 1)
 
@@ -88,6 +88,6 @@ def redirect_output_to_log(cluster: NamedCluster) -> None:
     cluster's log.
     """
     with cluster.log.expanduser().open("wb") as log:
-        click.echo(f"{_NAMED}{cluster.name}")
+        click.echo(f"{_CLUSTER_NAME_LINE_PREFIX}{cluster.name}")
         for descriptor in (1, 2):
             os.dup2(log.fileno(), descriptor)

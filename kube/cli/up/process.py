@@ -13,7 +13,7 @@ from kube.apimachinery.config_files import ConfigurationError
 from kube.apiserver.http.tls import CHECK_SECONDS
 from kube.apiserver.server import ListenError
 from kube.base.logging import get_logger
-from kube.cli.clusters import OWN_KUBECONFIG, Facts, NamedCluster
+from kube.cli.clusters import HOME_KUBECONFIG, Facts, NamedCluster
 from kube.cli.errors import CommandError, warn
 from kube.cli.heap import GC_THRESHOLDS
 from kube.cli.runner import install_stop_handlers, run_until_stopped
@@ -147,11 +147,11 @@ def _write_kubeconfigs(
         kubeconfig.write(path.expanduser(), config)
     except KubeconfigError as error:
         raise CommandError(f"{error}; name another file with --kubeconfig") from None
-    outdated = f"the context {cluster.context} in {OWN_KUBECONFIG} is out of date"
+    outdated = f"the context {cluster.context} in {HOME_KUBECONFIG} is out of date"
     remedy = f"kube kubeconfig --from {path} --merge"
     try:
         if merge:
-            kubeconfig.merge_into_kubeconfig_file(OWN_KUBECONFIG.expanduser(), config)
+            kubeconfig.merge_into_kubeconfig_file(HOME_KUBECONFIG.expanduser(), config)
         elif not _update_home_kubeconfig_entry(config) and cluster.is_taken:
             warn([f"{outdated}: it has another address. Replace it with: {remedy}"])
     except KubeconfigError as error:
@@ -169,7 +169,7 @@ def _update_home_kubeconfig_entry(config: kubeconfig.Kubeconfig) -> bool:
     """
     name = config.current_context
     try:
-        own = OWN_KUBECONFIG.expanduser()
+        own = HOME_KUBECONFIG.expanduser()
         if name.encode() not in own.read_bytes():
             return True
     except (OSError, RuntimeError):  # RuntimeError: there is no home directory

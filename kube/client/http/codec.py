@@ -31,27 +31,27 @@ METHODS: Final = {
     "deletecollection": "DELETE",
 }
 
-TRACED_EVENTS: Final = "Kube-Actors-Traced-Events"
+TRACED_EVENTS_HEADER: Final = "Kube-Actors-Traced-Events"
 """A request header that asks for trace context on watch events. It is an extension to Kubernetes."""
 MAX_EVENT_BYTES: Final = 64 * 1024 * 1024
 """The maximum size of a watch event. A longer line means that the stream is not a valid watch."""
 
-_LIST: Final = ("list", "watch", "deletecollection")
-_WRITE: Final = ("create", "update", "patch")
+_COLLECTION_VERBS: Final = ("list", "watch", "deletecollection")
+_WRITE_VERBS: Final = ("create", "update", "patch")
 _PARAMETERS: Final = {
-    "resourceVersion": ("resource_version", ("get", "delete", *_LIST)),
-    "labelSelector": ("label_selector", _LIST),
-    "fieldSelector": ("field_selector", _LIST),
+    "resourceVersion": ("resource_version", ("get", "delete", *_COLLECTION_VERBS)),
+    "labelSelector": ("label_selector", _COLLECTION_VERBS),
+    "fieldSelector": ("field_selector", _COLLECTION_VERBS),
     "metricLabelSelector": ("metric_label_selector", ("list",)),
-    "resourceVersionMatch": ("resource_version_match", _LIST),
-    "continue": ("continue_", _LIST),
-    "limit": ("limit", _LIST),
-    "timeoutSeconds": ("timeout_seconds", _LIST),
-    "allowWatchBookmarks": ("allow_watch_bookmarks", _LIST),
-    "sendInitialEvents": ("send_initial_events", _LIST),
-    "fieldManager": ("field_manager", _WRITE),
-    "fieldValidation": ("field_validation", _WRITE),
-    "force": ("force", _WRITE),
+    "resourceVersionMatch": ("resource_version_match", _COLLECTION_VERBS),
+    "continue": ("continue_", _COLLECTION_VERBS),
+    "limit": ("limit", _COLLECTION_VERBS),
+    "timeoutSeconds": ("timeout_seconds", _COLLECTION_VERBS),
+    "allowWatchBookmarks": ("allow_watch_bookmarks", _COLLECTION_VERBS),
+    "sendInitialEvents": ("send_initial_events", _COLLECTION_VERBS),
+    "fieldManager": ("field_manager", _WRITE_VERBS),
+    "fieldValidation": ("field_validation", _WRITE_VERBS),
+    "force": ("force", _WRITE_VERBS),
 }
 """Maps each query parameter to its ``RequestOptions`` field and the verbs that accept it."""
 
@@ -68,8 +68,8 @@ class _EventBody(msgspec.Struct, frozen=True):
     tracestate: str = ""
 
 
-_LISTS: Final = msgspec.json.Decoder(_ListBody)
-_EVENTS: Final = msgspec.json.Decoder(_EventBody)
+_LIST_DECODER: Final = msgspec.json.Decoder(_ListBody)
+_WATCH_EVENT_DECODER: Final = msgspec.json.Decoder(_EventBody)
 
 
 class HTTPRequest(msgspec.Struct, frozen=True):
@@ -143,7 +143,7 @@ def decode_response(request: Request, data: bytes) -> Any:
 
 
 def _decode_list(objects: ObjectHandler, data: bytes) -> ObjectList[Any]:
-    body = _LISTS.decode(data)
+    body = _LIST_DECODER.decode(data)
     metadata = serializer.decode(ListMeta, bytes(body.metadata))
     items = tuple(objects.decode(bytes(item)) for item in body.items or ())
     return ObjectList(items, metadata.resource_version, metadata.continue_, metadata.remaining_item_count)
@@ -202,7 +202,7 @@ class WatchEventStreamParser:
             for line in lines:
                 if not line:
                     continue
-                event = _EVENTS.decode(line)
+                event = _WATCH_EVENT_DECODER.decode(line)
                 if event.type == ERROR:
                     self.error = errors.from_status(serializer.decode(Status, bytes(event.object)))
                     return

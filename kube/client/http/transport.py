@@ -24,7 +24,7 @@ from kube.base.version import VERSION
 from kube.client.errors import ClientClosedError, ConnectionFailedError, KubeconfigError
 from kube.client.http.codec import (
     JSON,
-    TRACED_EVENTS,
+    TRACED_EVENTS_HEADER,
     HTTPRequest,
     WatchEventStreamParser,
     decode_error,
@@ -58,8 +58,8 @@ WATCH_GRACE: Final = 30.0
 """A watch is considered dead if it stays silent for this many seconds beyond its timeout."""
 SOCKS_REFUSED: Final = 5
 """The error code of SOCKS5 proxies for a refused connection (RFC 1928, section 6)."""
-MAX_INFLATED: Final = 32 << 20
-MAX_RATIO: Final = 100
+BASE_DECOMPRESSION_LIMIT: Final = 32 << 20
+MAX_COMPRESSION_RATIO: Final = 100
 """A compressed response may expand to 32 MiB plus this many times its compressed size. If it expands further,
 it is requested again without compression. This keeps a small response from using a lot of memory.
 """
@@ -113,7 +113,7 @@ class HTTPTransport:
         self._identity = AuthHeaders(connection, self._clock)
         self._common_headers = [("Accept", JSON), ("User-Agent", USER_AGENT)]
         if tracer is not None:
-            self._common_headers.append((TRACED_EVENTS, "true"))
+            self._common_headers.append((TRACED_EVENTS_HEADER, "true"))
         self._accepts_gzip = not connection.disable_compression
         self._proxy = ""
         self._failures: tuple[type[Exception], ...] = (OSError, TimeoutError)
@@ -311,9 +311,12 @@ class HTTPTransport:
         content = response.content
         try:
             async for piece in content.iter_any():
-                if content.total_bytes > MAX_INFLATED + MAX_RATIO * content.total_raw_bytes:
+                if (
+                    content.total_bytes
+                    > BASE_DECOMPRESSION_LIMIT + MAX_COMPRESSION_RATIO * content.total_raw_bytes
+                ):
                     self._accepts_gzip = False
-                    what = f"the response inflates to more than {MAX_RATIO} times its size"
+                    what = f"the response inflates to more than {MAX_COMPRESSION_RATIO} times its size"
                     raise ConnectionFailedError(f"{self._server}: {what}", broken=True)
                 yield piece
         except self._failures as error:

@@ -41,12 +41,12 @@ else:
 Entries = Mapping[str, Mapping[str, Any]]
 Tree = dict[str, Any]
 
-_PATHS: Final[Mapping[str, tuple[str, ...]]] = {
+_PATH_FIELDS_BY_ENTRY_KIND: Final[Mapping[str, tuple[str, ...]]] = {
     "cluster": ("certificate-authority",),
     "user": ("client-certificate", "client-key", "tokenFile"),
     "context": (),
 }
-_TYPES: Final[Mapping[str, type[Struct]]] = {"cluster": Cluster, "user": User, "context": Context}
+_ENTRY_TYPES: Final[Mapping[str, type[Struct]]] = {"cluster": Cluster, "user": User, "context": Context}
 
 
 class Kubeconfig(Struct, frozen=True, eq=False):  # noqa: PLW1641  # its dicts can't be hashed
@@ -374,7 +374,7 @@ def _parse_section(tree: Tree, section: str, kind: str, path: Path) -> dict[str,
         if name in found:
             raise _InvalidValueError(f"{section} has {name!r} twice: remove or rename one", section, index)
         try:
-            decode_kubeconfig_entry(_TYPES[kind], content, f"{kind} {name!r}")
+            decode_kubeconfig_entry(_ENTRY_TYPES[kind], content, f"{kind} {name!r}")
         except KubeconfigError as error:
             steps = config_files.parse_path(str(error).partition("`$")[2].partition("`")[0])
             raise _InvalidValueError(str(error), section, index, kind, *steps) from None
@@ -388,7 +388,10 @@ def _make_paths_absolute(entry: Tree, kind: str, folder: Path) -> Tree:
     def resolve_path(value: str) -> str:
         return os.path.normpath(os.path.join(base, value))  # noqa: PTH118  # pathlib would resolve symlinks
 
-    entry = {**entry, **{name: resolve_path(entry[name]) for name in _PATHS[kind] if entry.get(name)}}
+    entry = {
+        **entry,
+        **{name: resolve_path(entry[name]) for name in _PATH_FIELDS_BY_ENTRY_KIND[kind] if entry.get(name)},
+    }
     plugin = entry.get("exec")
     if kind == "user" and plugin and os.sep in (plugin.get("command") or ""):
         entry["exec"] = {**plugin, "command": resolve_path(plugin["command"])}

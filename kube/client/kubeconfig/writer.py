@@ -11,7 +11,7 @@ from typing import Any, Final
 from kube.base.private_files import write_owner_only_file
 from kube.client.errors import KubeconfigError
 
-_AMBIGUOUS: Final = re.compile(r"[-+.0-9].*|[yYnN=]")
+_NEEDS_QUOTES_PATTERN: Final = re.compile(r"[-+.0-9].*|[yYnN=]")
 """Matches strings that go-yaml reads as a number or boolean but PyYAML does not."""
 LOCK_SECONDS: Final = 10.0
 """How long to wait for another process that is changing the file."""
@@ -26,7 +26,7 @@ def write_yaml(path: Path, tree: Mapping[str, Any]) -> None:
         """Quotes strings that another YAML parser could read as a different type."""
 
         def represent_text(self, text: str) -> yaml.Node:
-            style = "'" if _AMBIGUOUS.fullmatch(text) else None
+            style = "'" if _NEEDS_QUOTES_PATTERN.fullmatch(text) else None
             return self.represent_scalar("tag:yaml.org,2002:str", text, style=style)
 
     Dumper.add_representer(str, Dumper.represent_text)

@@ -29,7 +29,7 @@ from kube.client.typed import TypedClient
 RELEASE_SECONDS: Final = 1.0
 """How long a stopping leader tries to release the Lease before leaving it to expire."""
 LEASE_LOST_MESSAGE: Final = "the lease for leader election is lost"
-_READS: Final = frozenset(("get", "list"))
+_READ_VERBS: Final = frozenset(("get", "list"))
 
 
 class LeaderElector:
@@ -354,7 +354,7 @@ class LeaderGatedTransport:
         return LeaderGatedTransport(transport, self._elector)
 
     async def call(self, request: Request) -> Any:
-        if request.verb in _READS:
+        if request.verb in _READ_VERBS:
             return await self._transport.call(request)
         while True:
             if not self._elector.holds_valid_lease:

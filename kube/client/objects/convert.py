@@ -17,7 +17,7 @@ from kube.client.interface import ObjectList
 from kube.client.kinds import T, resource_for_kind
 from kube.client.mistakes import explain_invalid_object
 
-_ANY_FIELDS: Final = JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True)
+_PRESERVE_UNKNOWN_SCHEMA: Final = JSONSchemaProps(x_kubernetes_preserve_unknown_fields=True)
 
 
 def to_dict(obj: Struct) -> dict[str, Any]:
@@ -66,7 +66,7 @@ def from_dict(data: Mapping[str, Any], kind: type[T] | None = None) -> T:
         if table.has_builtin_group(api_version.rpartition("/")[0]):
             objects = resource_for_kind(table, api_version, name).objects
         else:
-            objects = CustomObjectHandler(api_version, name, _ANY_FIELDS)
+            objects = CustomObjectHandler(api_version, name, _PRESERVE_UNKNOWN_SCHEMA)
     return cast("T", decode_dict(data, objects))
 
 

@@ -25,7 +25,7 @@ from kube.client.objects import convert
 KINDS_APPLIED_FIRST: Final = (("v1", "Namespace"), ("apiextensions.k8s.io/v1", "CustomResourceDefinition"))
 """The kinds that are applied first, because other objects depend on them."""
 _SUFFIXES: Final = (".json", ".yaml", ".yml")
-_CONTENT: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
+_MANIFEST_TEXT_PATTERN: Final = re.compile(r"\n|: |^\s*(?:[{\[#]|---|$)")
 """Distinguishes the content of a manifest from a file path."""
 
 
@@ -79,7 +79,9 @@ def read_objects(source: Any, name: str = "the manifest") -> Iterator[ManifestIt
     """Yields the objects in a source. ``name`` identifies the source in error messages. Raises ApiError
     (400), OSError or TypeError.
     """
-    if isinstance(source, os.PathLike) or (isinstance(source, str) and not _CONTENT.search(source)):
+    if isinstance(source, os.PathLike) or (
+        isinstance(source, str) and not _MANIFEST_TEXT_PATTERN.search(source)
+    ):
         for file in _list_manifest_files(Path(source).expanduser()):
             yield from _parse_manifest(file.read_bytes(), str(file))
     elif isinstance(source, str | bytes):

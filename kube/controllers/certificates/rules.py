@@ -17,12 +17,12 @@ APPROVED: Final = "Approved"
 DENIED: Final = "Denied"
 FAILED: Final = "Failed"
 
-_NODES: Final = ("system:nodes",)
-_NODE: Final = "system:node:"
-_NOT_NODES: Final = "subject organization is not system:nodes"
-_NO_NODE: Final = "subject common name does not begin with system:node:"
-_NO_EMAILS: Final = "Email subjectAltNames are not allowed"
-_NO_URIS: Final = "URI subjectAltNames are not allowed"
+_NODE_ORGANIZATIONS: Final = ("system:nodes",)
+_NODE_USER_PREFIX: Final = "system:node:"
+_WRONG_ORGANIZATION_MESSAGE: Final = "subject organization is not system:nodes"
+_WRONG_COMMON_NAME_MESSAGE: Final = "subject common name does not begin with system:node:"
+_EMAIL_SAN_MESSAGE: Final = "Email subjectAltNames are not allowed"
+_URI_SAN_MESSAGE: Final = "URI subjectAltNames are not allowed"
 
 
 def is_approved(status: CertificateSigningRequestStatus) -> bool:
@@ -34,12 +34,12 @@ def validate_kubelet_client_csr(request: CertificateRequest, usages: Sequence[st
     """Returns the reason to reject a request for a kubelet client certificate, or an empty string."""
     return _first_failure_message(
         {
-            _NOT_NODES: request.organizations != _NODES,
+            _WRONG_ORGANIZATION_MESSAGE: request.organizations != _NODE_ORGANIZATIONS,
             "DNS subjectAltNames are not allowed": request.dns_names,
-            _NO_EMAILS: request.emails,
+            _EMAIL_SAN_MESSAGE: request.emails,
             "IP subjectAltNames are not allowed": request.addresses,
-            _NO_URIS: request.uris,
-            _NO_NODE: not request.common_name.startswith(_NODE),
+            _URI_SAN_MESSAGE: request.uris,
+            _WRONG_COMMON_NAME_MESSAGE: not request.common_name.startswith(_NODE_USER_PREFIX),
             **_build_key_usage_check(usages, "client auth"),
         }
     )
@@ -49,12 +49,12 @@ def validate_kubelet_serving_csr(request: CertificateRequest, usages: Sequence[s
     """Returns the reason to reject a request for a kubelet serving certificate, or an empty string."""
     return _first_failure_message(
         {
-            _NOT_NODES: request.organizations != _NODES,
+            _WRONG_ORGANIZATION_MESSAGE: request.organizations != _NODE_ORGANIZATIONS,
             "DNS or IP subjectAltName is required": not (request.dns_names or request.addresses),
-            _NO_EMAILS: request.emails,
-            _NO_URIS: request.uris,
+            _EMAIL_SAN_MESSAGE: request.emails,
+            _URI_SAN_MESSAGE: request.uris,
             **_build_key_usage_check(usages, "server auth"),
-            _NO_NODE: not request.common_name.startswith(_NODE),
+            _WRONG_COMMON_NAME_MESSAGE: not request.common_name.startswith(_NODE_USER_PREFIX),
         }
     )
 

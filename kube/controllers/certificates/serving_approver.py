@@ -12,8 +12,8 @@ from kube.base.wire.certificate_request import CertificateRequest
 from kube.controllers.certificates.approver import CSRApproverBase
 from kube.controllers.certificates.rules import KUBELET_SERVING, validate_kubelet_serving_csr
 
-_NODE: Final = "system:node:"
-_APPROVE: Final = ResourceAttributes(
+_NODE_USER_PREFIX: Final = "system:node:"
+_APPROVE_PERMISSION: Final = ResourceAttributes(
     group="certificates.k8s.io", version="*", resource="signers", name=KUBELET_SERVING, verb="approve"
 )
 _MESSAGE: Final = "Auto approving kubelet serving certificate for the addresses of its Node."
@@ -33,7 +33,7 @@ class KubeletServingApprover(CSRApproverBase):
         ):
             return ""
         is_allowed = found.spec.username == asked.common_name or await self._is_requester_authorized(
-            found, _APPROVE
+            found, _APPROVE_PERMISSION
         )
         return _MESSAGE if is_allowed else ""
 
@@ -42,6 +42,6 @@ class KubeletServingApprover(CSRApproverBase):
         newly registered Node may not be in the cache yet.
         """
         with ignoring_errors(is_not_found):
-            node = await self._client.get(Node, asked.common_name.removeprefix(_NODE))
+            node = await self._client.get(Node, asked.common_name.removeprefix(_NODE_USER_PREFIX))
             return {*asked.dns_names, *asked.addresses} <= {each.address for each in node.status.addresses}
         return False

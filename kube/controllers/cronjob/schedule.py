@@ -13,7 +13,7 @@ MAX_MISSED_STARTS: Final = 100
 """A CronJob that has missed more start times than this gets a warning event."""
 NEXT_SCHEDULE_DELTA: Final = 0.1
 """The controller wakes up this many seconds after a scheduled time, to be sure that the clock has reached it."""
-TOO_CLOSE: Final = "time difference between two schedules is less than 1 second"
+INTERVAL_TOO_SHORT_MESSAGE: Final = "time difference between two schedules is less than 1 second"
 
 
 class MostRecentSchedule(Struct, frozen=True):
@@ -26,8 +26,8 @@ class MostRecentSchedule(Struct, frozen=True):
     missed: int = 0
 
 
-_FIRST: Final = datetime(2, 1, 1, tzinfo=UTC)
-_LAST: Final = datetime(9990, 1, 1, tzinfo=UTC)
+_MIN_DATETIME: Final = datetime(2, 1, 1, tzinfo=UTC)
+_MAX_DATETIME: Final = datetime(9990, 1, 1, tzinfo=UTC)
 """The latest time that is used in calculations. Later times are clamped to it, because datetime ends with the
 year 9999.
 """
@@ -35,7 +35,7 @@ year 9999.
 
 def to_datetime(time: Time | float) -> datetime:
     found = datetime.fromtimestamp(to_seconds(time) if isinstance(time, str) else time, UTC)
-    return min(max(found, _FIRST), _LAST)
+    return min(max(found, _MIN_DATETIME), _MAX_DATETIME)
 
 
 def has_inline_time_zone(cron_job: CronJob) -> bool:
@@ -67,14 +67,14 @@ def most_recent_schedule_time(
     first = schedule.next(earliest)
     second = None if first is None else schedule.next(first)
     if first is None or second is None:
-        raise CronError(TOO_CLOSE)
+        raise CronError(INTERVAL_TOO_SHORT_MESSAGE)
     if now < first:
         return MostRecentSchedule(earliest)
     if now < second:
         return MostRecentSchedule(earliest, first, 1)
     interval = round((second - first).total_seconds())
     if interval < 1:
-        raise CronError(TOO_CLOSE)
+        raise CronError(INTERVAL_TOO_SHORT_MESSAGE)
     missed = int((now - first).total_seconds()) // interval + 1
     latest: datetime | None = None
     found = schedule.next(first + timedelta(seconds=(missed - 2) * interval))

@@ -12,7 +12,7 @@ RECREATE: Final = "Recreate"
 DESIRED_REPLICAS: Final = "deployment.kubernetes.io/desired-replicas"
 MAX_REPLICAS: Final = "deployment.kubernetes.io/max-replicas"
 
-DEFAULT_SHARE: Final = "25%"
+DEFAULT_SURGE_AND_UNAVAILABLE: Final = "25%"
 
 
 def spec_replicas(obj: Deployment | ReplicaSet) -> int:
@@ -43,9 +43,13 @@ def is_rolling_update(deployment: Deployment) -> bool:
 def resolve_surge_and_unavailable(deployment: Deployment) -> tuple[int, int]:
     """Returns maxSurge (rounded up) and maxUnavailable (rounded down) as pod counts. They are never both 0."""
     rolling = deployment.spec.strategy.rolling_update
-    surge = DEFAULT_SHARE if rolling is None or rolling.max_surge is None else rolling.max_surge
+    surge = (
+        DEFAULT_SURGE_AND_UNAVAILABLE if rolling is None or rolling.max_surge is None else rolling.max_surge
+    )
     unavailable = (
-        DEFAULT_SHARE if rolling is None or rolling.max_unavailable is None else rolling.max_unavailable
+        DEFAULT_SURGE_AND_UNAVAILABLE
+        if rolling is None or rolling.max_unavailable is None
+        else rolling.max_unavailable
     )
     replicas = spec_replicas(deployment)
     more = resolve_int_or_percent(surge, replicas, round_up=True)

@@ -23,9 +23,9 @@ AVAILABLE: Final = "Available"
 PROGRESSING: Final = "Progressing"
 
 NEW_REPLICA_SET: Final = "NewReplicaSetCreated"
-FOUND_NEW: Final = "FoundNewReplicaSet"
+FOUND_NEW_REPLICA_SET: Final = "FoundNewReplicaSet"
 UPDATED: Final = "ReplicaSetUpdated"
-NEW_AVAILABLE: Final = "NewReplicaSetAvailable"
+NEW_REPLICA_SET_AVAILABLE: Final = "NewReplicaSetAvailable"
 CREATE_ERROR: Final = "ReplicaSetCreateError"
 TIMED_OUT: Final = "ProgressDeadlineExceeded"
 PAUSED: Final = "DeploymentPaused"
@@ -138,7 +138,11 @@ def is_progressing(deployment: Deployment, status: DeploymentStatus) -> bool:
 
 def has_timed_out(deployment: Deployment, status: DeploymentStatus, now: float) -> bool:
     condition = find_condition(status.conditions, PROGRESSING)
-    if not has_progress_deadline(deployment) or condition is None or condition.reason == NEW_AVAILABLE:
+    if (
+        not has_progress_deadline(deployment)
+        or condition is None
+        or condition.reason == NEW_REPLICA_SET_AVAILABLE
+    ):
         return False
     if condition.reason == TIMED_OUT:
         return True
@@ -170,14 +174,20 @@ def _update_progressing_condition(
 ) -> Conditions:
     conditions = status.conditions
     current = find_condition(deployment.status.conditions, PROGRESSING)
-    if current is not None and current.reason == NEW_AVAILABLE and status.replicas == status.updated_replicas:
+    if (
+        current is not None
+        and current.reason == NEW_REPLICA_SET_AVAILABLE
+        and status.replicas == status.updated_replicas
+    ):
         return conditions
     if new is None:
         of = f"Deployment {quote(deployment.metadata.name)}"
     else:
         of = f"ReplicaSet {quote(new.metadata.name)}"
     if is_rollout_complete(deployment, status):
-        done = new_condition(PROGRESSING, "True", NEW_AVAILABLE, f"{of} has successfully progressed.", now)
+        done = new_condition(
+            PROGRESSING, "True", NEW_REPLICA_SET_AVAILABLE, f"{of} has successfully progressed.", now
+        )
         return with_condition(conditions, done)
     if is_progressing(deployment, status):
         moving = new_condition(PROGRESSING, "True", UPDATED, f"{of} is progressing.", now)

@@ -28,7 +28,7 @@ MAX_NAME_LENGTH: Final = 253
 UNLIMITED: Final = 2**31 - 1
 """The sentinel value for "no limit"."""
 
-NOT_COPIED: Final = frozenset(
+ANNOTATIONS_TO_SKIP: Final = frozenset(
     {
         "kubectl.kubernetes.io/last-applied-configuration",
         REVISION,
@@ -112,7 +112,7 @@ def new_replica_set_annotations(
     revision-history annotation.
     """
     own = deployment.metadata.annotations
-    found = {**known, **{name: value for name, value in own.items() if name not in NOT_COPIED}}
+    found = {**known, **{name: value for name, value in own.items() if name not in ANNOTATIONS_TO_SKIP}}
     text = known.get(REVISION, "")
     if not text or (text.isdecimal() and int(text) < revision):
         found[REVISION] = str(revision)

@@ -19,7 +19,7 @@ from kube.controllers.deployment.rollout import ReplicaSetScaleAction
 from kube.controllers.framework.interface import Environment, delete
 from kube.controllers.framework.pod_control import is_namespace_terminating
 
-SCALING: Final = "ScalingReplicaSet"
+SCALING_EVENT_REASON: Final = "ScalingReplicaSet"
 
 
 class TemplateCollisionError(NotYetError):
@@ -147,7 +147,7 @@ class DeploymentSync:
             and find_condition(status.conditions, PROGRESSING) is None
         ):
             message = f"Found new replica set {quote(found.metadata.name)}"
-            condition = self._build_progressing_condition("True", progress.FOUND_NEW, message)
+            condition = self._build_progressing_condition("True", progress.FOUND_NEW_REPLICA_SET, message)
         await self._update_status(condition=condition, revision=revisions.get_revision(found))
         return found
 
@@ -164,7 +164,7 @@ class DeploymentSync:
             await self._update_status(revision=revision)
             return created
         if size > 0:
-            self._record_event(NORMAL, SCALING, f"Scaled up replica set {name} from 0 to {size}")
+            self._record_event(NORMAL, SCALING_EVENT_REASON, f"Scaled up replica set {name} from 0 to {size}")
         condition = None
         if progress.has_progress_deadline(deployment):
             message = f"Created new replica set {quote(name)}"
@@ -209,7 +209,9 @@ class DeploymentSync:
                 changed = True
                 way = "up" if step.replicas > size else "down"
                 self._record_event(
-                    NORMAL, SCALING, f"Scaled {way} replica set {step.name} from {size} to {step.replicas}"
+                    NORMAL,
+                    SCALING_EVENT_REASON,
+                    f"Scaled {way} replica set {step.name} from {size} to {step.replicas}",
                 )
         return changed
 

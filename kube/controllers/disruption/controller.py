@@ -37,7 +37,7 @@ from kube.controllers.framework.pacing import ReconcileThrottle
 
 STALE_POD_PREFIX: Final = "~"
 """The work queue key prefix for pods whose DisruptionTarget condition may become stale."""
-STALE_SECONDS: Final = 120.0
+STALE_DISRUPTION_SECONDS: Final = 120.0
 
 
 class DisruptionController:
@@ -174,7 +174,7 @@ class DisruptionController:
         since = None if pod is None else _disruption_start_time(pod)
         if pod is None or since is None:
             return None
-        left = since + STALE_SECONDS - self._now()
+        left = since + STALE_DISRUPTION_SECONDS - self._now()
         if left > 0:
             return left
         condition = PodCondition(

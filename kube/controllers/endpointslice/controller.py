@@ -45,7 +45,7 @@ from kube.controllers.framework.pacing import ReconcileThrottle
 from kube.controllers.framework.pod_control import is_namespace_terminating
 
 BY_SERVICE: Final = "endpointslice/service"
-NODE_RETRY: Final = 1.0
+MISSING_NODE_RETRY_SECONDS: Final = 1.0
 """The seconds until a Service is requeued if the node of one of its pods is unknown."""
 
 
@@ -183,7 +183,7 @@ class EndpointSliceController:
         )
         await self._run_slice_writes_concurrently(service, calls)
         self._trigger_times.mark_trigger_time_written(key)
-        return Result(NODE_RETRY if lacks_node else None)
+        return Result(MISSING_NODE_RETRY_SECONDS if lacks_node else None)
 
     def _refresh_pod_endpoints(self, service: Service, pods: Sequence[Pod], state: _ServiceState) -> bool:
         """Updates the per-pod endpoint cache ``state.made``. Endpoints are rebuilt only for new and changed

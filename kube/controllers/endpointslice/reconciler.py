@@ -22,7 +22,7 @@ MANAGED_BY: Final = "endpointslice.kubernetes.io/managed-by"
 CONTROLLER: Final = "endpointslice-controller.k8s.io"
 HEADLESS: Final = "service.kubernetes.io/headless"
 TRIGGER_TIME: Final = "endpoints.kubernetes.io/last-change-trigger-time"
-_RESERVED: Final = (SERVICE_NAME, MANAGED_BY, HEADLESS)
+_RESERVED_LABELS: Final = (SERVICE_NAME, MANAGED_BY, HEADLESS)
 
 
 def service_keys_of_managed_slices(controller: str, *slices: EndpointSlice | None) -> tuple[str, ...]:
@@ -58,7 +58,7 @@ def _endpoint_key(endpoint: Endpoint) -> tuple[Any, ...]:
 
 
 def build_endpoint_slice_labels(service: Service) -> dict[str, str]:
-    labels = {key: value for key, value in service.metadata.labels.items() if key not in _RESERVED}
+    labels = {key: value for key, value in service.metadata.labels.items() if key not in _RESERVED_LABELS}
     if is_headless(service) or not service.spec.cluster_ip:
         labels[HEADLESS] = ""
     labels[SERVICE_NAME] = service.metadata.name

@@ -24,11 +24,11 @@ class MetricDefinition(Struct, frozen=True):
     buckets: tuple[float, ...] = ()
 
 
-_MILLISECONDS: Final = _exponential_buckets(0.001, 2, 15)
-_SIZES: Final = _exponential_buckets(2, 2, 15)
-_EVICTION: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5, 10.0, 30.0, 60.0, 120.0, 180.0, 240.0)
-_SYNC: Final = ("completion_mode", "result", "action")
-_SCALING: Final = ("action", "error")
+_DURATION_BUCKETS: Final = _exponential_buckets(0.001, 2, 15)
+_COUNT_BUCKETS: Final = _exponential_buckets(2, 2, 15)
+_EVICTION_DELAY_BUCKETS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5, 10.0, 30.0, 60.0, 120.0, 180.0, 240.0)
+_JOB_SYNC_LABELS: Final = ("completion_mode", "result", "action")
+_AUTOSCALER_LABELS: Final = ("action", "error")
 
 METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
     "cronjob_controller": {
@@ -39,36 +39,48 @@ METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
     "device_taint_eviction_controller": {
         "pod_deletions_total": MetricDefinition("Pods deleted because of device taints."),
         "pod_deletion_duration_seconds": MetricDefinition(
-            "Time from when a pod was due until it was deleted.", buckets=_EVICTION
+            "Time from when a pod was due until it was deleted.", buckets=_EVICTION_DELAY_BUCKETS
         ),
     },
     "endpoint_slice_controller": {
         "changes": MetricDefinition("Writes of slices.", ("operation",)),
         "syncs": MetricDefinition("Syncs of services.", ("result",)),
-        "endpoints_added_per_sync": MetricDefinition("Endpoints added per sync.", buckets=_SIZES),
-        "endpoints_removed_per_sync": MetricDefinition("Endpoints that a sync removed.", buckets=_SIZES),
+        "endpoints_added_per_sync": MetricDefinition("Endpoints added per sync.", buckets=_COUNT_BUCKETS),
+        "endpoints_removed_per_sync": MetricDefinition(
+            "Endpoints that a sync removed.", buckets=_COUNT_BUCKETS
+        ),
         "endpointslices_changed_per_sync": MetricDefinition(
             "EndpointSlices changed per sync.", ("topology", "traffic_distribution"), DEFAULT_BUCKETS
         ),
     },
     "endpoint_slice_mirroring_controller": {
         "changes": MetricDefinition("Writes of slices.", ("operation",)),
-        "endpoints_added_per_sync": MetricDefinition("Endpoints added per sync.", buckets=_SIZES),
-        "endpoints_updated_per_sync": MetricDefinition("Endpoints that a sync changed.", buckets=_SIZES),
-        "endpoints_removed_per_sync": MetricDefinition("Endpoints that a sync removed.", buckets=_SIZES),
-        "addresses_skipped_per_sync": MetricDefinition("Addresses that were not copied.", buckets=_SIZES),
-        "endpoints_sync_duration": MetricDefinition("Seconds that a sync took.", buckets=_MILLISECONDS),
+        "endpoints_added_per_sync": MetricDefinition("Endpoints added per sync.", buckets=_COUNT_BUCKETS),
+        "endpoints_updated_per_sync": MetricDefinition(
+            "Endpoints that a sync changed.", buckets=_COUNT_BUCKETS
+        ),
+        "endpoints_removed_per_sync": MetricDefinition(
+            "Endpoints that a sync removed.", buckets=_COUNT_BUCKETS
+        ),
+        "addresses_skipped_per_sync": MetricDefinition(
+            "Addresses that were not copied.", buckets=_COUNT_BUCKETS
+        ),
+        "endpoints_sync_duration": MetricDefinition("Seconds that a sync took.", buckets=_DURATION_BUCKETS),
     },
     "ephemeral_volume_controller": {
         "create_total": MetricDefinition("Requests to create ephemeral volume PVCs."),
         "create_failures_total": MetricDefinition("Failed requests to create ephemeral volume PVCs."),
     },
     "horizontal_pod_autoscaler_controller": {
-        "reconciliations_total": MetricDefinition("Reconciles of autoscalers.", _SCALING),
-        "reconciliation_duration_seconds": MetricDefinition("Time of a reconcile.", _SCALING, _MILLISECONDS),
-        "metric_computation_total": MetricDefinition("Queries of one metric.", (*_SCALING, "metric_type")),
+        "reconciliations_total": MetricDefinition("Reconciles of autoscalers.", _AUTOSCALER_LABELS),
+        "reconciliation_duration_seconds": MetricDefinition(
+            "Time of a reconcile.", _AUTOSCALER_LABELS, _DURATION_BUCKETS
+        ),
+        "metric_computation_total": MetricDefinition(
+            "Queries of one metric.", (*_AUTOSCALER_LABELS, "metric_type")
+        ),
         "metric_computation_duration_seconds": MetricDefinition(
-            "Duration of one metric computation.", (*_SCALING, "metric_type"), _MILLISECONDS
+            "Duration of one metric computation.", (*_AUTOSCALER_LABELS, "metric_type"), _DURATION_BUCKETS
         ),
     },
     "job_controller": {
@@ -78,9 +90,9 @@ METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
             "Pods that jobs have counted.", ("completion_mode", "result")
         ),
         "job_sync_duration_seconds": MetricDefinition(
-            "Time of a sync.", _SYNC, _exponential_buckets(0.004, 2, 15)
+            "Time of a sync.", _JOB_SYNC_LABELS, _exponential_buckets(0.004, 2, 15)
         ),
-        "job_syncs_total": MetricDefinition("Syncs of jobs.", _SYNC),
+        "job_syncs_total": MetricDefinition("Syncs of jobs.", _JOB_SYNC_LABELS),
         "jobs_by_external_controller_total": MetricDefinition(
             "Jobs managed by external controllers.", ("controller_name",)
         ),
@@ -127,7 +139,7 @@ METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
     },
     "root_ca_cert_publisher": {
         "sync_total": MetricDefinition("Syncs of namespaces.", ("code",)),
-        "sync_duration_seconds": MetricDefinition("Time of a sync.", ("code",), _MILLISECONDS),
+        "sync_duration_seconds": MetricDefinition("Time of a sync.", ("code",), _DURATION_BUCKETS),
     },
     "storage_operation": {
         "duration_seconds": MetricDefinition(
@@ -139,7 +151,7 @@ METRIC_DEFINITIONS: Final[Mapping[str, Mapping[str, MetricDefinition]]] = {
     "taint_eviction_controller": {
         "pod_deletions_total": MetricDefinition("Pods deleted because of taints."),
         "pod_deletion_duration_seconds": MetricDefinition(
-            "Time from when a pod was due until it was deleted.", buckets=_EVICTION
+            "Time from when a pod was due until it was deleted.", buckets=_EVICTION_DELAY_BUCKETS
         ),
     },
     "ttl_after_finished_controller": {

@@ -31,7 +31,7 @@ from kube.controllers.garbagecollector.graph import (
 
 IGNORED: Final = (("", "events"), ("events.k8s.io", "events"))
 """The resources that the garbage collector ignores, because Events have no owners and no dependents."""
-VIRTUAL_RETRY: Final = 1.0
+UNSEEN_OWNER_RETRY_SECONDS: Final = 1.0
 """The seconds between checks of an owner that exists on the server but has not appeared in a watch yet."""
 
 
@@ -197,7 +197,7 @@ class GarbageCollector:
         """
         identity = node.identity
         if await self._fetch_object(identity) is not None:
-            return Result(VIRTUAL_RETRY)
+            return Result(UNSEEN_OWNER_RETRY_SECONDS)
         self._enqueue(self.graph.mark_object_absent(identity))
         return Result()
 

@@ -25,7 +25,7 @@ LINEAR_SEARCH_LIMIT: Final = 16
 LINK_BATCH_SIZE: Final = items_per_time_slice(4)
 """The maximum number of an object's owner references that are added to the graph in one event loop iteration."""
 
-_UID: Final = attrgetter("uid")
+_get_uid: Final = attrgetter("uid")
 
 IsNamespaced = Callable[[str, str], bool]
 """Takes an apiVersion and a kind, and returns whether the kind is namespaced. Kinds that are not served count
@@ -88,9 +88,9 @@ class GraphNode(Struct, eq=False, kw_only=True):
         if len(self.owners) <= LINEAR_SEARCH_LIMIT:
             return [owner for owner in self.owners if owner.uid == uid]
         if self.owners_by_uid is None:
-            self.owners_by_uid = sorted(self.owners, key=_UID)
-        first = bisect_left(self.owners_by_uid, uid, key=_UID)
-        return self.owners_by_uid[first : bisect_right(self.owners_by_uid, uid, first, key=_UID)]
+            self.owners_by_uid = sorted(self.owners, key=_get_uid)
+        first = bisect_left(self.owners_by_uid, uid, key=_get_uid)
+        return self.owners_by_uid[first : bisect_right(self.owners_by_uid, uid, first, key=_get_uid)]
 
 
 class OwnershipGraph:

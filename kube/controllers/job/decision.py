@@ -13,7 +13,7 @@ from kube.controllers.framework.pod_ranking import deletion_rank
 from kube.controllers.job.backoff import remaining_index_backoff
 from kube.controllers.job.indexes import (
     FAILURE_COUNT,
-    IGNORED_COUNT,
+    IGNORED_FAILURE_COUNT,
     IndexSet,
     build_indexed_template,
     get_completion_index,
@@ -132,7 +132,7 @@ def _failure_count_annotations(job: Job, before: Pod | None) -> dict[str, str]:
     counts = match_pod_failure_policy(job, before).counts_as_failure
     found = {FAILURE_COUNT: str(index_failure_count(before) + counts)}
     ignored = index_ignored_failure_count(before) + (not counts)
-    return {**found, IGNORED_COUNT: str(ignored)} if ignored else found
+    return {**found, IGNORED_FAILURE_COUNT: str(ignored)} if ignored else found
 
 
 def _select_pods_to_remove(seen: ObservedJobState, at_least: int, now: float) -> list[Pod]:

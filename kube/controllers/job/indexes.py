@@ -15,7 +15,7 @@ COMPLETION_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 """The key of both the annotation and the label that hold a pod's completion index."""
 
 FAILURE_COUNT: Final = "batch.kubernetes.io/job-index-failure-count"
-IGNORED_COUNT: Final = "batch.kubernetes.io/job-index-ignored-failure-count"
+IGNORED_FAILURE_COUNT: Final = "batch.kubernetes.io/job-index-ignored-failure-count"
 COMPLETION_INDEX_ENV: Final = "JOB_COMPLETION_INDEX"
 PREFIX_LENGTH: Final = 58
 """The maximum length of a pod name before its random suffix, so that the whole name is a valid hostname."""
@@ -117,7 +117,7 @@ def index_failure_count(pod: Pod) -> int:
 
 
 def index_ignored_failure_count(pod: Pod) -> int:
-    return _parse_count_annotation(pod.metadata.annotations, IGNORED_COUNT)
+    return _parse_count_annotation(pod.metadata.annotations, IGNORED_FAILURE_COUNT)
 
 
 def pod_prefix_with_index(job_name: str, index: int) -> str:

@@ -28,14 +28,14 @@ class FailurePolicyResult(Struct, frozen=True):
         return self.action != "Ignore"
 
 
-COUNTED: Final = FailurePolicyResult()
+NO_RULE_MATCHED: Final = FailurePolicyResult()
 
 
 def match_pod_failure_policy(job: Job, pod: Pod) -> FailurePolicyResult:
     """Returns the verdict of the first pod failure policy rule that matches the pod."""
     policy = job.spec.pod_failure_policy
     if policy is None:
-        return COUNTED
+        return NO_RULE_MATCHED
     for position, rule in enumerate(policy.rules):
         why = _describe_rule_match(rule, pod)
         if why:
@@ -43,7 +43,7 @@ def match_pod_failure_policy(job: Job, pod: Pod) -> FailurePolicyResult:
                 f"{why} matching {rule.action} rule at index {position}" if rule.action == "FailJob" else ""
             )
             return FailurePolicyResult(rule.action, message)
-    return COUNTED
+    return NO_RULE_MATCHED
 
 
 def _describe_rule_match(rule: PodFailurePolicyRule, pod: Pod) -> str:

@@ -14,7 +14,7 @@ from kube.api.types.batch_v1 import Job, JobCondition, JobStatus, UncountedTermi
 from kube.api.types.core_v1 import Pod
 from kube.controllers.job.conditions import (
     COMPLETE,
-    FINAL,
+    FINAL_CONDITION_BY_INTERIM,
     SUCCESS_CRITERIA_MET,
     ensure_condition,
     new_job_condition,
@@ -23,7 +23,7 @@ from kube.controllers.job.indexes import get_valid_completion_index, is_indexed_
 from kube.controllers.job.observation import ObservedJobState, has_tracking_finalizer, is_pod_failed
 from kube.controllers.job.policies import match_pod_failure_policy
 
-MAX_UNCOUNTED: Final = 500
+MAX_UNCOUNTED_PODS: Final = 500
 """The maximum number of pods that one reconcile counts, so that their UIDs fit into the status."""
 
 
@@ -80,7 +80,7 @@ def plan_finished_pod_accounting(
             and match_pod_failure_policy(job, pod).counts_as_failure
         ):
             failed.append(uid)
-        if len(new_indexes) + len(succeeded) + len(failed) >= MAX_UNCOUNTED:
+        if len(new_indexes) + len(succeeded) + len(failed) >= MAX_UNCOUNTED_PODS:
             complete = False
             break
     status = replace(
@@ -151,6 +151,6 @@ def build_final_status(job: Job, verdict: JobCondition, now: float) -> JobStatus
         return None
     if status.terminating:
         return None
-    last = new_job_condition(FINAL[verdict.type], verdict.reason, verdict.message, now)
+    last = new_job_condition(FINAL_CONDITION_BY_INTERIM[verdict.type], verdict.reason, verdict.message, now)
     completion = last.last_transition_time if last.type == COMPLETE else status.completion_time
     return replace(status, conditions=ensure_condition(status.conditions, last), completion_time=completion)

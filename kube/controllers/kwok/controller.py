@@ -48,11 +48,11 @@ LEASE_SECONDS: Final = 40
 RENEW_SECONDS: Final = 10.0
 _NODES: Final = ("", "v1", "nodes")
 _PODS: Final = ("", "v1", "pods")
-_STAGES: Final = "stages"
+_RELOAD_STAGES_KEY: Final = "stages"
 """The work queue key that reloads the Stages."""
-_USAGES: Final = "usages "
+_RELOAD_USAGES_KEY_PREFIX: Final = "usages "
 """The prefix of the work queue keys that reload all ResourceUsages or ClusterResourceUsages."""
-_UNUSED: Final = "unused "
+_UNSUPPORTED_KEY_PREFIX: Final = "unused "
 """The prefix of the work queue keys that warn about an unsupported KWOK object."""
 _ALTERNATIVES: Final = {
     "logs": "annotate the pods with sim.kube-actors.dev/logs",
@@ -66,11 +66,11 @@ _ALTERNATIVES: Final = {
     "metrics": "nodes always serve /metrics/resource and /metrics/cadvisor",
 }
 """The suggested alternative for each unsupported KWOK resource, by plural name."""
-_LEASE: Final = "lease "
+_RENEW_LEASE_KEY_PREFIX: Final = "lease "
 """The prefix of the work queue keys that renew a node's Lease."""
 
 
-_SLOW: Final = "the jq expressions take too long, so this Stage is disabled"
+_SLOW_STAGE_MESSAGE: Final = "the jq expressions take too long, so this Stage is disabled"
 
 
 class SimulatedMachines(Protocol):
@@ -112,7 +112,11 @@ class _ScheduledStage(Struct):
 def _keys_for_unsupported_object(
     plural: str, old: HasMetadata | None, new: HasMetadata | None
 ) -> Iterable[str]:
-    return (f"{_UNUSED}{plural} {meta_namespace_key(new)}",) if old is None and new is not None else ()
+    return (
+        (f"{_UNSUPPORTED_KEY_PREFIX}{plural} {meta_namespace_key(new)}",)
+        if old is None and new is not None
+        else ()
+    )
 
 
 class KwokController:
@@ -165,9 +169,9 @@ class KwokController:
     def watch_of(self, row: Resource) -> Watch[Any] | None:
         """Returns the watch for a kind that was defined after startup, which includes KWOK's own kinds."""
         if row.gvr == RESOURCE:
-            return Watch(row.gvr, lambda _old, _new: (_STAGES,))
+            return Watch(row.gvr, lambda _old, _new: (_RELOAD_STAGES_KEY,))
         if row.group == RESOURCE[0] and row.plural in (RESOURCE_USAGES, CLUSTER_RESOURCE_USAGES):
-            return Watch(row.gvr, lambda _old, _new: (f"{_USAGES}{row.plural}",))
+            return Watch(row.gvr, lambda _old, _new: (f"{_RELOAD_USAGES_KEY_PREFIX}{row.plural}",))
         if row.group == RESOURCE[0] and row.plural in _ALTERNATIVES:
             return Watch(row.gvr, partial(_keys_for_unsupported_object, row.plural))
         return next(
@@ -191,14 +195,14 @@ class KwokController:
     # Reconciling
 
     async def reconcile(self, key: str) -> Result:
-        if key == _STAGES:
+        if key == _RELOAD_STAGES_KEY:
             return self._reload_stages()
-        if key.startswith(_USAGES):
-            return self._reload_resource_usages(key.removeprefix(_USAGES))
-        if key.startswith(_UNUSED):
-            return self._warn_unsupported_object(*key.removeprefix(_UNUSED).split(" "))
-        if key.startswith(_LEASE):
-            return await self._renew_node_lease(key.removeprefix(_LEASE))
+        if key.startswith(_RELOAD_USAGES_KEY_PREFIX):
+            return self._reload_resource_usages(key.removeprefix(_RELOAD_USAGES_KEY_PREFIX))
+        if key.startswith(_UNSUPPORTED_KEY_PREFIX):
+            return self._warn_unsupported_object(*key.removeprefix(_UNSUPPORTED_KEY_PREFIX).split(" "))
+        if key.startswith(_RENEW_LEASE_KEY_PREFIX):
+            return await self._renew_node_lease(key.removeprefix(_RENEW_LEASE_KEY_PREFIX))
         resource, _, name = key.partition(" ")
         group, version, plural = resource.split("/")
         gvr = (group, version, plural)
@@ -247,7 +251,7 @@ class KwokController:
             await machines.serve_kubelet_api(node, partial(self._pods.by_index, BY_NODE, name))
         if name not in self._leased:
             self._leased.add(name)
-            self._environment.enqueue_after(f"{_LEASE}{name}", 0)
+            self._environment.enqueue_after(f"{_RENEW_LEASE_KEY_PREFIX}{name}", 0)
         return True
 
     @property
@@ -357,7 +361,7 @@ class KwokController:
             except TimeoutError:
                 about = self._get_lister(RESOURCE).get_by_key(stage.name)
                 if about is not None:
-                    self._environment.recorder.event(about, WARNING, "InvalidStage", _SLOW)
+                    self._environment.recorder.event(about, WARNING, "InvalidStage", _SLOW_STAGE_MESSAGE)
             else:
                 good.append(stage)
         if self._lifecycles.get(gvr) is none:

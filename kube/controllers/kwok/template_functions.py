@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-MAX_REPEATED: Final = 100_000
+MAX_GENERATED_LENGTH: Final = 100_000
 
 
 class TemplateError(ValueError):
@@ -52,7 +52,7 @@ def _printf(form: str, *values: Any) -> str:
         flags, verb = found[1], found[2]
         if verb == "%":
             return "%"
-        if any(int(width) > MAX_REPEATED for width in re.findall(r"\d+", flags)):
+        if any(int(width) > MAX_GENERATED_LENGTH for width in re.findall(r"\d+", flags)):
             raise ValueError("the text gets too long")
         value = next(rest, None)
         if verb == "q":
@@ -80,19 +80,19 @@ def _to_int(value: Any) -> int:
 
 def _indent(spaces: int, text: str) -> str:
     lines = text.split("\n")
-    if spaces * len(lines) > MAX_REPEATED:
+    if spaces * len(lines) > MAX_GENERATED_LENGTH:
         raise ValueError("the text gets too long")
     return "\n".join([" " * spaces + line for line in lines])
 
 
 def _repeat(count: int, text: str) -> str:
-    if count * len(text) > MAX_REPEATED:
+    if count * len(text) > MAX_GENERATED_LENGTH:
         raise ValueError("the text gets too long")
     return text * count
 
 
 def _until(count: int) -> list[int]:
-    if count > MAX_REPEATED:
+    if count > MAX_GENERATED_LENGTH:
         raise ValueError("the list gets too long")
     return list(range(count))
 

@@ -43,14 +43,14 @@ from kube.controllers.nodelifecycle.zones import EvictionRates, ZoneHealthTracke
 
 _LOG: Final = get_logger(__name__)
 
-NODE_LEASES: Final = "kube-node-lease"
+NODE_LEASE_NAMESPACE: Final = "kube-node-lease"
 MONITOR: Final = "monitor"
 TAINT: Final = "taint"
 NODE_PREFIX: Final = "node/"
 POD_PREFIX: Final = "pod/"
 MIN_PASS_INTERVAL: Final = 0.1
 """The minimum number of seconds between two monitoring passes."""
-TAINT_RETRY: Final = 0.05
+MIN_TAINT_RETRY_SECONDS: Final = 0.05
 
 
 class NodeLifecycleConfig(Struct, frozen=True, kw_only=True):
@@ -101,7 +101,7 @@ class NodeLifecycleController:
         )
 
     def _on_lease_change(self, _: Lease | None, new: Lease | None) -> Iterable[str]:
-        if new is not None and new.metadata.namespace == NODE_LEASES:
+        if new is not None and new.metadata.namespace == NODE_LEASE_NAMESPACE:
             self._roster.record_lease_renewal(new, self._environment.monotonic())
         return ()
 
@@ -113,7 +113,7 @@ class NodeLifecycleController:
             return (MONITOR, key)
         name, ready = new.metadata.name, find_condition(new.status.conditions, NODE_READY)
         self._roster.record_heartbeat(
-            name, ready, self._leases.get(NODE_LEASES, name), self._environment.monotonic()
+            name, ready, self._leases.get(NODE_LEASE_NAMESPACE, name), self._environment.monotonic()
         )
         same = (
             old.spec.taints == new.spec.taints
@@ -197,13 +197,13 @@ class NodeLifecycleController:
 
     async def _monitor_node_health(self, now: float) -> None:
         """Updates the health of all nodes, along with their taints, their pods' readiness and the zone states."""
-        leases = self._leases.objects_in_namespace(NODE_LEASES)
+        leases = self._leases.objects_in_namespace(NODE_LEASE_NAMESPACE)
         self._sync_known_nodes(self._nodes.list(), leases, now)
         await self._gather_and_log_errors(
             [partial(self._mark_node_unknown, known) for known in self._find_overdue_nodes(now)]
         )
         unsettled = [self._known[name] for name in self._roster.unsettled]
-        to_taint = [known.node for known in unsettled if self._queue_taint_or_needs_change_now(known)]
+        to_taint = [known.node for known in unsettled if self._plan_no_execute_taint(known)]
         await self._gather_and_log_errors(
             [partial(self._update_taints, compute_readiness_taint_changes, node) for node in to_taint]
         )
@@ -267,7 +267,7 @@ class NodeLifecycleController:
         # In older clusters, RBAC may forbid this controller to get Leases. The cached Lease is used in that
         # case.
         with ignoring_errors(is_not_found), ignoring_errors(is_forbidden):
-            lease = await self._client.get(Lease, known.node.metadata.name, namespace=NODE_LEASES)
+            lease = await self._client.get(Lease, known.node.metadata.name, namespace=NODE_LEASE_NAMESPACE)
             known.health = update_health(before, before.ready, lease, self._environment.monotonic())
         return known.health is not before
 
@@ -293,7 +293,7 @@ class NodeLifecycleController:
             self._environment.recorder.event(_node_reference(node), NORMAL, "NodeNotReady", message)
             self._to_mark[name] = None
 
-    def _queue_taint_or_needs_change_now(self, known: ObservedNode) -> bool:
+    def _plan_no_execute_taint(self, known: ObservedNode) -> bool:
         """Returns True if the node's NoExecute taint must be removed or replaced now. If the node needs a
         NoExecute taint and has none yet, queues the node in its zone and returns False.
         """
@@ -368,7 +368,7 @@ class NodeLifecycleController:
                     zone.enqueue_node(name)
                     raise
         wait = shortest_delay(*(zone.seconds_until_next_node(now) for zone in self._zones.values()))
-        return Result(None if wait is None else max(wait, TAINT_RETRY))
+        return Result(None if wait is None else max(wait, MIN_TAINT_RETRY_SECONDS))
 
     # Concurrent calls
 

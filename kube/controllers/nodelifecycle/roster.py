@@ -18,8 +18,8 @@ from kube.api.types.core_v1 import Node, NodeCondition
 from kube.apimachinery.meta.accessor import find_condition
 from kube.controllers.nodelifecycle.health import NodeHealth, update_health
 
-EXCLUDED: Final = "node.kubernetes.io/exclude-disruption"
-_PROBE: Final = attrgetter("health.probe")
+EXCLUDE_DISRUPTION_LABEL: Final = "node.kubernetes.io/exclude-disruption"
+_get_heartbeat_time: Final = attrgetter("health.probe")
 
 T = TypeVar("T")
 
@@ -40,7 +40,7 @@ class ObservedNode(Struct):
         ready = find_condition(node.status.conditions, NODE_READY)
         is_ready = ready is not None and ready.status == "True"
         labels = node.metadata.labels
-        return cls(node, zone_key(labels), ready, is_ready, EXCLUDED not in labels, health)
+        return cls(node, zone_key(labels), ready, is_ready, EXCLUDE_DISRUPTION_LABEL not in labels, health)
 
     @property
     def zone_count_key(self) -> tuple[str, bool, bool]:
@@ -99,7 +99,7 @@ class NodeTracker:
 
     def oldest_heartbeat(self) -> float | None:
         """Returns the oldest of the nodes' latest heartbeat times, or None if no node is monitored."""
-        return min(map(_PROBE, self._monitored.values()), default=None)
+        return min(map(_get_heartbeat_time, self._monitored.values()), default=None)
 
     def find_nodes_silent_since(self, moment: float) -> list[ObservedNode]:
         """Returns the nodes whose last heartbeat was before ``moment``."""

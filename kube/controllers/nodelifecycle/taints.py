@@ -16,7 +16,7 @@ from kube.client.typed import TypedClient
 
 ATTEMPTS: Final = 5
 
-BY_CONDITION: Final[Mapping[tuple[str, str], str]] = {
+TAINT_KEY_BY_CONDITION: Final[Mapping[tuple[str, str], str]] = {
     (nodes.NODE_READY, "False"): taints.NOT_READY,
     (nodes.NODE_READY, "Unknown"): taints.UNREACHABLE,
     (nodes.MEMORY_PRESSURE, "True"): taints.MEMORY_PRESSURE,
@@ -26,7 +26,7 @@ BY_CONDITION: Final[Mapping[tuple[str, str], str]] = {
 }
 """Maps a condition's type and status to a taint key."""
 
-MANAGED: Final = (*BY_CONDITION.values(), taints.UNSCHEDULABLE)
+MANAGED: Final = (*TAINT_KEY_BY_CONDITION.values(), taints.UNSCHEDULABLE)
 
 NO_EXECUTE: Final[Mapping[str, str]] = {"False": taints.NOT_READY, "Unknown": taints.UNREACHABLE}
 """Maps the status of the Ready condition to a NoExecute taint key."""
@@ -40,7 +40,7 @@ def plan_no_schedule_taints(node: Node) -> Changes:
     wanted = {
         key: None
         for condition in node.status.conditions
-        if (key := BY_CONDITION.get((condition.type, condition.status))) is not None
+        if (key := TAINT_KEY_BY_CONDITION.get((condition.type, condition.status))) is not None
     }
     if node.spec.unschedulable:
         wanted[taints.UNSCHEDULABLE] = None

@@ -14,7 +14,7 @@ from kube.apimachinery.labels import SelectorError, from_label_selector
 from kube.client.interface import Request, RequestOptions
 from kube.client.typed import TypedClient
 from kube.controllers.podautoscaler.metrics import (
-    NO_RESOURCE,
+    NOT_SERVED_MESSAGE,
     MetricError,
     PodMetricSample,
     quantity_to_milli,
@@ -68,7 +68,7 @@ async def get_external_metric(client: TypedClient, namespace: str, metric: Metri
     except ApiError as error:
         why = error.message
         if _is_api_not_served(error):
-            why = f"{NO_RESOURCE} (get {metric.name}.{row.group})"
+            why = f"{NOT_SERVED_MESSAGE} (get {metric.name}.{row.group})"
         raise MetricError(_format_fetch_error("external", why)) from error
     if not values:
         raise MetricError("no metrics returned from external metrics API")
@@ -103,7 +103,7 @@ async def _list_metric_values(
 
 def _is_api_not_served(error: ApiError) -> bool:
     """Returns whether the error means that the whole metrics API is missing, and not just one metric."""
-    return is_not_found(error) and error.message.startswith(NO_RESOURCE)
+    return is_not_found(error) and error.message.startswith(NOT_SERVED_MESSAGE)
 
 
 def _format_fetch_error(api: str, why: str) -> str:

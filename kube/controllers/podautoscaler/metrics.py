@@ -14,9 +14,9 @@ from kube.apimachinery.quantity import Quantity, QuantityFormat, from_nano, pars
 from kube.apimachinery.time import duration_seconds, to_seconds
 from kube.client.typed import TypedClient
 
-_MILLI: Final = 10**6
+_NANOS_PER_MILLI: Final = 10**6
 """The number of nano-units in a milli-unit."""
-NO_RESOURCE: Final = "the server could not find the requested resource"
+NOT_SERVED_MESSAGE: Final = "the server could not find the requested resource"
 """The API server's error message for a path that is not served."""
 
 
@@ -44,12 +44,13 @@ def quantity_to_milli(quantity: Quantity) -> int:
 
 def nano_to_milli(nano: int) -> int:
     """Converts nano-units to milli-units, rounding up."""
-    return -(-nano // _MILLI)
+    return -(-nano // _NANOS_PER_MILLI)
 
 
 def milli_to_quantity(amount: int, resource: str = "") -> Quantity:
     return from_nano(
-        amount * _MILLI, QuantityFormat.BINARY_SI if resource == "memory" else QuantityFormat.DECIMAL_SI
+        amount * _NANOS_PER_MILLI,
+        QuantityFormat.BINARY_SI if resource == "memory" else QuantityFormat.DECIMAL_SI,
     )
 
 
@@ -63,7 +64,7 @@ async def get_resource_usage(
     except ApiError as error:
         why = error.message
         if is_not_found(error):
-            why = f"{NO_RESOURCE} (get {POD_METRICS.group_resource})"
+            why = f"{NOT_SERVED_MESSAGE} (get {POD_METRICS.group_resource})"
         raise MetricError(f"{prefix}: unable to fetch metrics from resource metrics API: {why}") from error
     if not found:
         raise MetricError(f"{prefix}: no metrics returned from resource metrics API")

@@ -20,12 +20,12 @@ from kube.controllers.podautoscaler.metrics import (
     quantity_to_milli,
 )
 
-CPU_INITIALIZATION: Final = 300.0
+CPU_INITIALIZATION_SECONDS: Final = 300.0
 """For this many seconds after a pod starts, its CPU usage counts only if it was measured while the pod was ready."""
 READINESS_DELAY: Final = 30.0
 """A pod that became unready within this many seconds of starting is assumed never to have been ready."""
 MAX_REPLICAS: Final = 2**31 - 1
-_NO_PODS: Final = "no pods returned by selector while calculating replica count"
+_NO_PODS_MESSAGE: Final = "no pods returned by selector while calculating replica count"
 
 
 class MetricTargetWithTolerance(Struct, frozen=True):
@@ -67,7 +67,7 @@ def _is_cpu_sample_from_startup(pod: Pod, usage: PodMetricSample, now: float) ->
     if condition is None or started is None:
         return True
     changed = 0.0 if condition.last_transition_time is None else to_seconds(condition.last_transition_time)
-    if to_seconds(started) + CPU_INITIALIZATION > now:
+    if to_seconds(started) + CPU_INITIALIZATION_SECONDS > now:
         return condition.status == "False" or usage.time < changed + usage.window
     return condition.status == "False" and to_seconds(started) + READINESS_DELAY > changed
 
@@ -125,7 +125,7 @@ def propose_replicas(
     which dampens the scaling. Raises MetricError.
     """
     if not pods:
-        raise MetricError(_NO_PODS)
+        raise MetricError(_NO_PODS_MESSAGE)
     groups = _group_pods(pods, usages, target.resource, now)
     if not groups.used:
         raise MetricError("did not receive metrics for targeted pods (pods might be unready)")
@@ -184,7 +184,7 @@ def replicas_for_value_target(
     if target.is_within_tolerance(ratio):
         return current
     if not pods:
-        raise MetricError(f"unable to calculate ready pods: {_NO_PODS}")
+        raise MetricError(f"unable to calculate ready pods: {_NO_PODS_MESSAGE}")
     ready = sum(pod.status.phase == "Running" and is_pod_ready(pod) for pod in pods)
     return min(ceil(ratio * ready), MAX_REPLICAS)
 

@@ -16,16 +16,18 @@ Reason = tuple[str, str]
 """The reason and the message of a condition."""
 
 STABLE: Final = ("ReadyForNewScale", "recommended size matches current size")
-IN_RANGE: Final = ("DesiredWithinRange", "the desired count is within the acceptable range")
-_FASTER: Final = "the desired replica count is {} faster than the maximum scale rate"
-_BEYOND: Final = "the desired replica count is {} than the {} replica count"
-TOO_FAST_UP: Final = ("ScaleUpLimit", _FASTER.format("increasing"))
-TOO_FAST_DOWN: Final = ("ScaleDownLimit", _FASTER.format("decreasing"))
-TOO_MANY: Final = ("TooManyReplicas", _BEYOND.format("more", "maximum"))
-TOO_FEW: Final = ("TooFewReplicas", _BEYOND.format("less", "minimum"))
-_RECENT: Final = "recent recommendations were {} than current one, applying the {} recent recommendation"
-STABILIZED_UP: Final = ("ScaleUpStabilized", _RECENT.format("lower", "lowest"))
-STABILIZED_DOWN: Final = ("ScaleDownStabilized", _RECENT.format("higher", "highest"))
+DESIRED_WITHIN_RANGE: Final = ("DesiredWithinRange", "the desired count is within the acceptable range")
+_RATE_LIMIT_MESSAGE: Final = "the desired replica count is {} faster than the maximum scale rate"
+_REPLICA_LIMIT_MESSAGE: Final = "the desired replica count is {} than the {} replica count"
+TOO_FAST_UP: Final = ("ScaleUpLimit", _RATE_LIMIT_MESSAGE.format("increasing"))
+TOO_FAST_DOWN: Final = ("ScaleDownLimit", _RATE_LIMIT_MESSAGE.format("decreasing"))
+TOO_MANY_REPLICAS: Final = ("TooManyReplicas", _REPLICA_LIMIT_MESSAGE.format("more", "maximum"))
+TOO_FEW_REPLICAS: Final = ("TooFewReplicas", _REPLICA_LIMIT_MESSAGE.format("less", "minimum"))
+_STABILIZED_MESSAGE: Final = (
+    "recent recommendations were {} than current one, applying the {} recent recommendation"
+)
+STABILIZED_UP: Final = ("ScaleUpStabilized", _STABILIZED_MESSAGE.format("lower", "lowest"))
+STABILIZED_DOWN: Final = ("ScaleDownStabilized", _STABILIZED_MESSAGE.format("higher", "highest"))
 
 
 class ScalingHistory(Struct):
@@ -88,18 +90,18 @@ def apply_scaling_limits(
     least, most = 1 if spec.min_replicas is None else spec.min_replicas, spec.max_replicas
     behavior = spec.behavior
     if behavior is None and wanted < least:
-        return least, TOO_FEW
+        return least, TOO_FEW_REPLICAS
     if behavior is None or wanted > current:
         reach = max(2 * current, 4)
         if behavior is not None:
             reach = max(current, _compute_scale_limit(history, current, behavior.scale_up, now, 1))
         if wanted > min(most, reach):
-            return (reach, TOO_FAST_UP) if reach < most else (most, TOO_MANY)
+            return (reach, TOO_FAST_UP) if reach < most else (most, TOO_MANY_REPLICAS)
     elif wanted < current:
         reach = min(current, _compute_scale_limit(history, current, behavior.scale_down, now, -1))
         if wanted < max(least, reach):
-            return (reach, TOO_FAST_DOWN) if reach > least else (least, TOO_FEW)
-    return wanted, IN_RANGE
+            return (reach, TOO_FAST_DOWN) if reach > least else (least, TOO_FEW_REPLICAS)
+    return wanted, DESIRED_WITHIN_RANGE
 
 
 def _compute_scale_limit(

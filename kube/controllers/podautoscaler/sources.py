@@ -174,7 +174,7 @@ async def _evaluate_external_metric(ask: MetricEvaluationContext, source: Any) -
     )
 
 
-_TYPES: Final[
+_METRIC_SOURCE_TYPES: Final[
     Mapping[str, tuple[str, str, Callable[[MetricEvaluationContext, Any], Awaitable[MetricReplicaProposal]]]]
 ] = {
     "Resource": ("resource", "{0.name} resource", _evaluate_resource_metric),
@@ -194,10 +194,13 @@ async def compute_replicas_for_metric(
     question: MetricEvaluationContext, metric: MetricSpec
 ) -> MetricReplicaProposal:
     """Computes the desired replica count for one metric. Raises ``MetricEvaluationError``."""
-    if metric.type not in _TYPES or getattr(metric, _TYPES[metric.type][0]) is None:
+    if (
+        metric.type not in _METRIC_SOURCE_TYPES
+        or getattr(metric, _METRIC_SOURCE_TYPES[metric.type][0]) is None
+    ):
         unknown = MetricError(f'unknown metric source type "{metric.type}"')
         raise MetricEvaluationError("InvalidMetricSourceType", "unknown", unknown)
-    field, name, answer = _TYPES[metric.type]
+    field, name, answer = _METRIC_SOURCE_TYPES[metric.type]
     source = getattr(metric, field)
     try:
         return await answer(question, source)

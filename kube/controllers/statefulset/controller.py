@@ -94,12 +94,12 @@ class StatefulSetController:
         observe = partial(OwnerKeyMapper, "StatefulSet", "apps", self._sets, parse_owner_selector)
         return (
             Watch(StatefulSet, own_key, OWNER_INDEXES),
-            Watch(Pod, partial(self._set_keys_for_pod_change, observe()), INDEXES),
+            Watch(Pod, partial(self._owner_keys_for_pod_change, observe()), INDEXES),
             Watch(ControllerRevision, make_revision_key_func(observe()), INDEXES),
             Watch(PersistentVolumeClaim, self._keys_for_pvc),
         )
 
-    def _set_keys_for_pod_change(
+    def _owner_keys_for_pod_change(
         self, observe: OwnerKeyMapper[StatefulSet], old: Pod | None, new: Pod | None
     ) -> Iterable[str]:
         """Enqueues the StatefulSet that owns the pod. If a deleted pod has no owner, enqueues the StatefulSet

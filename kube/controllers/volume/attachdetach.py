@@ -46,10 +46,10 @@ from kube.controllers.volume.pods import BY_CLAIM, INDEX, is_pod_terminated
 
 MAX_WAIT_FOR_ATTACHER: Final = 120.0
 """The seconds after which pods get a warning that the driver's external-attacher has not responded."""
-BY_DISK: Final = "attachdetach/disk"
+PODS_BY_INLINE_VOLUME: Final = "attachdetach/disk"
 """An index of pods by the unique names of their inline volumes."""
-OF_VOLUME: Final = "attachdetach/volume"
-OF_NODE: Final = "attachdetach/node"
+ATTACHMENTS_BY_VOLUME: Final = "attachdetach/volume"
+ATTACHMENTS_BY_NODE: Final = "attachdetach/node"
 
 Users = Mapping[str, Sequence[Pod]]
 """The pods that use a volume, by node."""
@@ -91,14 +91,14 @@ class AttachDetachController:
             Watch(
                 Pod,
                 self._volume_keys_for_pod_change,
-                {**INDEX, **NODE_INDEX, BY_DISK: inline_volumes_by_name},
+                {**INDEX, **NODE_INDEX, PODS_BY_INLINE_VOLUME: inline_volumes_by_name},
             ),
             Watch(PersistentVolumeClaim, _volume_keys_for_pvc_change),
             Watch(PersistentVolume, own_key),
             Watch(
                 VolumeAttachment,
                 _keys_for_attachment,
-                {OF_VOLUME: attachment_volume_key, OF_NODE: _index_by_node_name},
+                {ATTACHMENTS_BY_VOLUME: attachment_volume_key, ATTACHMENTS_BY_NODE: _index_by_node_name},
             ),
             Watch(Node, self._keys_for_node),
             Watch(CSIDriver),
@@ -131,14 +131,16 @@ class AttachDetachController:
             and old.spec.taints == new.spec.taints
         ):
             return ()
-        attachments = self._attachments.by_index(OF_NODE, old.metadata.name)
+        attachments = self._attachments.by_index(ATTACHMENTS_BY_NODE, old.metadata.name)
         return [name for attachment in attachments for name in attachment_volume_key(attachment)]
 
     async def reconcile(self, key: str) -> Result:
         """Detaches before attaching, because most volumes can be attached to only one node."""
         volume = self._find_csi_volume(key)
         users = {} if volume is None else self._group_volume_users_by_node(key, volume)
-        attachments = {each.spec.node_name: each for each in self._attachments.by_index(OF_VOLUME, key)}
+        attachments = {
+            each.spec.node_name: each for each in self._attachments.by_index(ATTACHMENTS_BY_VOLUME, key)
+        }
         leaving = {node for node, each in attachments.items() if each.metadata.deletion_timestamp is not None}
         for attachment in self._find_unused_attachments(key, volume, users, attachments, leaving):
             await self._detach_volume(volume, attachment)
@@ -167,9 +169,9 @@ class AttachDetachController:
         volume = self._volumes.get("", key)
         if volume is not None:
             return translate_pv_to_csi(volume)
-        for pod in self._pods.by_index(BY_DISK, key):
+        for pod in self._pods.by_index(PODS_BY_INLINE_VOLUME, key):
             return inline_volumes_by_name(pod)[key]
-        for attachment in self._attachments.by_index(OF_VOLUME, key):
+        for attachment in self._attachments.by_index(ATTACHMENTS_BY_VOLUME, key):
             spec = attachment.spec.source.inline_volume_spec
             return None if spec is None else PersistentVolume(spec=spec)
         return None
@@ -180,7 +182,7 @@ class AttachDetachController:
         if source is None or (driver is not None and driver.spec.attach_required is False):
             return {}
         if reference is None:
-            pods = self._pods.by_index(BY_DISK, key)
+            pods = self._pods.by_index(PODS_BY_INLINE_VOLUME, key)
         else:
             claim = self._claims.get(reference.namespace, reference.name)
             if claim is None or claim.status.phase != BOUND or claim.spec.volume_name != volume.metadata.name:
@@ -198,7 +200,9 @@ class AttachDetachController:
         """
         node = self._nodes.get("", name)
         return (
-            any(self._attachments.by_index(OF_NODE, name)) if node is None else _is_controller_managed(node)
+            any(self._attachments.by_index(ATTACHMENTS_BY_NODE, name))
+            if node is None
+            else _is_controller_managed(node)
         )
 
     # Detaching
@@ -233,7 +237,9 @@ class AttachDetachController:
                 unused.append(attachment)
         if waits:
             self._since[key] = waits
-        self._mounted.prune_deleted_nodes(lambda name: not any(self._attachments.by_index(OF_NODE, name)))
+        self._mounted.prune_deleted_nodes(
+            lambda name: not any(self._attachments.by_index(ATTACHMENTS_BY_NODE, name))
+        )
         return unused
 
     async def _detach_volume(self, volume: PersistentVolume | None, attachment: VolumeAttachment) -> None:

@@ -39,7 +39,7 @@ from kube.controllers.volume.migration import IN_TREE
 EventText = tuple[str, str, str]
 """An event's type, reason and message."""
 
-DELETABLE: Final = "/tmp"  # noqa: S108  # the same path as upstream
+DELETABLE_HOST_PATH_ROOT: Final = "/tmp"  # noqa: S108  # the same path as upstream
 """A manually created hostPath volume with the Delete reclaim policy is deleted only if its path is under this
 directory.
 """
@@ -219,9 +219,9 @@ def get_deletion_error(volume: PersistentVolume) -> str | None:
         name, which = volume.metadata.name, "" if volume.spec.nfs is None else "deletable "
         return f'error getting deleter volume plugin for volume "{name}": no {which}volume plugin matched'
     path = volume.spec.host_path.path
-    if f"{DELETABLE}/" in path[:-1]:
+    if f"{DELETABLE_HOST_PATH_ROOT}/" in path[:-1]:
         return ""
-    return f"host_path deleter only supports {DELETABLE}/.+ but received provided {path}"
+    return f"host_path deleter only supports {DELETABLE_HOST_PATH_ROOT}/.+ but received provided {path}"
 
 
 # The following functions return an updated object, or the original object if nothing changes.

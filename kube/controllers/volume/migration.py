@@ -15,7 +15,7 @@ MIGRATED_TO: Final = "pv.kubernetes.io/migrated-to"
 """The annotation that names the CSI driver that now provisions and deletes the volume."""
 IN_TREE: Final = "kubernetes.io/"
 """The name prefix of in-tree provisioners."""
-_OWN_FINALIZER: Final = "kubernetes.io/pv-controller"
+_IN_TREE_FINALIZER: Final = "kubernetes.io/pv-controller"
 """The finalizer that keeps a volume until the in-tree provisioner has deleted its storage."""
 _DRIVER_FINALIZER: Final = "external-provisioner.volume.kubernetes.io/finalizer"
 
@@ -53,9 +53,9 @@ def _desired_finalizers(volume: PersistentVolume, provisioner: str) -> tuple[str
     held = volume.metadata.finalizers
     if not provisioner.startswith(IN_TREE):
         return held
-    without = tuple(each for each in held if each != _OWN_FINALIZER)
+    without = tuple(each for each in held if each != _IN_TREE_FINALIZER)
     if provisioner in DRIVERS:
         return without
     is_ours = volume.spec.persistent_volume_reclaim_policy == "Delete"
-    found = (held if _OWN_FINALIZER in held else (*held, _OWN_FINALIZER)) if is_ours else without
+    found = (held if _IN_TREE_FINALIZER in held else (*held, _IN_TREE_FINALIZER)) if is_ours else without
     return tuple(each for each in found if each != _DRIVER_FINALIZER)

@@ -31,10 +31,10 @@ from kube.controllers.volume.pods import BY_CLAIM, INDEX, have_containers_stoppe
 CLAIM_FINALIZER: Final = "kubernetes.io/pvc-protection"
 VOLUME_FINALIZER: Final = "kubernetes.io/pv-protection"
 CLASS_FINALIZER: Final = "kubernetes.io/vac-protection"
-_IN_USE: Final = PersistentVolumeClaimCondition(
+_IN_USE_CONDITION: Final = PersistentVolumeClaimCondition(
     type="Unused", status="False", reason="PodUsingPVC", message="A pod is currently referencing this PVC"
 )
-_UNUSED: Final = PersistentVolumeClaimCondition(
+_UNUSED_CONDITION: Final = PersistentVolumeClaimCondition(
     type="Unused",
     status="True",
     reason="NoPodsUsingPVC",
@@ -118,7 +118,7 @@ class ClaimProtection:
         if claim.metadata.deletion_timestamp is not None or claim.status.phase != BOUND:
             return
         is_used = any(_pod_needs_claim(pod, claim) for pod in self._pods.by_index(BY_CLAIM, key))
-        wanted = _IN_USE if is_used else _UNUSED
+        wanted = _IN_USE_CONDITION if is_used else _UNUSED_CONDITION
         held = find_condition(claim.status.conditions, wanted.type)
         if held is None or held.status != wanted.status:
             conditions = set_condition(

@@ -28,10 +28,10 @@ SOCKET: Final = "/run/containerd/containerd.sock"
 PLUGINS: Final = ("opt/cni/bin", "usr/lib/cni", "usr/libexec/cni")
 """The directories in which CNI plugins may be installed, relative to the root directory."""
 _START_SECONDS: Final = 20.0
-_ENDED: Final = "containerd has ended"
-_UNUSED: Final = ("aufs", "btrfs", "devmapper", "zfs")
+_EXIT_LOG_LINE: Final = "containerd has ended"
+_DISABLED_SNAPSHOTTERS: Final = ("aufs", "btrfs", "devmapper", "zfs")
 
-_OWN_STATE: Final = """
+_PRIVATE_VAR_LIB_SCRIPT: Final = """
 exec 9<"$0" 8<"${1:-$0}"    # the folders of the node and of claims stay visible even if they lie below /var/lib
 mount -t tmpfs state /var/lib
 mkdir -p "$0"
@@ -40,7 +40,7 @@ mount --no-canonicalize --bind /proc/self/fd/9 "$0"
 """
 """A script that gives the node a private /var/lib, because CNI stores its state in /var/lib/cni."""
 
-_RESOLVER: Final = """
+_RESOLV_CONF_SCRIPT: Final = """
 cat >/run/resolv.conf
 file=$(readlink -m /etc/resolv.conf)
 case $file in /run/*) mkdir -p "${file%/*}"; touch "$file" ;; esac
@@ -50,9 +50,9 @@ case $file in /run/*) mkdir -p "${file%/*}"; touch "$file" ;; esac
 /run. The node has its own /run, so the script creates the symlink's target there.
 """
 
-_RUN: Final = f"""
+_RUN_CONTAINERD_SCRIPT: Final = f"""
 cd "$0"
-setsid --fork sh -c 'while :; do containerd --config config.toml; echo {_ENDED}; sleep 0.5; done' >log 2>&1 </dev/null
+setsid --fork sh -c 'while :; do containerd --config config.toml; echo {_EXIT_LOG_LINE}; sleep 0.5; done' >log 2>&1 </dev/null
 """
 """A script that restarts containerd whenever it exits. Containers keep running in the meantime."""
 
@@ -84,7 +84,7 @@ runtime_type = "io.containerd.runc.v2"
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc.options]
 BinaryName = {engine}
 """
-_NETWORK: Final = {
+_CNI_CONFIG_TEMPLATE: Final = {
     "cniVersion": "0.4.0",
     "name": "pods",
     "plugins": [
@@ -105,7 +105,7 @@ _NETWORK: Final = {
 def find_missing_executables() -> list[str]:
     """Returns the programs that containerd needs and that are not installed on this host."""
     names = programs.find_missing_programs(
-        "containerd", "ctr", programs.ENGINE, path=os.environ.get("PATH", "")
+        "containerd", "ctr", programs.OCI_RUNTIME_PROGRAMS, path=os.environ.get("PATH", "")
     )
     if not has_static_busybox():
         names.append(programs.STATIC_BUSYBOX)
@@ -147,17 +147,20 @@ class ContainerdDaemon:
         self._directory.mkdir(exist_ok=True)
         self._write_config()
         visible = [str(each.absolute()) for each in (self.machine.folder, self._volumes) if each is not None]
-        await self.machine.run("sh", "-ec", _OWN_STATE, *visible)
+        await self.machine.run("sh", "-ec", _PRIVATE_VAR_LIB_SCRIPT, *visible)
         # Do not capture the output with pipes. containerd would inherit them and keep them open, so reading
         # would never finish.
         starter = await self.machine.spawn(
-            *("sh", "-c", _RUN, str(self._directory)), stdin=DEVNULL, stdout=DEVNULL, stderr=DEVNULL
+            *("sh", "-c", _RUN_CONTAINERD_SCRIPT, str(self._directory)),
+            stdin=DEVNULL,
+            stdout=DEVNULL,
+            stderr=DEVNULL,
         )
         await starter.wait()
         deadline = self._clock.monotonic() + _START_SECONDS
         while not self._is_listening():
             *_, last = ("", *self._log.read_text("utf-8", "replace").splitlines())
-            if last == _ENDED or self._clock.monotonic() > deadline:
+            if last == _EXIT_LOG_LINE or self._clock.monotonic() > deadline:
                 await self.machine.close()
                 raise RuntimeServiceError(f"containerd failed to start: see {self._log}")
             await self._clock.sleep(0.01)
@@ -166,14 +169,14 @@ class ContainerdDaemon:
         """Installs the node's ``/etc/resolv.conf``, which containerd uses to resolve registries. Raises
         MachineError.
         """
-        await self.machine.run("sh", "-ec", _RESOLVER, stdin=resolv_conf.encode())
+        await self.machine.run("sh", "-ec", _RESOLV_CONF_SCRIPT, stdin=resolv_conf.encode())
 
     def _write_config(self) -> None:
         template = self._directory / "network.json"
-        template.write_text(json.dumps(_NETWORK, indent=2), "utf-8")
+        template.write_text(json.dumps(_CNI_CONFIG_TEMPLATE, indent=2), "utf-8")
         values = {
             "root": str(self._directory / "root"),
-            "disabled": [f"io.containerd.snapshotter.v1.{name}" for name in _UNUSED]
+            "disabled": [f"io.containerd.snapshotter.v1.{name}" for name in _DISABLED_SNAPSHOTTERS]
             + ["io.containerd.internal.v1.opt"],
             "pause": PAUSE,
             "hosts": str(self._hosts),

@@ -17,7 +17,7 @@ POD_UID: Final = "io.kubernetes.pod.uid"
 """The label with which the kubelet marks the containers of a pod."""
 RELIST_SECONDS: Final = 1.0
 
-_TYPES: Final = {
+_EVENT_TYPE_BY_STATE: Final = {
     ContainerState.CREATED: EventType.CREATED,
     ContainerState.RUNNING: EventType.STARTED,
     ContainerState.EXITED: EventType.STOPPED,
@@ -69,7 +69,7 @@ class ContainerEvents:
     async def _list_containers(self) -> Known:
         response = await self._client.call("RuntimeService/ListContainers")
         return {
-            each.id: (each.labels.get(POD_UID, ""), _TYPES[each.state])
+            each.id: (each.labels.get(POD_UID, ""), _EVENT_TYPE_BY_STATE[each.state])
             for each in decode_first_field(tuple[Container, ...], response)
         }
 

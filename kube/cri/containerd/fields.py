@@ -53,7 +53,7 @@ class Container(msgspec.Struct, frozen=True):
     labels: Mapping[str, str]
 
 
-_SECURITY: Final = {
+_SECURITY_CONTEXT_FIELDS: Final = {
     "sandbox": "namespace_options=1 selinux_options=2 run_as_user=3 run_as_group=8 readonly_rootfs=4 "
     "supplemental_groups=5 supplemental_groups_policy=11 privileged=6 seccomp=9 apparmor=10",
     "container": "namespace_options=3 selinux_options=4 run_as_user=5 run_as_group=12 readonly_rootfs=7 "
@@ -79,8 +79,8 @@ FIELDS: Final[Mapping[type[msgspec.Struct], str]] = {
     interface.ContainerEvent: "container_id=1 type=2 created_at=3 pod_uid=4.2.2",
     interface.AuthConfig: "username=1 password=2 server_address=4 identity_token=5 registry_token=6",
     interface.Image: "id=1 repo_tags=2 repo_digests=3 size=4 uid=5 username=6 pinned=8",
-    linux.LinuxSandboxSecurityContext: _SECURITY["sandbox"],
-    linux.LinuxContainerSecurityContext: _SECURITY["container"],
+    linux.LinuxSandboxSecurityContext: _SECURITY_CONTEXT_FIELDS["sandbox"],
+    linux.LinuxContainerSecurityContext: _SECURITY_CONTEXT_FIELDS["container"],
     stats.CpuUsage: "timestamp=1 usage_core_nano_seconds=2 usage_nano_cores=3",
     stats.MemoryUsage: "timestamp=1 working_set_bytes=2 available_bytes=3 usage_bytes=4 rss_bytes=5 page_faults=6 "
     "major_page_faults=7",

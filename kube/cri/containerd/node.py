@@ -17,7 +17,7 @@ from kube.cri.containerd.streams import CRIStreams
 from kube.cri.host import programs
 from kube.cri.interface import ContainerConfig, ImageSpec, PodSandboxConfig, RuntimeServiceError
 from kube.cri.linux import LinuxPodSandboxConfig
-from kube.cri.node_runtime import TRIAL_LIMITS, NodeRuntimeOptions
+from kube.cri.node_runtime import TEST_CONTAINER_LIMITS, NodeRuntimeOptions
 from kube.cri.registries import RegistrySettings
 from kube.cri.stream_client import Dial
 
@@ -121,5 +121,5 @@ async def _run_test_pod(node: ContainerdNode) -> None:
     pod = PodSandboxConfig("trial", "trial", "trial", linux=linux)
     node.runtime.set_pod_cidr("10.244.0.0/24")
     sandbox = await node.runtime.run_pod_sandbox(pod)
-    config = ContainerConfig("trial", PAUSE, PAUSE, linux=TRIAL_LIMITS)
+    config = ContainerConfig("trial", PAUSE, PAUSE, linux=TEST_CONTAINER_LIMITS)
     await node.runtime.start_container(await node.runtime.create_container(sandbox, config, pod))

@@ -13,7 +13,7 @@ from platform import machine
 from typing import Any, Final
 
 PAUSE: Final = "localhost/pause:1"
-_HEADERS: Final = 2048
+_ELF_HEADER_SCAN_BYTES: Final = 2048
 _ARCHITECTURES: Final = {"x86_64": "amd64", "aarch64": "arm64"}
 
 
@@ -22,7 +22,7 @@ def has_static_busybox() -> bool:
     libraries. The check looks for a dynamic loader path after the ELF headers.
     """
     path = shutil.which("busybox")
-    return path is not None and b"/ld-" not in Path(path).read_bytes()[:_HEADERS]
+    return path is not None and b"/ld-" not in Path(path).read_bytes()[:_ELF_HEADER_SCAN_BYTES]
 
 
 def write_pause_image(target: Path) -> None:

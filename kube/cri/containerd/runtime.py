@@ -46,7 +46,7 @@ POD_NAME: Final = "io.kubernetes.pod.name"
 POD_NAMESPACE: Final = "io.kubernetes.pod.namespace"
 CONTAINER_NAME: Final = "io.kubernetes.container.name"
 
-_NOT_READY: Final = {
+_NOT_READY_MESSAGES: Final = {
     "RuntimeReady": "container runtime not ready",
     "NetworkReady": "container runtime network not ready",
 }
@@ -122,8 +122,8 @@ class CRIRuntime:
         except CRICallError:
             return "container runtime is down"
         for condition in decode_first_field(tuple[RuntimeCondition, ...], status):
-            if condition.type in _NOT_READY and not condition.status:
-                return f"{_NOT_READY[condition.type]}: {condition}"
+            if condition.type in _NOT_READY_MESSAGES and not condition.status:
+                return f"{_NOT_READY_MESSAGES[condition.type]}: {condition}"
         return ""
 
     # Sandboxes

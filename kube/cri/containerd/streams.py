@@ -18,8 +18,8 @@ from kube.cri.interface import ContainerState, NotFoundError, RuntimeServiceErro
 from kube.cri.log_file import ContainerLogFile
 from kube.cri.relay import PodPortRelay
 from kube.cri.stream_client import (
-    COMMANDS,
-    PORTS,
+    PORT_FORWARD_PROTOCOL,
+    REMOTE_COMMAND_PROTOCOL,
     Dial,
     Streams,
     forward_port,
@@ -72,7 +72,7 @@ class CRIStreams:
     async def _run_exec_or_attach_stream(self, terminal: Terminal, method: str, *arguments: object) -> int:
         url = decode_first_field(str, await self._client.call(f"RuntimeService/{method}", *arguments))
         try:
-            async with open_spdy_channels(url, COMMANDS, dial=self.dial) as channels:
+            async with open_spdy_channels(url, REMOTE_COMMAND_PROTOCOL, dial=self.dial) as channels:
                 return await run_remote_command(channels, terminal)
         except TimeoutError:
             raise RuntimeServiceError(f"the runtime's streaming server does not respond at {url}") from None
@@ -106,7 +106,7 @@ class CRIStreams:
     ) -> None:
         reader, writer = await asyncio.open_connection(sock=connection)
         try:
-            async with open_spdy_channels(url, PORTS, dial=self.dial) as channels:
+            async with open_spdy_channels(url, PORT_FORWARD_PROTOCOL, dial=self.dial) as channels:
                 await forward_port(channels, port, reader, writer)
         except (OSError, RuntimeServiceError) as error:
             client.set_exception(error)

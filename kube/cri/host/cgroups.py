@@ -10,7 +10,7 @@ from kube.cri.host.finding import HostFinding, UnsupportedHostError
 
 ROOT: Final = Path("/sys/fs/cgroup")
 _REQUIRED_CONTROLLERS: Final = ("cpu", "memory")
-_MOVE_PROCESSES: Final = (
+_MOVE_PROCESSES_COMMAND: Final = (
     "(cd /sys/fs/cgroup && mkdir -p init && for p in $(cat cgroup.procs); do echo $p 2>/dev/null >init/cgroup.procs; done;"
     " echo +cpu +memory >cgroup.subtree_control)"
 )
@@ -51,7 +51,9 @@ def require_cgroup_controllers() -> None:
         raise UnsupportedHostError(HostFinding(f"root can't create cgroups in {ROOT}", remedy))
     if is_nested and _read_cgroup_file_words("cgroup.procs"):
         text = "the cgroup of this container has processes, so the kernel allows no limits below it"
-        raise UnsupportedHostError(HostFinding(text, "Move them into a group of their own", _MOVE_PROCESSES))
+        raise UnsupportedHostError(
+            HostFinding(text, "Move them into a group of their own", _MOVE_PROCESSES_COMMAND)
+        )
 
 
 @contextmanager

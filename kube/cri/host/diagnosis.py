@@ -7,7 +7,7 @@ from kube.cri.host.finding import HostFinding, UnsupportedHostError, with_sudo
 from kube.cri.host.user_namespace import diagnose_userns_error
 
 _SYS_ADMIN: Final = 1 << 21
-_NO_UPPER_LAYER: Final = ("overlay", "nfs", "cifs", "9p", "virtiofs", "fuse", "ecryptfs")
+_UNSUPPORTED_UPPERDIR_FS_TYPES: Final = ("overlay", "nfs", "cifs", "9p", "virtiofs", "fuse", "ecryptfs")
 """Prefixes of the file system types that overlayfs can't use for a writable layer."""
 _TMPFS_MOUNT_POINT: Final = "/mnt/kube"
 
@@ -26,7 +26,7 @@ def diagnose_failure(message: str, folder: Path) -> HostFinding:
     return (
         of_overlay
         or diagnose_userns_error(message)
-        or _diagnose_root_only_namespace(message)
+        or _diagnose_single_id_userns(message)
         or HostFinding(message)
     )
 
@@ -34,7 +34,7 @@ def diagnose_failure(message: str, folder: Path) -> HostFinding:
 def check_overlay_support(folder: Path) -> HostFinding | None:
     """Returns a finding if the directory's file system can't hold container layers, otherwise None."""
     kind = _get_file_system_type(folder)
-    if not kind.startswith(_NO_UPPER_LAYER):
+    if not kind.startswith(_UNSUPPORTED_UPPERDIR_FS_TYPES):
         return None
     mount = f"{with_sudo(f'mkdir -p {_TMPFS_MOUNT_POINT}')} && {with_sudo(f'mount -t tmpfs kube {_TMPFS_MOUNT_POINT}')}"
     return HostFinding(
@@ -44,7 +44,7 @@ def check_overlay_support(folder: Path) -> HostFinding | None:
     )
 
 
-def _diagnose_root_only_namespace(message: str) -> HostFinding | None:
+def _diagnose_single_id_userns(message: str) -> HostFinding | None:
     if Path("/proc/self/gid_map").read_text().split()[2::3] == ["1"]:
         remedy = "Create the namespace with unshare --map-auto, or run kube outside of it"
         return HostFinding(f"{message} (this user namespace has no other users than root)", remedy)

@@ -7,7 +7,7 @@ from typing import Final
 
 from kube.cri.host.finding import HostFinding, UnsupportedHostError, is_root, with_sudo
 
-ENGINE: Final = "crun or runc"
+OCI_RUNTIME_PROGRAMS: Final = "crun or runc"
 STATIC_BUSYBOX: Final = "a static busybox"
 CNI_PLUGINS: Final = "the CNI plugins"
 _SBIN_DIRS: Final = ("/usr/local/sbin", "/usr/sbin", "/sbin")
@@ -23,7 +23,7 @@ _PACKAGES: Final = {
     "nft": ("nftables", "nftables"),
     STATIC_BUSYBOX: ("busybox-static", "busybox"),
     "ctr": ("containerd", "containerd"),
-    ENGINE: ("crun", "crun"),
+    OCI_RUNTIME_PROGRAMS: ("crun", "crun"),
     CNI_PLUGINS: ("containernetworking-plugins", "containernetworking-plugins"),
 }
 """Maps each program to its apt and dnf package names. For unlisted programs, the package has the program's name."""

@@ -21,8 +21,8 @@ _USERNS_SYSCTLS: Final = (
 and later enable the AppArmor one, which lets users create a namespace but gives them no capabilities in it.
 """
 _SUBID_FILES: Final = (Path("/etc/subuid"), Path("/etc/subgid"))
-_IDS: Final = 65536
-_FIRST_ID: Final = 100_000
+_SUBORDINATE_ID_COUNT: Final = 65536
+_FIRST_SUBORDINATE_ID: Final = 100_000
 
 
 def in_user_namespace() -> bool:
@@ -67,8 +67,8 @@ def _check_subordinate_ids() -> HostFinding | None:
     if all(any(row[0] == user for row in table) for table in tables):
         return None
     ends = [int(row[1]) + int(row[2]) for table in tables for row in table if (row[1] + row[2]).isdecimal()]
-    first = max((_FIRST_ID, *ends))
-    ids = f"{first}-{first + _IDS - 1}"
+    first = max((_FIRST_SUBORDINATE_ID, *ends))
+    ids = f"{first}-{first + _SUBORDINATE_ID_COUNT - 1}"
     return HostFinding(
         "you have no range of IDs for the users of containers in /etc/subuid and /etc/subgid",
         "Add one",

@@ -28,7 +28,7 @@ from kube.cri.images.documents import (
 from kube.cri.images.unpack import SizeLimitedTarInfo
 
 _REF_NAME: Final = "org.opencontainers.image.ref.name"
-_FULL_NAMES: Final = ("io.containerd.image.name", "com.docker.official-images.full-name")
+_IMAGE_NAME_ANNOTATIONS: Final = ("io.containerd.image.name", "com.docker.official-images.full-name")
 _MAX_METADATA: Final = 32 << 20
 """The maximum total bytes of tar headers and manifests to keep in memory. A small compressed archive could
 otherwise exhaust memory.
@@ -102,7 +102,7 @@ class Archive:
             manifest = parse_manifest_or_index(self._read_blob(descriptor))
         if isinstance(manifest, ImageIndex):
             raise ImageError("nested image indexes are not supported")
-        full = next((annotations[key] for key in _FULL_NAMES if key in annotations), "")
+        full = next((annotations[key] for key in _IMAGE_NAME_ANNOTATIONS if key in annotations), "")
         name = full or annotations.get(_REF_NAME, "")
         return ArchivedImage(
             id=manifest.config.digest,

@@ -16,8 +16,8 @@ from kube.cri.images.documents import ImageError
 from kube.cri.images.requests import RegistryHTTPClient, get_url_origin, parse_url_verbatim
 from kube.cri.interface import AuthConfig
 
-_PARAMETER: Final = re.compile(r'(\w+)=(?:"([^"]*)"|([^\s,]*))')
-_TOKEN_MAX: Final = 1024 * 1024
+_CHALLENGE_PARAMETER_PATTERN: Final = re.compile(r'(\w+)=(?:"([^"]*)"|([^\s,]*))')
+_MAX_TOKEN_RESPONSE_BYTES: Final = 1024 * 1024
 
 
 class AccessDeniedError(ImageError):
@@ -41,7 +41,10 @@ def parse_challenge(headers: Iterable[str]) -> Challenge | None:
     for header in headers:
         scheme, _, rest = header.strip().partition(" ")
         if scheme.lower() in {"basic", "bearer"}:
-            found = {name.lower(): quoted or plain for name, quoted, plain in _PARAMETER.findall(rest)}
+            found = {
+                name.lower(): quoted or plain
+                for name, quoted, plain in _CHALLENGE_PARAMETER_PATTERN.findall(rest)
+            }
             return Challenge(scheme.lower(), found)
     return None
 
@@ -85,7 +88,7 @@ async def _fetch_token(sender: RegistryHTTPClient, challenge: Challenge, auth: A
         if response.status >= 300:
             raise await sender.error_from_response(response)
         try:
-            content = await read_at_most(response.content, _TOKEN_MAX)
+            content = await read_at_most(response.content, _MAX_TOKEN_RESPONSE_BYTES)
         except FAILURES as error:
             raise ImageError(f"unable to read token response: {format_request_error(error)}") from None
     try:

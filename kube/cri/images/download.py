@@ -17,8 +17,8 @@ from kube.cri.images.requests import NetworkError
 Received = Callable[[int], None]
 """A progress callback that receives the number of bytes downloaded so far."""
 
-_BATCH: Final = 1024 * 1024
-_ATTEMPTS: Final = 6
+_WRITE_BATCH_BYTES: Final = 1024 * 1024
+_MAX_ATTEMPTS_WITHOUT_PROGRESS: Final = 6
 """A download fails after this many consecutive attempts that receive no data."""
 _RETRY_BACKOFF: Final = Backoff(0.05, 1.0)
 
@@ -42,7 +42,7 @@ async def download(
                 reason = error
             if file.size > before:
                 pauses.reset()
-            elif pauses.attempts == _ATTEMPTS:
+            elif pauses.attempts == _MAX_ATTEMPTS_WITHOUT_PROGRESS:
                 raise ImageError(f"failed to copy: {reason}")
             if file.size < descriptor.size:
                 await clock.sleep(pauses.next())
@@ -67,7 +67,7 @@ async def _stream_to_file(
         async with repository.stream_blob(descriptor, file.size) as chunks:
             async for chunk in chunks:
                 batch += chunk
-                if len(batch) >= _BATCH:
+                if len(batch) >= _WRITE_BATCH_BYTES:
                     full, batch = batch, bytearray()
                     await to_thread(file.append, full)
                     received(file.size)
@@ -85,7 +85,7 @@ class _PartialLayerDownload:
         self._hash = hashlib.new(self._algorithm)
         self._file = path.open("a+b")
         self._file.seek(0)
-        while data := self._file.read(_BATCH):
+        while data := self._file.read(_WRITE_BATCH_BYTES):
             self._hash.update(data)
         self.size = self._file.tell()
         if self.size > self._wanted:

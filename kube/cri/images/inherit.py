@@ -18,7 +18,7 @@ from typing import Final
 
 assert sys.platform == "linux"
 
-_OVERLAY: Final = ("trusted.overlay.", "user.overlay.")
+_OVERLAY_XATTR_PREFIXES: Final = ("trusted.overlay.", "user.overlay.")
 
 Attributes = tuple[int, int, int, dict[str, bytes]]
 """Mode, user, group and extended attributes."""
@@ -47,7 +47,7 @@ class UnpackedImageLayer:
     def read_file_attributes(self, path: str) -> Attributes:
         place = f"{self._files}{path}"
         status = os.lstat(place)
-        names = [name for name in os.listxattr(place) if not name.startswith(_OVERLAY)]
+        names = [name for name in os.listxattr(place) if not name.startswith(_OVERLAY_XATTR_PREFIXES)]
         return (
             stat.S_IMODE(status.st_mode),
             status.st_uid,

@@ -18,7 +18,7 @@ from kube.cri.images.layers import build_directory_attribute_layer, delete_direc
 
 T = TypeVar("T")
 
-PARALLEL: Final = 3
+MAX_CONCURRENT_LAYERS: Final = 3
 """The maximum number of an image's layers that are fetched and unpacked concurrently, as in containerd."""
 
 
@@ -79,7 +79,7 @@ class ImageInstaller:
         self._contents = contents
         self._fetch = fetch
         self._watcher = watcher
-        self._semaphore = asyncio.Semaphore(PARALLEL)
+        self._semaphore = asyncio.Semaphore(MAX_CONCURRENT_LAYERS)
 
     async def run(self, tags: tuple[str, ...], digests: tuple[str, ...]) -> ImageRecord:
         """Installs all layers, then registers the image under the given tags and digests."""

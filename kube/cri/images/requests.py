@@ -36,11 +36,11 @@ _RETRIES: Final = 4
 _RETRY_BACKOFF: Final = Backoff(0.05, 1.0)
 _MAX_RETRY_WAIT: Final = 60.0
 """The total seconds that one request may spend waiting between retries. The kubelet's back-off handles longer waits."""
-_TRANSIENT: Final = frozenset({408, 429, 500, 502, 503, 504})
+_RETRYABLE_STATUS_CODES: Final = frozenset({408, 429, 500, 502, 503, 504})
 _TIMEOUT: Final = aiohttp.ClientTimeout(total=None, sock_connect=30, sock_read=60)
-_NO_TLS: Final = ("wrong version number", "record layer failure", "packet length too long")
+_PLAIN_HTTP_SSL_ERRORS: Final = ("wrong version number", "record layer failure", "packet length too long")
 """The errors that various OpenSSL versions report when a server responds with plain HTTP."""
-_ERROR_BYTES: Final = 64 * 1024
+_MAX_ERROR_BODY_BYTES: Final = 64 * 1024
 _MAX_MESSAGE_LENGTH: Final = 500
 """The maximum number of characters of a server's error text to include in a message."""
 
@@ -96,7 +96,7 @@ class RegistryHTTPClient:
                 asked = self._parse_retry_after(response)
                 pause = max(pause, asked)
                 is_lasting = last == response.status >= 500 and not asked
-                if response.status not in _TRANSIENT or is_lasting or pause > patience:
+                if response.status not in _RETRYABLE_STATUS_CODES or is_lasting or pause > patience:
                     return response
                 response.release()
                 last = response.status
@@ -217,7 +217,7 @@ async def _read_error_message(response: aiohttp.ClientResponse) -> str:
     """Returns the response's error text as one line, or an empty string if the body is not a registry JSON error."""
     try:
         body = msgspec.json.decode(
-            await read_at_most(response.content, _ERROR_BYTES), type=_RegistryErrorBody
+            await read_at_most(response.content, _MAX_ERROR_BODY_BYTES), type=_RegistryErrorBody
         )
     except (msgspec.DecodeError, UnicodeDecodeError, *FAILURES):
         return ""
@@ -241,6 +241,6 @@ def _classify_error(error: Exception) -> type[ImageError]:
 def _tls_error_hint(failure: str) -> str:
     if failure.endswith("unknown authority"):
         return "; add the CA to the system's trust store, or name its file in SSL_CERT_FILE"
-    if failure.endswith(_NO_TLS):
+    if failure.endswith(_PLAIN_HTTP_SSL_ERRORS):
         return "; if the registry has no TLS, name it with --plain-http, or with plain_http= of Cluster"
     return ""

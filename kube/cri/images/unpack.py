@@ -33,16 +33,19 @@ CHUNK: Final = 1024 * 1024
 _BLOCK: Final = 512
 _EXTENDED_HEADERS: Final = b"LKxgX"
 """The tar entry types that hold long names and attributes for other entries."""
-_HEADER_MAX: Final = 1024 * 1024
-_CHAINED_MAX: Final = 8
+_MAX_HEADER_BYTES: Final = 1024 * 1024
+_MAX_EXTENDED_HEADERS: Final = 8
 """The maximum number of extended headers per entry. ``tarfile`` reads them recursively and keeps them all in memory."""
-_ZSTD: Final = (b"\x28\xb5\x2f\xfd", *(bytes((first, 0x2A, 0x4D, 0x18)) for first in range(0x50, 0x60)))
+_ZSTD_MAGIC_NUMBERS: Final = (
+    b"\x28\xb5\x2f\xfd",
+    *(bytes((first, 0x2A, 0x4D, 0x18)) for first in range(0x50, 0x60)),
+)
 """The magic numbers of a zstd frame and of the skippable frames in which image builders store metadata."""
 _SET_DEATH_SIGNAL: Final = 1
 _ID_MAX: Final = 2**32 - 2
 _TIME_MAX: Final = 2**33
-_XATTR: Final = "SCHILY.xattr."
-_OVERLAY: Final = ("trusted.", "user.overlay.")
+_PAX_XATTR_PREFIX: Final = "SCHILY.xattr."
+_FORBIDDEN_XATTR_PREFIXES: Final = ("trusted.", "user.overlay.")
 """Prefixes of the extended attributes that the kernel or overlayfs interprets. A layer must not set these."""
 _MAX_DISK_FRACTION: Final = 0.9
 """The fraction of the free disk space and free inodes that one layer may use."""
@@ -72,7 +75,9 @@ class SizeLimitedTarInfo(tarfile.TarInfo):
         """Overrides a ``tarfile`` hook that runs after the first block of each tar header is read."""
         state = vars(archive)
         state["chained"] = state.get("chained", 0) + 1 if self.type in _EXTENDED_HEADERS else 0
-        if state["chained"] and (state["chained"] > _CHAINED_MAX or not 0 <= self.size <= _HEADER_MAX):
+        if state["chained"] and (
+            state["chained"] > _MAX_EXTENDED_HEADERS or not 0 <= self.size <= _MAX_HEADER_BYTES
+        ):
             raise tarfile.TarError("archive/tar: header field too long")
         source = state["fileobj"]
         if state["chained"] or self.type == tarfile.GNUTYPE_SPARSE:
@@ -91,7 +96,7 @@ class _SizeLimitedTarHeaderStream:
     """
 
     def __init__(self, source: IO[bytes]) -> None:
-        self._source, self._left = source, 3 * _HEADER_MAX
+        self._source, self._left = source, 3 * _MAX_HEADER_BYTES
         self.tell, self.seek = source.tell, source.seek
 
     def read(self, size: int) -> bytes:
@@ -152,7 +157,7 @@ def open_decompressed(source: IO[bytes]) -> IO[bytes]:
     source.seek(0)
     if start.startswith(b"\x1f\x8b"):
         return cast("IO[bytes]", gzip.GzipFile(fileobj=source))
-    if start in _ZSTD:
+    if start in _ZSTD_MAGIC_NUMBERS:
         try:
             library = import_module("compression.zstd" if sys.version_info >= (3, 14) else "backports.zstd")
         except ImportError:
@@ -289,8 +294,12 @@ class LayerExtractor:
         if not entry.issym():
             os.chmod(path, entry.mode & 0o7777)  # noqa: PTH101  # faster than pathlib
         for key, value in entry.pax_headers.items():
-            if key.startswith(_XATTR) and not key.removeprefix(_XATTR).startswith(_OVERLAY):
-                _set_xattr(path, key.removeprefix(_XATTR), value.encode("utf-8", "surrogateescape"))
+            if key.startswith(_PAX_XATTR_PREFIX) and not key.removeprefix(_PAX_XATTR_PREFIX).startswith(
+                _FORBIDDEN_XATTR_PREFIXES
+            ):
+                _set_xattr(
+                    path, key.removeprefix(_PAX_XATTR_PREFIX), value.encode("utf-8", "surrogateescape")
+                )
         os.utime(path, ns=(_mtime_ns(entry), _mtime_ns(entry)), follow_symlinks=False)
 
 

@@ -13,8 +13,8 @@ INGRESS: Final = "kubernetes.io/ingress-bandwidth"
 EGRESS: Final = "kubernetes.io/egress-bandwidth"
 
 _NANO: Final = 10**9
-_SMALLEST: Final = 10**3
-_LARGEST: Final = 10**15
+_MIN_BITS_PER_SECOND: Final = 10**3
+_MAX_BITS_PER_SECOND: Final = 10**15
 _BURST_SECONDS: Final = 0.01
 _SMALLEST_BURST: Final = 16 * 1024
 """The minimum burst in bytes, large enough for the biggest packets on common networks."""
@@ -40,8 +40,8 @@ def _parse_rate(text: str) -> int:
         rate = -(-parse_quantity(Quantity(text)) // _NANO)
     except QuantityError as error:
         raise RuntimeServiceError(str(error)) from None
-    if rate < _SMALLEST:
+    if rate < _MIN_BITS_PER_SECOND:
         raise RuntimeServiceError("resource is unreasonably small (< 1kbit)")
-    if rate > _LARGEST:
+    if rate > _MAX_BITS_PER_SECOND:
         raise RuntimeServiceError("resource is unreasonably large (> 1Pbit)")
     return rate

@@ -12,27 +12,30 @@ from kube.cri.interface import PortMapping
 from kube.cri.network.nftables import Chain, NftablesSet, Table
 
 NAME: Final = "inet kube-host-ports"
-SETUP: Final = "echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet"
+ENABLE_ROUTE_LOCALNET: Final = "echo 1 > /proc/sys/net/ipv4/conf/all/route_localnet"
 """A shell command to run after the table is first created."""
 
-_TYPES: Final = {"ip": "ipv4_addr", "ip6": "ipv6_addr"}
-_ROUTES: Final = tuple(
+_ADDRESS_TYPE_BY_FAMILY: Final = {"ip": "ipv4_addr", "ip6": "ipv6_addr"}
+_DNAT_RULES: Final = tuple(
     rule
-    for family in _TYPES
+    for family in _ADDRESS_TYPE_BY_FAMILY
     for rule in (
         f"dnat {family} to {family} daddr . meta l4proto . th dport map @one-address-{family}",
         f"fib daddr type local dnat {family} to meta l4proto . th dport map @any-address-{family}",
     )
 )
 _CHAINS: Final = {
-    "host-ports": Chain(_ROUTES),
+    "host-ports": Chain(_DNAT_RULES),
     "prerouting": Chain(("jump host-ports",), "type nat hook prerouting priority -100;"),
     "output": Chain(("jump host-ports",), "type nat hook output priority -100;"),
     # Masquerade connections from a pod to its own host port, and from localhost. Otherwise, the replies would
     # bypass the node.
     "postrouting": Chain(
         (
-            *(f"{family} saddr . {family} daddr @itself-{family} masquerade" for family in _TYPES),
+            *(
+                f"{family} saddr . {family} daddr @itself-{family} masquerade"
+                for family in _ADDRESS_TYPE_BY_FAMILY
+            ),
             'oifname != "lo" ip saddr 127.0.0.0/8 masquerade',
         ),
         "type nat hook postrouting priority 100;",
@@ -46,14 +49,14 @@ _CHAINS: Final = {
 }
 _SETS: Final = {
     name: type_
-    for family, address in _TYPES.items()
+    for family, address in _ADDRESS_TYPE_BY_FAMILY.items()
     for name, type_ in (
         (f"one-address-{family}", f"{address} . inet_proto . inet_service : {address} . inet_service"),
         (f"any-address-{family}", f"inet_proto . inet_service : {address} . inet_service"),
         (f"itself-{family}", f"{address} . {address}"),
     )
 }
-EMPTY: Final = Table({name: NftablesSet(type_) for name, type_ in _SETS.items()}, _CHAINS)
+TABLE_WITHOUT_HOST_PORTS: Final = Table({name: NftablesSet(type_) for name, type_ in _SETS.items()}, _CHAINS)
 
 
 def add_host_ports(table: Table, ips: Iterable[str], ports: Iterable[PortMapping]) -> Table:
@@ -97,7 +100,7 @@ def parse_nft_table_json(listing: bytes) -> Table:
                 elements[found["name"]] = {
                     _format_element(key): _format_element(value) for key, value in pairs
                 }
-    return _replace_set_elements(EMPTY, elements)
+    return _replace_set_elements(TABLE_WITHOUT_HOST_PORTS, elements)
 
 
 def _replace_set_elements(table: Table, elements: Mapping[str, Mapping[str, str]]) -> Table:

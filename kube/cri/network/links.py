@@ -13,7 +13,7 @@ from typing import Final
 
 import msgspec
 
-ROUTING: Final = """\
+ENABLE_ROUTING_SCRIPT: Final = """\
 cd /proc/sys/net
 echo 1 > ipv4/ip_forward
 echo 1 > ipv4/conf/default/rp_filter  # drops packets whose source is not at the link's other end
@@ -62,11 +62,11 @@ class VethLink(msgspec.Struct, frozen=True):
         return commands
 
 
-LIST: Final = ("ip", "-json", "link", "show", "type", "veth")
+LIST_VETH_LINKS_COMMAND: Final = ("ip", "-json", "link", "show", "type", "veth")
 
 
 def parse_link_aliases(listing: bytes) -> Mapping[str, Sequence[str]]:
-    """Parses the output of the ``LIST`` command. Returns a map from each interface name to the words of its
+    """Parses the output of the ``LIST_VETH_LINKS_COMMAND`` command. Returns a map from each interface name to the words of its
     alias, oldest interface first.
     """
     links = sorted(json.loads(listing or b"[]"), key=lambda link: int(link["ifindex"]))

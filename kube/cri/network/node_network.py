@@ -26,7 +26,9 @@ from kube.cri.relay import TCPProxy
 NODE_CIDRS: Final = ("172.30.0.0/20", "fd00:172:30::/64")
 """The default node CIDRs, chosen to avoid the common pod and Service ranges."""
 _RESOLV_CONF: Final = Path("/etc/resolv.conf")
-_ON_LOOPBACK: Final = re.compile(r"^[ \t]*nameserver[ \t]+(127\.\S+|::1|0\.0\.0\.0)(?!\S)", re.MULTILINE)
+_LOOPBACK_NAMESERVER_PATTERN: Final = re.compile(
+    r"^[ \t]*nameserver[ \t]+(127\.\S+|::1|0\.0\.0\.0)(?!\S)", re.MULTILINE
+)
 _LOG: Final = get_logger(__name__)
 
 
@@ -70,18 +72,22 @@ class NodeNetwork:
             f"ip {links.unreachable_route_command(cidr)}" for cidr in (*self._cidrs, *self._other_cidrs)
         ]
         await self.router.run(
-            "sh", "-e", stdin=_join_commands((links.ROUTING, *commands, outbound_packets.SETUP))
+            "sh",
+            "-e",
+            stdin=_join_commands(
+                (links.ENABLE_ROUTING_SCRIPT, *commands, outbound_packets.DEFAULT_ROUTE_SCRIPT)
+            ),
         )
         self._packets.start_relaying(
             [
                 await self.router.open_socket(outbound_packets.PACKET_SOCKET, socket.SOCK_DGRAM)
-                for _ in outbound_packets.FAMILIES
+                for _ in outbound_packets.IP_ETHER_TYPES
             ]
         )
         for listening in await self.listen(outbound.PORT):
             await self._outbound.start_accepting(listening)
         try:
-            await self.router.run("nft", "-f", "-", stdin=outbound.RULES.encode())
+            await self.router.run("nft", "-f", "-", stdin=outbound.TCP_REDIRECT_RULES.encode())
         except MachineError as error:
             _LOG.warning("pods can't reach addresses outside of the cluster", error=str(error))
 
@@ -106,7 +112,7 @@ class NodeNetwork:
         with suppress(MachineError):
             (link,) = json.loads(await machine.run("ip", "-json", "addr", "show", "eth0"))
             return tuple(each["local"] for each in link["addr_info"] if each["scope"] == "global")
-        await machine.run("sh", "-e", stdin=links.ROUTING.encode())
+        await machine.run("sh", "-e", stdin=links.ENABLE_ROUTING_SCRIPT.encode())
         async with self._lock:
             ips = self._node_ips or await self._allocate_node_ips(number)
             link = links.VethLink(f"node{machine.pid}", ips, self.addresses)
@@ -132,7 +138,7 @@ class NodeNetwork:
             text = _RESOLV_CONF.read_text(errors="replace")
         except OSError:  # the host has no name server either
             return ""
-        return _ON_LOOPBACK.sub(f"nameserver {self.addresses[0]}", text)
+        return _LOOPBACK_NAMESERVER_PATTERN.sub(f"nameserver {self.addresses[0]}", text)
 
     async def dial(self, ip: str, port: int) -> socket.socket | None:
         """Connects to a node, which may belong to another process. Returns None if ``ip`` is not a node
@@ -185,7 +191,7 @@ class NodeNetwork:
 
     async def _get_interfaces_by_ip(self) -> dict[str, str]:
         """Returns a map from node IP to the router's interface for it, oldest first."""
-        aliases = links.parse_link_aliases(await self.router.run(*links.LIST))
+        aliases = links.parse_link_aliases(await self.router.run(*links.LIST_VETH_LINKS_COMMAND))
         return {ip: name for name, ips in aliases.items() for ip in ips}
 
     async def _allocate_node_ips(self, number: int) -> tuple[str, ...]:

@@ -14,7 +14,7 @@ from kube.cri.network.outbound_packets import DEVICE
 from kube.cri.relay import Streams
 
 PORT: Final = 15001
-RULES: Final = f"""\
+TCP_REDIRECT_RULES: Final = f"""\
 add table inet outbound
 delete table inet outbound
 table inet outbound {{

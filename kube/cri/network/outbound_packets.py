@@ -13,9 +13,9 @@ from typing import Final
 from zlib import crc32
 
 from kube.cri.network.packets import (
+    ECHO_REPLY_TYPES,
+    ECHO_REQUEST_TYPES,
     ICMP,
-    REPLY,
-    REQUEST,
     UDP,
     Packet,
     build_echo_message,
@@ -24,13 +24,13 @@ from kube.cri.network.packets import (
 )
 
 DEVICE: Final = "outside"
-_PEER: Final = "process"
+_VETH_PEER_NAME: Final = "process"
 _MAC_ADDRESS: Final = "0a:58:00:00:00:01"
-SETUP: Final = f"""\
+DEFAULT_ROUTE_SCRIPT: Final = f"""\
 ip link show {DEVICE} >/dev/null 2>&1 || ip -force -batch - <<END || true  # IPv6 can be off
-link add {DEVICE} address {_MAC_ADDRESS} mtu 65535 gso_max_segs 1 type veth peer name {_PEER} mtu 65535
+link add {DEVICE} address {_MAC_ADDRESS} mtu 65535 gso_max_segs 1 type veth peer name {_VETH_PEER_NAME} mtu 65535
 link set {DEVICE} arp off up
-link set {_PEER} up
+link set {_VETH_PEER_NAME} up
 route add default dev {DEVICE}
 route add ::/0 dev {DEVICE}
 END
@@ -43,14 +43,14 @@ kernel would route them again.
 """
 PACKET_SOCKET: Final = 17
 """``socket.AF_PACKET``, which exists only on Linux."""
-FAMILIES: Final = (0x0800, 0x86DD)
+IP_ETHER_TYPES: Final = (0x0800, 0x86DD)
 """The EtherTypes of IPv4 and IPv6."""
-_FANOUT: Final = 263, 18, struct.pack("=I", 1 | 0x8000 << 16)
+_DEFRAGMENT_SOCKET_OPTION: Final = 263, 18, struct.pack("=I", 1 | 0x8000 << 16)
 """setsockopt arguments (SOL_PACKET, PACKET_FANOUT) that make the kernel reassemble fragments. This works only
 for IPv4, so fragmented IPv6 datagrams are lost.
 """
-_BATCH: Final = 64
-_LARGEST: Final = 65535
+_PACKETS_PER_BATCH: Final = 64
+_MAX_PACKET_BYTES: Final = 65535
 MAX_FLOWS: Final = 1024
 IDLE_SECONDS: Final = 60.0
 
@@ -85,13 +85,13 @@ class _PacketFlow:
 
     def send(self, payload: bytes) -> None:
         """Sends a payload to the server. Raises OSError."""
-        kind = REQUEST.get(self.first.protocol)
+        kind = ECHO_REQUEST_TYPES.get(self.first.protocol)
         self.socket.send(payload if kind is None else build_echo_message(kind, self._identifier, payload))
 
     def receive(self) -> bytes | None:
         """Returns the payload of the next packet, or None if the packet is not a reply to this flow. Raises OSError."""
-        data = self.socket.recv(_LARGEST)
-        kind = REPLY.get(self.first.protocol)
+        data = self.socket.recv(_MAX_PACKET_BYTES)
+        kind = ECHO_REPLY_TYPES.get(self.first.protocol)
         if kind is None:
             return data
         if self.first.protocol == ICMP and data[0] >> 4 == 4:  # raw sockets include the IP header
@@ -113,10 +113,10 @@ class OutboundPacketRelay:
         """
         loop = asyncio.get_running_loop()
         self._links += links
-        for link, family in zip(self._links, FAMILIES, strict=True):
-            link.bind((_PEER, family))
-            if family == FAMILIES[0]:
-                link.setsockopt(*_FANOUT)
+        for link, family in zip(self._links, IP_ETHER_TYPES, strict=True):
+            link.bind((_VETH_PEER_NAME, family))
+            if family == IP_ETHER_TYPES[0]:
+                link.setsockopt(*_DEFRAGMENT_SOCKET_OPTION)
             loop.add_reader(link, self._forward_packets, link)
 
     def close(self) -> None:
@@ -129,8 +129,8 @@ class OutboundPacketRelay:
 
     def _forward_packets(self, link: socket.socket) -> None:
         with suppress(BlockingIOError):
-            for _ in range(_BATCH):
-                packet = parse_packet(link.recv(_LARGEST))
+            for _ in range(_PACKETS_PER_BATCH):
+                packet = parse_packet(link.recv(_MAX_PACKET_BYTES))
                 if packet is not None:
                     with suppress(OSError):  # drop the packet if the server is unreachable or rejects it
                         self._get_or_create_flow(packet, link).send(packet.payload)
@@ -152,8 +152,8 @@ class OutboundPacketRelay:
             payload = flow.receive()
             if payload is not None:
                 self._count = (self._count + 1) & 0xFFFF
-                family = FAMILIES[":" in flow.first.source.ip]
-                to = _PEER, family, 0, 0, bytes.fromhex(_MAC_ADDRESS.replace(":", ""))
+                family = IP_ETHER_TYPES[":" in flow.first.source.ip]
+                to = _VETH_PEER_NAME, family, 0, 0, bytes.fromhex(_MAC_ADDRESS.replace(":", ""))
                 link.sendto(build_reply_packet(flow.first, payload, self._count), to)
 
     def _close_idle_flows(self, now: float) -> None:

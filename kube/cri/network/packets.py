@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 UDP: Final = 17
 ICMP: Final = 1
 ICMP6: Final = 58
-REQUEST: Final = {ICMP: 8, ICMP6: 128}
-REPLY: Final = {ICMP: 0, ICMP6: 129}
+ECHO_REQUEST_TYPES: Final = {ICMP: 8, ICMP6: 128}
+ECHO_REPLY_TYPES: Final = {ICMP: 0, ICMP6: 129}
 """The ICMP type of an echo reply, for each protocol."""
-_FRAGMENT: Final = 0x3FFF
-_HOPS: Final = 64
+_IPV4_FRAGMENT_MASK: Final = 0x3FFF
+_HOP_LIMIT: Final = 64
 
 
 class PacketAddress(NamedTuple):
@@ -34,7 +34,7 @@ def parse_packet(data: bytes) -> Packet | None:
     """Parses a UDP datagram or an ICMP echo request. Returns None for fragments and all other packets."""
     if data[0] >> 4 == 4:
         start, end, protocol, addresses = (data[0] & 15) * 4, _read_uint(data[2:4]), data[9], data[12:20]
-        if _read_uint(data[6:8]) & _FRAGMENT:
+        if _read_uint(data[6:8]) & _IPV4_FRAGMENT_MASK:
             return None
     else:
         start, end, protocol, addresses = 40, 40 + _read_uint(data[4:6]), data[6], data[8:40]
@@ -47,7 +47,7 @@ def parse_packet(data: bytes) -> Packet | None:
         return Packet(
             protocol, PacketAddress(source, ports[0]), PacketAddress(destination, ports[1]), body[8:]
         )
-    if body[0] == REQUEST.get(protocol):
+    if body[0] == ECHO_REQUEST_TYPES.get(protocol):
         return Packet(
             protocol, PacketAddress(source, _read_uint(body[4:6])), PacketAddress(destination, 0), body[6:]
         )
@@ -64,13 +64,13 @@ def build_reply_packet(to: Packet, payload: bytes, number: int) -> bytes:
         body = struct.pack("!4H", to.destination.port, to.source.port, size, 0) + payload
         at = 6
     else:
-        body, at = build_echo_message(REPLY[to.protocol], to.source.port, payload), 2
+        body, at = build_echo_message(ECHO_REPLY_TYPES[to.protocol], to.source.port, payload), 2
     if len(source) == 16 or to.protocol == UDP:
         covered = source, destination, struct.pack("!2I", len(body), to.protocol), body
         body = body[:at] + struct.pack("!H", _checksum(covered) or 0xFFFF) + body[at + 2 :]
     if len(source) == 16:
-        return struct.pack("!IHBB", 6 << 28, len(body), to.protocol, _HOPS) + source + destination + body
-    head = struct.pack("!BBHHHBBH", 0x45, 0, 20 + len(body), number, 0, _HOPS, to.protocol, 0)
+        return struct.pack("!IHBB", 6 << 28, len(body), to.protocol, _HOP_LIMIT) + source + destination + body
+    head = struct.pack("!BBHHHBBH", 0x45, 0, 20 + len(body), number, 0, _HOP_LIMIT, to.protocol, 0)
     checksum = struct.pack("!H", _checksum((head, source, destination)))
     return head[:10] + checksum + source + destination + body
 
@@ -80,7 +80,7 @@ def build_echo_message(kind: int, identifier: int, payload: bytes) -> bytes:
     the IP addresses.
     """
     message = struct.pack("!BBHH", kind, 0, 0, identifier) + payload
-    if kind in {REQUEST[ICMP6], REPLY[ICMP6]}:
+    if kind in {ECHO_REQUEST_TYPES[ICMP6], ECHO_REPLY_TYPES[ICMP6]}:
         return message
     return message[:2] + struct.pack("!H", _checksum((message,))) + message[4:]
 

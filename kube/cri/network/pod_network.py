@@ -12,11 +12,11 @@ from kube.cri.interface import PortMapping, RuntimeServiceError
 from kube.cri.machine import MachineError, NodeLinuxNamespaces
 from kube.cri.network import bandwidth, host_ports, links, nftables
 
-_PREFIX: Final = "veth"
+_VETH_NAME_PREFIX: Final = "veth"
 _SEPARATOR: Final = "---\n"
-_START: Final = f"""\
+_INIT_AND_LIST_SCRIPT: Final = f"""\
 {links.ROUTING}
-{" ".join(links.LIST)}
+{" ".join(links.LIST_VETH_LINKS_COMMAND)}
 printf -- '{_SEPARATOR}'
 ls /run/netns
 printf -- '{_SEPARATOR}'
@@ -133,11 +133,11 @@ class PodNetwork:
     async def _update_host_ports(self, change: Callable[[nftables.Table], nftables.Table]) -> None:
         async with self._lock:
             old = self._ports
-            new = change(host_ports.EMPTY if old is nftables.EMPTY else old)
+            new = change(host_ports.TABLE_WITHOUT_HOST_PORTS if old is nftables.EMPTY else old)
             if old is nftables.EMPTY:
                 commands = nftables.replace_table_script(host_ports.NAME, new)
                 await self._machine.run("nft", "-f", "-", stdin=commands.encode())
-                await self._machine.run("sh", "-c", host_ports.SETUP)
+                await self._machine.run("sh", "-c", host_ports.ENABLE_ROUTE_LOCALNET)
             elif commands := nftables.build_table_update_script(host_ports.NAME, old, new):
                 await self._machine.run("nft", "-f", "-", stdin=commands.encode())
             self._ports = new
@@ -160,10 +160,10 @@ class PodNetwork:
                 return
             if self._on_range is not None:
                 await self._on_range(self._cidrs)
-            found = await self._machine.run("sh", "-e", stdin=_START.encode())
+            found = await self._machine.run("sh", "-e", stdin=_INIT_AND_LIST_SCRIPT.encode())
             listing, namespaces, ports = found.split(_SEPARATOR.encode())
             aliases = links.parse_link_aliases(listing)
-            pods = {name: alias for name, alias in aliases.items() if name.startswith(_PREFIX)}
+            pods = {name: alias for name, alias in aliases.items() if name.startswith(_VETH_NAME_PREFIX)}
             self._pods = {alias[0]: tuple(alias[1:]) for alias in pods.values() if alias}
             for number, pool in enumerate(self._pools):
                 pool.mark_allocated([ips[number] for ips in self._pods.values()])
@@ -178,7 +178,7 @@ class PodNetwork:
 
 def _veth_name_for_sandbox(sandbox_id: str) -> str:
     """Returns the sandbox's veth name, truncated to the kernel's limit of 15 characters."""
-    return f"{_PREFIX}{sandbox_id[:11]}"
+    return f"{_VETH_NAME_PREFIX}{sandbox_id[:11]}"
 
 
 def _build_ip_or_tc_batch_command(program: str, commands: Iterable[str]) -> str:

@@ -29,14 +29,17 @@ from kube.cri.network.policy_rules import (
 Key = tuple[str, str]
 """An object's namespace and name."""
 
-_SIDES: Final[Mapping[Direction, tuple[str, int]]] = {"egress": ("saddr", -1), "ingress": ("daddr", 0)}
+_FIELD_AND_PRIORITY_BY_DIRECTION: Final[Mapping[Direction, tuple[str, int]]] = {
+    "egress": ("saddr", -1),
+    "ingress": ("daddr", 0),
+}
 """Maps each direction to a pair: the packet's address field that holds the local pod's IP, and the priority
 of the nftables base chain.
 
 In nftables, ``accept`` applies only to the current base chain. A packet must therefore pass both the egress
 chain and the ingress chain.
 """
-_LONGEST_NAME: Final = 200
+_MAX_CHAIN_NAME_LENGTH: Final = 200
 """The maximum length of a generated chain name, which is safely below the nftables limit of 255 characters."""
 
 
@@ -145,11 +148,11 @@ class NetworkPolicyTableBuilder:
         for key in filter(self._pods.__contains__, self._local):
             pod = self._pods[key]
             chains.update(self._get_pod_chains(key, pod))
-            for direction in _SIDES:
+            for direction in _FIELD_AND_PRIORITY_BY_DIRECTION:
                 if (chain := _chain_name(f"{direction}-pod", *key)) in chains:
                     for ip in pod.ips:
                         verdicts.setdefault((direction, ip_family(ip)), {})[ip] = f"goto {chain}"
-        for direction, (side, priority) in _SIDES.items():
+        for direction, (side, priority) in _FIELD_AND_PRIORITY_BY_DIRECTION.items():
             rules = ["ct state established,related accept"]
             for family in self._families:
                 name = f"{direction}-{family}"
@@ -205,7 +208,7 @@ class NetworkPolicyTableBuilder:
             policies = self._policies.get(key[0], {}).items()
             selecting = [(name, policy) for name, policy in policies if policy.pods.matches(pod.labels)]
             chains = self._chains[key] = {}
-            for direction in _SIDES:
+            for direction in _FIELD_AND_PRIORITY_BY_DIRECTION:
                 asked = [name for name, policy in selecting if direction in policy.rules]
                 if asked:
                     other = "daddr" if direction == "egress" else "saddr"
@@ -218,6 +221,6 @@ class NetworkPolicyTableBuilder:
 def _chain_name(kind: str, namespace: str, name: str) -> str:
     """Returns a readable chain name that identifies the object, such as ``ingress/default/web``."""
     chain = f"{kind}/{namespace}/{name}"
-    if len(chain) > _LONGEST_NAME:
-        chain = f"{chain[:_LONGEST_NAME]}-{sha256(chain.encode()).hexdigest()[:12]}"
+    if len(chain) > _MAX_CHAIN_NAME_LENGTH:
+        chain = f"{chain[:_MAX_CHAIN_NAME_LENGTH]}-{sha256(chain.encode()).hexdigest()[:12]}"
     return chain

@@ -116,7 +116,7 @@ class NftMatch(msgspec.Struct, frozen=True):
     sets: tuple[AddressSet, ...] = ()
 
 
-ALL: Final = (NftMatch(),)
+MATCH_ALL_TRAFFIC: Final = (NftMatch(),)
 
 
 class CompiledPolicy(msgspec.Struct, frozen=True):
@@ -147,8 +147,8 @@ def compile_network_policy(policy: NetworkPolicy, families: tuple[Family, ...]) 
         side = "saddr" if direction == "ingress" else "daddr"
         texts = []
         for peers, ports in entries:
-            for peer in _compile_peers(peers, side, namespace, families) if peers else ALL:
-                for port in _compile_ports(ports, families) if ports else ALL:
+            for peer in _compile_peers(peers, side, namespace, families) if peers else MATCH_ALL_TRAFFIC:
+                for port in _compile_ports(ports, families) if ports else MATCH_ALL_TRAFFIC:
                     if peer.family is None or port.family in {None, peer.family}:
                         texts.append(" ".join(filter(None, (peer.text, port.text, "accept"))))
                         sets.update(dict.fromkeys((*peer.sets, *port.sets)))

@@ -22,10 +22,10 @@ from kube.cri.network.links import unreachable_route_command
 PORT: Final = 8472
 """The Linux default VXLAN port, which Flannel also uses. All VNIs share it."""
 MAX_VNI: Final = (1 << 24) - 1
-_TEXT: Final = re.compile(r"([0-9a-f.:]+) id (\d{1,8})")
+_TUNNEL_ENDPOINT_PATTERN: Final = re.compile(r"([0-9a-f.:]+) id (\d{1,8})")
 DEVICE: Final = "hosts"
 """The router's interface for packets to other hosts."""
-_SWITCH: Final = """\
+_BRIDGE_SETUP_COMMANDS: Final = """\
 link add switch type bridge
 link add {device} address {hardware} mtu {mtu} type veth peer name port mtu {mtu}
 link set vxlan master switch up
@@ -37,13 +37,13 @@ link set {device} up
 received packet. Without the bridge, the kernel would reuse the sender's cached route for packets from another
 process on the same host.
 """
-_METRIC: Final = 2000
+_TUNNEL_ROUTE_METRIC: Final = 2000
 """The metric of tunnel routes. It is high, so that the kernel prefers a direct route to a local node. Both
 routes can exist briefly after a restart, while the Node object still lists its old tunnel endpoint.
 """
 _MTU: Final = 1500
 """The MTU of pod and node links."""
-_HEADERS: Final = {4: 50, 6: 70}
+_VXLAN_OVERHEAD_BYTES: Final = {4: 50, 6: 70}
 """The VXLAN overhead in bytes for each IP version of the underlying network."""
 _PATH_MTU: Final = {4: (socket.IPPROTO_IP, 14), 6: (socket.IPPROTO_IPV6, 24)}
 """The Linux socket option that returns a connected socket's path MTU, for each IP version."""
@@ -61,7 +61,7 @@ class TunnelEndpoint(NamedTuple):
     @classmethod
     def parse(cls, text: str) -> Self | None:
         """Parses ``IP id VNI``. Returns None if the string is invalid."""
-        found = _TEXT.fullmatch(text)
+        found = _TUNNEL_ENDPOINT_PATTERN.fullmatch(text)
         with suppress(ValueError):
             if found is not None and 0 < int(found[2]) <= MAX_VNI:
                 return cls(str(ipaddress.ip_address(found[1])), int(found[2]))
@@ -107,7 +107,7 @@ class VxlanTunnels:
             for host in hosts
         ]
         changes += [
-            f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_METRIC} onlink"
+            f"route replace {cidr} via inet6 {host.gateway} dev {DEVICE} metric {_TUNNEL_ROUTE_METRIC} onlink"
             for cidr, host in routes.items()
         ]
         changes += map(unreachable_route_command, routes)  # used once a tunnel route is deleted
@@ -130,7 +130,9 @@ class VxlanTunnels:
             f"type vxlan id {own.number} local {own.ip} dstport {PORT} nolearning"
         )
         await _run_command_on_host(*command.split())
-        await self._run_batch("ip", (_SWITCH.format(device=DEVICE, hardware=own.mac_address, mtu=mtu),))
+        await self._run_batch(
+            "ip", (_BRIDGE_SETUP_COMMANDS.format(device=DEVICE, hardware=own.mac_address, mtu=mtu),)
+        )
 
     async def _run_batch(self, program: str, commands: Iterable[str]) -> None:
         if lines := "\n".join(commands):
@@ -147,9 +149,9 @@ def _get_tunnel_mtu(ip: str) -> int:
     with socket.socket(socket.AF_INET6 if version == 6 else socket.AF_INET, socket.SOCK_DGRAM) as probe:
         try:
             probe.connect((ip, PORT))
-            return min(_MTU, probe.getsockopt(*_PATH_MTU[version]) - _HEADERS[version])
+            return min(_MTU, probe.getsockopt(*_PATH_MTU[version]) - _VXLAN_OVERHEAD_BYTES[version])
         except OSError:
-            return _MTU - _HEADERS[version]
+            return _MTU - _VXLAN_OVERHEAD_BYTES[version]
 
 
 async def _run_command_on_host(*command: str) -> None:

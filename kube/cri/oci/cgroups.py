@@ -11,8 +11,8 @@ from kube.cri.host.cgroups import is_cgroup_v2
 from kube.cri.interface import ContainerStatus
 from kube.cri.stats import ContainerStats, CpuUsage, DiskIo, MemoryUsage, PsiData, PsiStats, SwapUsage
 
-_DISKS: Final = Path("/sys/dev/block")
-_IO: Final = ("reads", "writes", "read_bytes", "written_bytes")
+_BLOCK_DEVICES_DIR: Final = Path("/sys/dev/block")
+_IO_COUNTER_NAMES: Final = ("reads", "writes", "read_bytes", "written_bytes")
 
 
 def read_cgroup_pressure(cgroup: str) -> Mapping[str, PsiStats]:
@@ -102,9 +102,14 @@ def read_disk_io_counters(cgroup: str) -> tuple[DiskIo, ...]:
         for words in _read_cgroup_file_words("", cgroup, "io.stat"):
             counts = dict(word.split("=") for word in words if "=" in word)
             names = ("rios", "wios", "rbytes", "wbytes")
-            found[words[0]] = dict(zip(_IO, (int(counts.get(name, 0)) for name in names), strict=True))
+            found[words[0]] = dict(
+                zip(_IO_COUNTER_NAMES, (int(counts.get(name, 0)) for name in names), strict=True)
+            )
     else:
-        for file, fields in (("io_serviced", _IO[:2]), ("io_service_bytes", _IO[2:])):
+        for file, fields in (
+            ("io_serviced", _IO_COUNTER_NAMES[:2]),
+            ("io_service_bytes", _IO_COUNTER_NAMES[2:]),
+        ):
             for words in _read_cgroup_file_words("blkio", cgroup, f"blkio.throttle.{file}_recursive"):
                 if len(words) == 3 and words[1] in {"Read", "Write"}:
                     found.setdefault(words[0], {})[fields[words[1] == "Write"]] = int(words[2])
@@ -114,7 +119,7 @@ def read_disk_io_counters(cgroup: str) -> tuple[DiskIo, ...]:
 def _device_path(number: str) -> str:
     """Returns the device path for a major:minor number such as ``8:0``."""
     try:
-        return f"/dev/{(_DISKS / number).readlink().name}"
+        return f"/dev/{(_BLOCK_DEVICES_DIR / number).readlink().name}"
     except OSError:
         return number
 

@@ -21,7 +21,7 @@ _KILL_SECONDS: Final = 120.0
 """The seconds to wait for a container to exit after SIGKILL. A killed process can stay blocked on I/O, for
 example on an unreachable network disk.
 """
-_KILLED_EXIT: Final = 137
+_KILLED_EXIT_CODE: Final = 137
 _LOG: Final = get_logger(__name__)
 
 
@@ -95,7 +95,7 @@ class Container:
         """
         await self.kill()
         if not self.exited.is_set():
-            self.mark_exited(_KILLED_EXIT, "Error")
+            self.mark_exited(_KILLED_EXIT_CODE, "Error")
 
     async def stop(self, seconds: float) -> None:
         """Sends the stop signal, then kills the container if it does not exit in time. Raises

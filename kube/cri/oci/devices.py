@@ -12,9 +12,11 @@ from typing import Any, Final
 from kube.cri.interface import ContainerConfig, Device, RuntimeServiceError
 
 _DEV: Final = "/dev"
-_SKIPPED: Final = frozenset({"pts", "shm", "fd", "mqueue", "console", ".lxc", ".lxd-mounts", ".udev"})
+_SKIPPED_DEV_ENTRIES: Final = frozenset(
+    {"pts", "shm", "fd", "mqueue", "console", ".lxc", ".lxd-mounts", ".udev"}
+)
 """Entries of /dev that are not passed through, because each container has its own."""
-_KINDS: Final = {stat.S_IFCHR: "c", stat.S_IFBLK: "b", stat.S_IFIFO: "p"}
+_DEVICE_TYPE_BY_FILE_TYPE: Final = {stat.S_IFCHR: "c", stat.S_IFBLK: "b", stat.S_IFIFO: "p"}
 
 
 def container_devices(config: ContainerConfig) -> tuple[tuple[dict[str, Any], str], ...]:
@@ -47,8 +49,8 @@ def _walk_devices(path: Path, place: str) -> Iterator[tuple[Path, str]]:
         yield path, place
         return
     for each in path.iterdir():
-        is_device = stat.S_IFMT(each.lstat().st_mode) in _KINDS
-        if each.name not in _SKIPPED and (is_device or (each.is_dir() and not each.is_symlink())):
+        is_device = stat.S_IFMT(each.lstat().st_mode) in _DEVICE_TYPE_BY_FILE_TYPE
+        if each.name not in _SKIPPED_DEV_ENTRIES and (is_device or (each.is_dir() and not each.is_symlink())):
             yield from _walk_devices(each, f"{place}/{each.name}")
 
 
@@ -56,7 +58,7 @@ def _to_oci_device(path: Path, place: str) -> dict[str, Any]:
     """Returns the OCI device entry for a file. Raises KeyError if the file is not a device."""
     status = path.stat()
     return {
-        "type": _KINDS[stat.S_IFMT(status.st_mode)],
+        "type": _DEVICE_TYPE_BY_FILE_TYPE[stat.S_IFMT(status.st_mode)],
         "path": place,
         "major": os.major(status.st_rdev),
         "minor": os.minor(status.st_rdev),

@@ -17,13 +17,13 @@ from kube.cri.oci import specifications
 from kube.cri.oci.conmon import SEARCH, Conmon, last_output_line
 
 _ENGINES: Final = ("crun", "runc")
-_STATE: Final = "/run/oci"
+_ENGINE_STATE_DIR: Final = "/run/oci"
 """The parent of the engines' state directories."""
-_REMOVE: Final = f"""
+_REMOVE_CONTAINER_SCRIPT: Final = f"""
 root=/run/roots/${{0##*/}}
 "$@"
 umount -l "$0/rootfs" "$0/upper" "$0"/volumes/*/files "$0"/mapped/* "$root"
-rm -rf --one-file-system "$0" "$root" "{specifications.FOLDER}/${{0##*/}}"
+rm -rf --one-file-system "$0" "$root" "{specifications.SPECS_DIR}/${{0##*/}}"
 """
 
 
@@ -48,7 +48,7 @@ class OciRuntimeCli:
     def __init__(self, machine: NodeLinuxNamespaces, program: str, containers: Path) -> None:
         self._machine = machine
         self._containers = containers
-        self._command = [program, "--root", f"{_STATE}/{Path(program).name}"]
+        self._command = [program, "--root", f"{_ENGINE_STATE_DIR}/{Path(program).name}"]
         if not machine.is_root and program.endswith("crun"):
             self._command += ["--cgroup-manager", "disabled"]
         self.conmon = Conmon(machine, self._command)
@@ -73,7 +73,7 @@ class OciRuntimeCli:
         """Kills the container and removes its mounts and files."""
         bundle = str(self._containers / container_id)
         await self._machine.run(
-            "sh", "-c", _REMOVE, bundle, *self._command, "delete", "--force", container_id
+            "sh", "-c", _REMOVE_CONTAINER_SCRIPT, bundle, *self._command, "delete", "--force", container_id
         )
 
     async def exec(

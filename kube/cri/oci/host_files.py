@@ -4,8 +4,8 @@
 
 from typing import Final
 
-_NETWORKED: Final = frozenset({"9p", "nfs", "nfs4", "virtiofs", "zfs"})
-_SYSTEM: Final = ("/boot", "/dev", "/etc", "/proc", "/run", "/snap", "/sys")
+_DEVICELESS_FILESYSTEM_TYPES: Final = frozenset({"9p", "nfs", "nfs4", "virtiofs", "zfs"})
+_SYSTEM_DIRECTORIES: Final = ("/boot", "/dev", "/etc", "/proc", "/run", "/snap", "/sys")
 
 
 def find_data_mount_points(mountinfo: str) -> tuple[str, ...]:
@@ -17,8 +17,8 @@ def find_data_mount_points(mountinfo: str) -> tuple[str, ...]:
         place, _, source = line.partition(" - ")
         path = place.split()[4].encode().decode("unicode_escape")
         kind, device = source.split()[:2]
-        is_disk = device.startswith("/dev/") or kind in _NETWORKED
-        if is_disk and path != "/" and not _is_inside(path, (*_SYSTEM, *found)):
+        is_disk = device.startswith("/dev/") or kind in _DEVICELESS_FILESYSTEM_TYPES
+        if is_disk and path != "/" and not _is_inside(path, (*_SYSTEM_DIRECTORIES, *found)):
             found.append(path)
     return tuple(found)
 

@@ -26,7 +26,15 @@ from kube.cri.stats import ImageFsInfo
 
 PREFIX: Final = "host-image://"
 """The ID of a host image is this prefix followed by the image name."""
-INHERITED: Final = ("PATH", "LD_LIBRARY_PATH", "PYTHONPATH", "PYTHONHOME", "LANG", "LC_ALL", "LC_CTYPE")
+INHERITED_ENV_VARS: Final = (
+    "PATH",
+    "LD_LIBRARY_PATH",
+    "PYTHONPATH",
+    "PYTHONHOME",
+    "LANG",
+    "LC_ALL",
+    "LC_CTYPE",
+)
 """The only environment variables that containers inherit from this process. Other variables may hold credentials."""
 
 
@@ -92,7 +100,7 @@ def host_image_environment(host: Mapping[str, str]) -> dict[str, str]:
     container gets the user's activated virtual environment if there is one, because ``kube`` itself may run
     in pipx's.
     """
-    variables = {name: host[name] for name in INHERITED if name in host}
+    variables = {name: host[name] for name in INHERITED_ENV_VARS if name in host}
     path = variables.get("PATH", os.defpath).split(os.pathsep)
     if virtual := host.get("VIRTUAL_ENV") or (sys.prefix if sys.prefix != sys.base_prefix else ""):
         variables["VIRTUAL_ENV"] = virtual

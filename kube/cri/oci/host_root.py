@@ -24,12 +24,12 @@ from typing import Final, TypedDict
 
 HOME: Final = "/run/home"
 _ROOT: Final = Path("/")
-_EMPTY: Final = tuple(map(Path, ("/dev", "/proc", "/run", "/sys")))
-_TEMPORARY: Final = (Path("/var"), Path("/var/tmp"))  # noqa: S108  # containers write there
+_DIRECTORIES_LEFT_EMPTY: Final = tuple(map(Path, ("/dev", "/proc", "/run", "/sys")))
+_ALWAYS_WRITABLE_DIRS: Final = (Path("/var"), Path("/var/tmp"))  # noqa: S108  # containers write there
 _READ_ONLY, _REMOUNT, _BIND, _PRIVATE = 0x1, 0x20, 0x1000, 0x4_0000
-_LOCKED: Final = 0xE
+_LOCKED_MOUNT_FLAGS: Final = 0xE
 """The flags nosuid, nodev and noexec, which a remount in a user namespace must keep."""
-_DETACH: Final = 2
+_MNT_DETACH: Final = 2
 _LIBC: Final = ctypes.CDLL(None, use_errno=True) if sys.platform == "linux" else None
 
 
@@ -63,7 +63,9 @@ class _RootfsBuilder:
         code = set(map(_resolve_host_path, plan["code"]))
         self._open = {each for path in code for each in (path, *path.parents) if os.path.isdir(each)}  # noqa: PTH112  # os.path.isdir never raises
         self._shown = set(map(Path, plan["disks"])) | (self._mounts & self._open)
-        self._writable = sorted(self._open.union(_TEMPORARY, *(path.parents for path in self._targets)))
+        self._writable = sorted(
+            self._open.union(_ALWAYS_WRITABLE_DIRS, *(path.parents for path in self._targets))
+        )
 
     def build(self) -> None:
         for folder in (self._root, self._scratch):
@@ -79,7 +81,9 @@ class _RootfsBuilder:
         if self._plan["readonly"]:  # crun and runc would leave nested mounts writable
             for place in self._overlays:
                 _remount_read_only(place)
-        _call_libc("umount2", os.fsencode(self._scratch), _DETACH)  # existing overlays still work after this
+        _call_libc(
+            "umount2", os.fsencode(self._scratch), _MNT_DETACH
+        )  # existing overlays still work after this
 
     def _path_in_rootfs(self, path: Path) -> Path:
         return self._root / path.relative_to(_ROOT)
@@ -97,7 +101,7 @@ class _RootfsBuilder:
                 _bind_read_only(path, place)
             elif stat.S_ISDIR(mode):
                 self._create_dir_with_host_attrs(path, place)
-                if path not in _EMPTY and os.access(path, os.X_OK):
+                if path not in _DIRECTORIES_LEFT_EMPTY and os.access(path, os.X_OK):
                     self._mirror_host_directory(path)
 
     def _mirror_host_directory(self, path: Path) -> None:
@@ -176,12 +180,12 @@ def _bind_read_only(path: Path, place: Path) -> None:
     try:
         _remount_read_only(place)
     except OSError:
-        _call_libc("umount2", os.fsencode(place), _DETACH)
+        _call_libc("umount2", os.fsencode(place), _MNT_DETACH)
         raise
 
 
 def _remount_read_only(place: Path) -> None:
-    _mount("none", place, "", _REMOUNT | _BIND | _READ_ONLY | os.statvfs(place).f_flag & _LOCKED)
+    _mount("none", place, "", _REMOUNT | _BIND | _READ_ONLY | os.statvfs(place).f_flag & _LOCKED_MOUNT_FLAGS)
 
 
 def main() -> None:

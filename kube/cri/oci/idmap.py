@@ -16,24 +16,24 @@ _MOVE_MOUNT: Final = 429
 _MOUNT_SETATTR: Final = 442
 _AT_FDCWD: Final = -100
 _EMPTY_PATH: Final = 0x1000
-_CLONE: Final = 0x1
-_MAP_IDS: Final = 0x10_0000
+_OPEN_TREE_CLONE: Final = 0x1
+_MOUNT_ATTR_IDMAP: Final = 0x10_0000
 _FROM_EMPTY_PATH: Final = 0x4
-_SECRETS: Final = "/run/kubelet/"
+_TMPFS_VOLUMES_PREFIX: Final = "/run/kubelet/"
 
 
 def main() -> None:
     namespace, *pairs = sys.argv[1:]
     with Path(namespace).open("rb") as users:
-        attributes = struct.pack("4Q", _MAP_IDS, 0, 0, users.fileno())
+        attributes = struct.pack("4Q", _MOUNT_ATTR_IDMAP, 0, 0, users.fileno())
         for source, place in zip(pairs[::2], pairs[1::2], strict=True):
-            tree = _syscall_or_exit(source, _OPEN_TREE, _AT_FDCWD, os.fsencode(source), _CLONE)
+            tree = _syscall_or_exit(source, _OPEN_TREE, _AT_FDCWD, os.fsencode(source), _OPEN_TREE_CLONE)
             try:
                 _syscall_or_exit(source, _MOUNT_SETATTR, tree, b"", _EMPTY_PATH, attributes, len(attributes))
             except SystemExit:
                 # Tolerate a failure for Secret volumes, because Linux before 6.3 can't ID-map a tmpfs. Most
                 # Secrets and tokens are world-readable, so they work without the mapping.
-                if not source.startswith(_SECRETS):
+                if not source.startswith(_TMPFS_VOLUMES_PREFIX):
                     raise
             _syscall_or_exit(place, _MOVE_MOUNT, tree, b"", _AT_FDCWD, os.fsencode(place), _FROM_EMPTY_PATH)
 

@@ -14,7 +14,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-_MAX_FILE: Final = 10 << 20
+_MAX_FILE_BYTES: Final = 10 << 20
 _MAX_LINKS: Final = 255
 
 
@@ -43,7 +43,7 @@ def read_text(root: Path, path: str) -> str:
     if not found.is_file():
         return ""
     with found.open(encoding="utf-8", errors="replace") as file:
-        return file.read(_MAX_FILE)
+        return file.read(_MAX_FILE_BYTES)
 
 
 def populate_volume(root: Path, path: str, target: Path) -> None:

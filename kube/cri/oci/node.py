@@ -19,7 +19,7 @@ from kube.cri.interface import ContainerConfig, ImageService, Mount, RuntimeServ
 from kube.cri.linux import LinuxContainerUser
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.network.pod_network import PodNetwork
-from kube.cri.node_runtime import TRIAL_LIMITS, NodeRuntime, NodeRuntimeOptions
+from kube.cri.node_runtime import TEST_CONTAINER_LIMITS, NodeRuntime, NodeRuntimeOptions
 from kube.cri.oci.bundle import get_process_privileges
 from kube.cri.oci.conmon import SEARCH, ConmonExitWatcher
 from kube.cri.oci.containers import ContainerManager
@@ -31,7 +31,7 @@ from kube.cri.oci.spec import OciSpecNodeInputs, build_runtime_spec, compute_con
 from kube.cri.oci.streams import OciStreams
 from kube.cri.streaming import StreamingService
 
-_TRIAL: Final = """
+_HOST_TEST_SCRIPT: Final = """
 ip link add trial0 type veth peer name trial1
 mkdir lower written rootfs
 [ -z "$1" ] || mount -t tmpfs written written
@@ -41,7 +41,7 @@ cat >config.json
 """
 
 
-_PROGRAMS: Final = ("/bin", "/lib", "/lib64", "/usr")
+_HOST_BINARY_DIRS: Final = ("/bin", "/lib", "/lib64", "/usr")
 """The host directories with the binaries and libraries that the test container needs."""
 
 
@@ -115,7 +115,9 @@ async def run_test_container(folder: Path, *, in_memory: bool = False) -> str:
     """Runs a test container and returns the engine's name and version. With ``in_memory``, the writable layer
     is on a tmpfs instead of in ``folder``.
     """
-    programs.require_host_executables(programs.find_missing_programs("conmon", programs.ENGINE, path=SEARCH))
+    programs.require_host_executables(
+        programs.find_missing_programs("conmon", programs.OCI_RUNTIME_PROGRAMS, path=SEARCH)
+    )
     name, path = next(iter(find_installed_oci_runtimes().items()))
     machine = NodeLinuxNamespaces("trial", folder)
     await machine.start()
@@ -138,7 +140,7 @@ async def _run_test_container(
         image_ref="",
         command=("true",),
         mounts=_host_binary_mounts(),
-        linux=TRIAL_LIMITS,
+        linux=TEST_CONTAINER_LIMITS,
     )
     place = OciSpecNodeInputs(
         hostname="trial",
@@ -154,7 +156,7 @@ async def _run_test_container(
     await machine.run(
         "sh",
         "-ec",
-        _TRIAL,
+        _HOST_TEST_SCRIPT,
         overlay_options_suffix(machine),
         "yes" if in_memory else "",
         stdin=spec,
@@ -169,4 +171,4 @@ async def _run_test_container(
 
 
 def _host_binary_mounts() -> tuple[Mount, ...]:
-    return tuple(Mount(path, path, readonly=True) for path in _PROGRAMS if Path(path).exists())
+    return tuple(Mount(path, path, readonly=True) for path in _HOST_BINARY_DIRS if Path(path).exists())

@@ -13,7 +13,7 @@ import sys
 from typing import Final
 
 READY: Final = b"ready\n"
-_MOVE: Final = 0x2000
+_MS_MOVE: Final = 0x2000
 
 assert sys.platform == "linux"
 
@@ -24,7 +24,7 @@ def main() -> None:
     folder = sys.argv[1].encode()
     _mount(b"tmpfs", folder, b"tmpfs", 0)
     os.chdir(folder)
-    _mount(b".", b"/", b"", _MOVE)
+    _mount(b".", b"/", b"", _MS_MOVE)
     os.chroot(".")
     os.write(1, READY)
     os.closerange(0, 3)

@@ -13,8 +13,8 @@ from kube.cri.interface import RuntimeServiceError
 from kube.cri.linux import LinuxContainerSecurityContext, ProfileType
 from kube.cri.oci.seccomp import default_seccomp_profile
 
-APPARMOR: Final = Path("/sys/kernel/security/apparmor/profiles")
-_DEFAULTS: Final = ("cri-containerd.apparmor.d", "crio-default", "docker-default")
+APPARMOR_PROFILES_FILE: Final = Path("/sys/kernel/security/apparmor/profiles")
+_DEFAULT_APPARMOR_PROFILES: Final = ("cri-containerd.apparmor.d", "crio-default", "docker-default")
 
 
 def resolve_seccomp_profile(
@@ -36,7 +36,7 @@ def resolve_seccomp_profile(
         raise RuntimeServiceError(f'decoding seccomp profile failed "{path}": {error}') from None
 
 
-def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPARMOR) -> str:
+def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPARMOR_PROFILES_FILE) -> str:
     """Returns the name of a container's AppArmor profile, or an empty string for no profile. Raises
     RuntimeServiceError.
 
@@ -59,7 +59,7 @@ def apparmor_profile(context: LinuxContainerSecurityContext, known: Path = APPAR
         return name
     if context.privileged:
         return ""
-    default = next((name for name in _DEFAULTS if name in names), "")
+    default = next((name for name in _DEFAULT_APPARMOR_PROFILES if name in names), "")
     if wanted is not None and not default:
-        raise RuntimeServiceError(f"apparmor profile not found {_DEFAULTS[0]}")
+        raise RuntimeServiceError(f"apparmor profile not found {_DEFAULT_APPARMOR_PROFILES[0]}")
     return default

@@ -12,26 +12,31 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 SHELL: Final = "/bin/sh"
-_SCRIPT: Final = "KUBE_RAW_BYTES"
+_SCRIPT_ENV_VAR: Final = "KUBE_RAW_BYTES"
 """The environment variable that holds the shell script. The script is not passed as an argument, because
 other users on the host can read arguments.
 """
-_RAW: Final = re.compile("[\udc80-\udcff]")
-_ESCAPED: Final = re.compile("[\udc80-\udcff%\\\\]")
-_VARIABLE: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
+_NON_UTF8_BYTE_PATTERN: Final = re.compile("[\udc80-\udcff]")
+_NEEDS_ESCAPING_PATTERN: Final = re.compile("[\udc80-\udcff%\\\\]")
+_SHELL_ASSIGNMENT_PATTERN: Final = re.compile("[A-Za-z_][A-Za-z0-9_]*=")
 
 
 def wrap_in_byte_decoding_shell(process: Mapping[str, Any]) -> Mapping[str, Any]:
     """Wraps a process spec in a shell command that decodes its non-UTF-8 bytes. Returns the spec unchanged if
     an environment variable has a name that a shell might drop, such as ``a.b``.
     """
-    if not all(_VARIABLE.match(each) for each in process["env"]):
+    if not all(_SHELL_ASSIGNMENT_PATTERN.match(each) for each in process["env"]):
         return process
-    exports = "".join(f"export {shlex.quote(each)}; " for each in process["env"] if _RAW.search(each))
-    script = f"unset {_SCRIPT}; {exports}exec {shlex.join(process['args'])}"
-    escaped = _ESCAPED.sub(lambda found: f"\\{ord(found[0]) & 0xFF:03o}", script)
+    exports = "".join(
+        f"export {shlex.quote(each)}; " for each in process["env"] if _NON_UTF8_BYTE_PATTERN.search(each)
+    )
+    script = f"unset {_SCRIPT_ENV_VAR}; {exports}exec {shlex.join(process['args'])}"
+    escaped = _NEEDS_ESCAPING_PATTERN.sub(lambda found: f"\\{ord(found[0]) & 0xFF:03o}", script)
     return {
         **process,
-        "args": [SHELL, "-c", f'eval "$(printf "${_SCRIPT}")"'],
-        "env": [*(each for each in process["env"] if not _RAW.search(each)), f"{_SCRIPT}={escaped}"],
+        "args": [SHELL, "-c", f'eval "$(printf "${_SCRIPT_ENV_VAR}")"'],
+        "env": [
+            *(each for each in process["env"] if not _NON_UTF8_BYTE_PATTERN.search(each)),
+            f"{_SCRIPT_ENV_VAR}={escaped}",
+        ],
     }

@@ -18,7 +18,7 @@ from kube.cri.interface import (
     RuntimeServiceError,
 )
 
-_FILE: Final = "record.json"
+_RECORD_FILE_NAME: Final = "record.json"
 
 
 class SandboxRecord(msgspec.Struct):
@@ -54,9 +54,9 @@ def save_record(folder: Path, record: SandboxRecord | ContainerRecord) -> None:
     if isinstance(record, ContainerRecord):
         config = replace(record.config, command=(), args=(), envs=())
         record = replace(record, config=config, process=EMPTY_MAP)
-    new = folder / f"{_FILE}.new"
+    new = folder / f"{_RECORD_FILE_NAME}.new"
     new.write_bytes(msgspec.json.encode(record, enc_hook=dict))  # enc_hook converts read-only mappings
-    new.replace(folder / _FILE)
+    new.replace(folder / _RECORD_FILE_NAME)
 
 
 def load_records(folder: Path, kind: type[Record]) -> Iterator[tuple[str, Record | None]]:
@@ -65,7 +65,7 @@ def load_records(folder: Path, kind: type[Record]) -> Iterator[tuple[str, Record
     """
     for each in folder.iterdir():
         try:
-            yield each.name, msgspec.json.decode((each / _FILE).read_bytes(), type=kind)
+            yield each.name, msgspec.json.decode((each / _RECORD_FILE_NAME).read_bytes(), type=kind)
         except (OSError, msgspec.MsgspecError):
             yield each.name, None
 

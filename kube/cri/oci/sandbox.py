@@ -20,15 +20,17 @@ from kube.cri.machine import MachineError, NodeLinuxNamespaces
 from kube.cri.oci import pause, user_namespace
 from kube.cri.oci.user_namespace import PodUserNamespace
 
-_SHARED: Final = "/run/sandboxes"
-_MAKE: Final = """
+_SANDBOXES_DIR: Final = "/run/sandboxes"
+_CREATE_SANDBOX_SCRIPT: Final = """
 mount -t tmpfs -o nosuid,nodev,noexec,mode=1777,size=65536k shm "$0/shm"
 [ -z "$1" ] || hostname "$1"
 shift
 for setting; do echo "${setting#*=}" >"/proc/sys/${setting%%=*}"; done
 """
-_PAUSE: Final = 'echo $$ >"$0/pause"; exec unshare --mount --pid="$0/pid" --fork --kill-child "$@"'
-_REMOVE: Final = """
+_START_PAUSE_SCRIPT: Final = (
+    'echo $$ >"$0/pause"; exec unshare --mount --pid="$0/pid" --fork --kill-child "$@"'
+)
+_REMOVE_SANDBOX_SCRIPT: Final = """
 [ -e "$0/pause" ] && kill -KILL "$(cat "$0/pause")"
 umount -l "$0"/* 2>/dev/null
 rm -rf --one-file-system "$0" "$1"
@@ -61,9 +63,13 @@ class SandboxManager:
         return None if config.host_users else partial(self._create_user_namespace, sandbox_id, users)
 
     async def _create_user_namespace(self, sandbox_id: str, users: UserNamespace) -> None:
-        paths = f"{_SHARED}/{sandbox_id}", network_namespace(sandbox_id)
+        paths = f"{_SANDBOXES_DIR}/{sandbox_id}", network_namespace(sandbox_id)
         await self._machine.run(
-            "sh", "-ec", user_namespace.MAKE, *paths, *user_namespace.format_id_maps(users)
+            "sh",
+            "-ec",
+            user_namespace.CREATE_USER_NAMESPACE_SCRIPT,
+            *paths,
+            *user_namespace.format_id_maps(users),
         )
 
     async def create(self, sandbox_id: str, config: PodSandboxConfig) -> None:
@@ -74,7 +80,7 @@ class SandboxManager:
         (own / "hostname").write_text(f"{hostname or self._machine.name}\n")
         if config.dns_config is not None:
             (own / "resolv.conf").write_text(format_resolv_conf(config.dns_config))
-        place = f"{_SHARED}/{sandbox_id}"
+        place = f"{_SANDBOXES_DIR}/{sandbox_id}"
         shared = Path(f"{self._machine.root}{place}")
         for folder in ("shm", "root"):
             (shared / folder).mkdir(parents=True)
@@ -88,7 +94,14 @@ class SandboxManager:
         settings |= {_sysctl_path(name): value for name, value in config.linux.sysctls.items()}
         await self._machine.run(
             *("unshare" if config.host_users else "nsenter", f"--ipc={place}/ipc", f"--uts={place}/uts"),
-            *("sh", "-ec", _MAKE, place, hostname, *[f"{name}={value}" for name, value in settings.items()]),
+            *(
+                "sh",
+                "-ec",
+                _CREATE_SANDBOX_SCRIPT,
+                place,
+                hostname,
+                *[f"{name}={value}" for name, value in settings.items()],
+            ),
             namespace="" if config.host_network else network_namespace(sandbox_id),
         )
         if config.linux.security_context.namespace_options.pid is NamespaceMode.POD:
@@ -98,7 +111,7 @@ class SandboxManager:
         async with open_reply_pipe() as (answer, writing):
             try:
                 process = await self._machine.spawn(
-                    *("setsid", "--fork", "sh", "-ec", _PAUSE, place),
+                    *("setsid", "--fork", "sh", "-ec", _START_PAUSE_SCRIPT, place),
                     *(sys.executable, "-I", "-S", pause.__file__, f"{place}/root"),
                     env={},
                     stdin=DEVNULL,
@@ -116,14 +129,20 @@ class SandboxManager:
     async def remove(self, sandbox_id: str) -> None:
         """Removes a sandbox, even a partially created one. Idempotent."""
         await self._machine.run(
-            "sh", "-c", _REMOVE, f"{_SHARED}/{sandbox_id}", str(self._folder / sandbox_id)
+            "sh",
+            "-c",
+            _REMOVE_SANDBOX_SCRIPT,
+            f"{_SANDBOXES_DIR}/{sandbox_id}",
+            str(self._folder / sandbox_id),
         )
 
     def get_user_namespace(self, sandbox_id: str, config: PodSandboxConfig) -> PodUserNamespace | None:
         if config.host_users:
             return None
         users = config.linux.security_context.namespace_options.userns_options
-        return PodUserNamespace(f"{_SHARED}/{sandbox_id}/user", users.uids[0].host_id, users.gids[0].host_id)
+        return PodUserNamespace(
+            f"{_SANDBOXES_DIR}/{sandbox_id}/user", users.uids[0].host_id, users.gids[0].host_id
+        )
 
     def iter_shared_namespace_paths(
         self, sandbox_id: str, config: PodSandboxConfig
@@ -131,14 +150,14 @@ class SandboxManager:
         """Yields the type and path of each namespace that the pod's containers share."""
         options = config.linux.security_context.namespace_options
         if not config.host_users:
-            yield "user", f"{_SHARED}/{sandbox_id}/user"
+            yield "user", f"{_SANDBOXES_DIR}/{sandbox_id}/user"
         if options.network is not NamespaceMode.NODE:
             yield "network", network_namespace(sandbox_id)
-            yield "uts", f"{_SHARED}/{sandbox_id}/uts"
+            yield "uts", f"{_SANDBOXES_DIR}/{sandbox_id}/uts"
         if options.ipc is not NamespaceMode.NODE:
-            yield "ipc", f"{_SHARED}/{sandbox_id}/ipc"
+            yield "ipc", f"{_SANDBOXES_DIR}/{sandbox_id}/ipc"
         if options.pid is NamespaceMode.POD:
-            yield "pid", f"{_SHARED}/{sandbox_id}/pid"
+            yield "pid", f"{_SANDBOXES_DIR}/{sandbox_id}/pid"
 
     def iter_pod_level_mounts(
         self, sandbox_id: str, config: PodSandboxConfig, *, readonly: bool
@@ -146,7 +165,7 @@ class SandboxManager:
         """Yields the pod-level mounts that every container gets."""
         own = self._folder / sandbox_id
         is_node = config.linux.security_context.namespace_options.ipc is NamespaceMode.NODE
-        yield Mount("/dev/shm", "/dev/shm" if is_node else f"{_SHARED}/{sandbox_id}/shm")  # noqa: S108  # a standard mount point
+        yield Mount("/dev/shm", "/dev/shm" if is_node else f"{_SANDBOXES_DIR}/{sandbox_id}/shm")  # noqa: S108  # a standard mount point
         yield Mount("/etc/hostname", str(own / "hostname"), readonly=readonly)
         resolv = own / "resolv.conf" if config.dns_config is not None else Path("/etc/resolv.conf")
         yield Mount("/etc/resolv.conf", str(resolv), readonly=readonly)

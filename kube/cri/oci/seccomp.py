@@ -6,7 +6,7 @@ The list matches containerd's default profile (contrib/seccomp). All other calls
 from collections.abc import Collection
 from typing import Any, Final
 
-_ALWAYS: Final = """
+_ALWAYS_ALLOWED_SYSCALLS: Final = """
     _llseek _newselect accept accept4 access adjtimex alarm bind brk cachestat capget capset chdir chmod
     chown chown32 clock_adjtime clock_adjtime64 clock_getres clock_getres_time64 clock_gettime
     clock_gettime64 clock_nanosleep clock_nanosleep_time64 close close_range connect copy_file_range creat
@@ -49,7 +49,7 @@ _ALWAYS: Final = """
     vmsplice wait4 waitid waitpid write writev
 """
 
-_MACHINES: Final = {
+_SECCOMP_BY_ARCHITECTURE: Final = {
     "x86_64": (("X86_64", "X86", "X32"), "arch_prctl modify_ldt"),
     "aarch64": (
         ("ARM", "AARCH64"),
@@ -61,7 +61,7 @@ _MACHINES: Final = {
 }
 """Maps each ``uname -m`` value to its seccomp architectures and its architecture-specific system calls."""
 
-_CAPABILITIES: Final = {
+_SYSCALLS_BY_CAPABILITY: Final = {
     "CAP_BPF": "bpf",
     "CAP_DAC_READ_SEARCH": "open_by_handle_at",
     "CAP_PERFMON": "perf_event_open",
@@ -92,10 +92,10 @@ def default_seccomp_profile(machine: str, capabilities: Collection[str]) -> dict
     """Returns the default ``linux.seccomp`` for an OCI spec. ``machine`` is the CPU architecture from ``uname
     -m``, such as ``x86_64``.
     """
-    architectures, more = _MACHINES.get(machine, ((), ""))
-    names = _ALWAYS.split() + more.split()
+    architectures, more = _SECCOMP_BY_ARCHITECTURE.get(machine, ((), ""))
+    names = _ALWAYS_ALLOWED_SYSCALLS.split() + more.split()
     for capability in capabilities:
-        names += _CAPABILITIES.get(capability, "").split()
+        names += _SYSCALLS_BY_CAPABILITY.get(capability, "").split()
     calls = [
         {"names": names, "action": "SCMP_ACT_ALLOW"},
         # Allow all address families except AF_ALG and AF_VSOCK, which many exploits target.

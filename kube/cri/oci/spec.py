@@ -14,17 +14,17 @@ from kube.cri.images.image_root import ImageConfig
 from kube.cri.interface import ContainerConfig, Mount, MountPropagation, RuntimeServiceError
 from kube.cri.linux import LinuxContainerResources, LinuxContainerUser, NamespaceMode
 
-_NAMES: Final = """
+_CAPABILITY_NAMES: Final = """
     CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE NET_BIND_SERVICE
     NET_BROADCAST NET_ADMIN NET_RAW IPC_LOCK IPC_OWNER SYS_MODULE SYS_RAWIO SYS_CHROOT SYS_PTRACE SYS_PACCT SYS_ADMIN
     SYS_BOOT SYS_NICE SYS_RESOURCE SYS_TIME SYS_TTY_CONFIG MKNOD LEASE AUDIT_WRITE AUDIT_CONTROL SETFCAP MAC_OVERRIDE
     MAC_ADMIN SYSLOG WAKE_ALARM BLOCK_SUSPEND AUDIT_READ PERFMON BPF CHECKPOINT_RESTORE
 """
-_DEFAULT_NAMES: Final = """
+_DEFAULT_CAPABILITY_NAMES: Final = """
     CHOWN DAC_OVERRIDE FSETID FOWNER MKNOD NET_RAW SETGID SETUID SETFCAP SETPCAP NET_BIND_SERVICE SYS_CHROOT KILL
     AUDIT_WRITE
 """
-CAPABILITIES: Final = tuple(f"CAP_{name}" for name in _NAMES.split())
+CAPABILITIES: Final = tuple(f"CAP_{name}" for name in _CAPABILITY_NAMES.split())
 """All capabilities, indexed by their kernel number."""
 _PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _MOUNTS: Final = (
@@ -191,7 +191,9 @@ def compute_container_capabilities(config: ContainerConfig, held: Collection[str
         return list(held)
     added = [name.upper().removeprefix("CAP_") for name in context.capabilities.add_capabilities]
     dropped = [name.upper().removeprefix("CAP_") for name in context.capabilities.drop_capabilities]
-    names = dict.fromkeys(f"CAP_{name}" for name in (_NAMES if "ALL" in added else _DEFAULT_NAMES).split())
+    names = dict.fromkeys(
+        f"CAP_{name}" for name in (_CAPABILITY_NAMES if "ALL" in added else _DEFAULT_CAPABILITY_NAMES).split()
+    )
     if "ALL" in dropped:
         names.clear()
     names |= dict.fromkeys(f"CAP_{name}" for name in added if name != "ALL")

@@ -14,10 +14,10 @@ import msgspec
 from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import image_files, raw_bytes
 
-FOLDER: Final = Path("/run/specifications")
+SPECS_DIR: Final = Path("/run/specifications")
 """The tmpfs directory on the node that holds the specs, with a subdirectory for each container."""
 CONFIG: Final = "config.json"
-_ORIGINAL: Final = "original.json"
+_ORIGINAL_SPEC_FILE: Final = "original.json"
 """The file with a container's original process spec. It exists only if crun or runc was given a rewritten spec."""
 
 
@@ -30,14 +30,14 @@ def write_oci_spec(
     If ``name`` is ``CONFIG``, ``content`` is a full OCI spec. Otherwise it is a process spec. The container's
     root file system must be mounted.
     """
-    inside = FOLDER / container_id / name
+    inside = SPECS_DIR / container_id / name
     file = machine.to_host_path(inside)
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     try:
         file.write_bytes(msgspec.json.encode(content))
     except UnicodeEncodeError:
         if name == CONFIG:
-            file.with_name(_ORIGINAL).write_text(json.dumps(content["process"]), "ascii")
+            file.with_name(_ORIGINAL_SPEC_FILE).write_text(json.dumps(content["process"]), "ascii")
         bundle = next(each for each in link.resolve().parents if each.name == container_id)
         file.write_bytes(_encode_with_raw_bytes(content, machine.to_host_path(bundle / "rootfs")))
     link.symlink_to(inside)
@@ -69,6 +69,6 @@ def load_process_spec(machine: NodeLinuxNamespaces, bundle: Path) -> Mapping[str
     if not link.is_symlink():  # migrate an old-format spec from disk to the tmpfs
         link.unlink()
         write_oci_spec(machine, bundle.name, CONFIG, spec, link)
-    original = machine.to_host_path(FOLDER / bundle.name / _ORIGINAL)
+    original = machine.to_host_path(SPECS_DIR / bundle.name / _ORIGINAL_SPEC_FILE)
     process: Mapping[str, Any] = json.loads(original.read_bytes()) if original.exists() else spec["process"]
     return process

@@ -24,9 +24,9 @@ from kube.cri.stats import (
     PodSandboxStats,
 )
 
-_DISK_SECONDS: Final = 60.0
+_DISK_USAGE_CACHE_SECONDS: Final = 60.0
 _DEFAULT_INTERFACE: Final = "eth0"
-_COLUMNS: Final = (0, 2, 8, 10, 1, 3, 9, 11)
+_PROC_NET_DEV_COLUMNS: Final = (0, 2, 8, 10, 1, 3, 9, 11)
 """The columns of ``/proc/net/dev``, in the order of NetworkInterfaceUsage's fields."""
 
 
@@ -84,7 +84,7 @@ class StatsReader:
         if record.cgroup:
             stats = cgroups.read_container_stats(record.cgroup, status, now)
         usage = self._writable_layer_usage.get(status.id)
-        if usage is None or now - usage.timestamp >= _DISK_SECONDS:
+        if usage is None or now - usage.timestamp >= _DISK_USAGE_CACHE_SECONDS:
             upper = self._bundles / status.id / "upper"
             usage = self._writable_layer_usage[status.id] = FilesystemUsage(
                 now, str(self._bundles), *measure_disk_usage(upper)
@@ -100,7 +100,7 @@ def network_usage(path: Path, now: float) -> NetworkUsage | None:
         return None
     found = {name.strip(): list(map(int, counts.split())) for name, _, counts in lines}
     interfaces = {
-        name: NetworkInterfaceUsage(name, *[counts[column] for column in _COLUMNS])
+        name: NetworkInterfaceUsage(name, *[counts[column] for column in _PROC_NET_DEV_COLUMNS])
         for name, counts in found.items()
         if name != "lo"
     }

@@ -18,7 +18,7 @@ from kube.cri.machine import NodeLinuxNamespaces
 from kube.cri.oci import idmap
 from kube.cri.oci.rootfs import MOUNT_OVERLAY, overlay_options_suffix
 
-MAKE: Final = """
+CREATE_USER_NAMESPACE_SCRIPT: Final = """
 mkdir -p "$0"
 unshare --user --net --ipc --uts sleep 60 </dev/null >/dev/null 2>&1 &
 until [ "$(readlink /proc/$!/ns/uts)" != "$(readlink /proc/self/ns/uts)" ]; do :; done
@@ -37,7 +37,7 @@ others, so the pod's root user has privileges in them.
 
 Arguments: the directory for the namespace files, the network namespace file, the UID map and the GID map.
 """
-_MOUNT: Final = f"""
+_IDMAPPED_MOUNT_SCRIPT: Final = f"""
 trap 'umount -l l/* 2>/dev/null' EXIT  # the overlay keeps them
 "$@"
 {MOUNT_OVERLAY} -o "$0" rootfs
@@ -115,4 +115,4 @@ async def mount_idmapped(
         f"lowerdir={':'.join(places) or 'l'},upperdir=upper,workdir=work{overlay_options_suffix(machine)}"
     )
     program = (sys.executable, "-I", "-S", idmap.__file__, users.namespace, *chain.from_iterable(pairs))
-    await machine.run("sh", "-ec", _MOUNT, options, *program, cwd=bundle)
+    await machine.run("sh", "-ec", _IDMAPPED_MOUNT_SCRIPT, options, *program, cwd=bundle)

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 _PROC: Final = Path("/proc")
-_LISTEN: Final = "0A"
+_TCP_LISTEN_STATE: Final = "0A"
 
 
 def is_session_listening(session: int, port: int) -> bool:
@@ -27,7 +27,7 @@ def _listening_socket_inodes(port: int) -> Iterator[str]:
         with suppress(OSError):
             for line in (_PROC / "net" / table).read_text().splitlines()[1:]:
                 fields = line.split()
-                if fields[3] == _LISTEN and int(fields[1].rpartition(":")[2], 16) == port:
+                if fields[3] == _TCP_LISTEN_STATE and int(fields[1].rpartition(":")[2], 16) == port:
                     yield fields[9]
 
 

@@ -12,7 +12,7 @@ MAX_LOG_BYTES: Final = 10 * 1024 * 1024
 """The maximum size of a log. The oldest lines are dropped beyond it, as in the kubelet's log rotation."""
 MAX_LINE: Final = 16 * 1024
 """The maximum length of a log line. Longer lines are split, as in container runtimes."""
-_LINE_BYTES: Final = 128
+_LINE_OVERHEAD_BYTES: Final = 128
 """The memory overhead per line, in bytes."""
 
 
@@ -46,12 +46,12 @@ class HostProgramContainerLog:
         for start in range(0, len(text), MAX_LINE):
             part = text[start : start + MAX_LINE]
             self._lines.append(LogLine(self._now(), part, stream))
-            self._size += len(part) + _LINE_BYTES
+            self._size += len(part) + _LINE_OVERHEAD_BYTES
         while self._size > MAX_LOG_BYTES:
             old = self._lines[: len(self._lines) // 8 + 1]
             del self._lines[: len(old)]
             self._start += len(old)
-            self._size -= sum(len(line.text) + _LINE_BYTES for line in old)
+            self._size -= sum(len(line.text) + _LINE_OVERHEAD_BYTES for line in old)
         self._changed.set()
 
     def mark_complete(self) -> None:

@@ -13,21 +13,21 @@ from typing import Any, Final
 from kube.cri.interface import RuntimeServiceError
 
 HOST: Final = "host://"
-PYTHON: Final = "python://"
+PYTHON_SCHEME: Final = "python://"
 RUNTIME: Final = "process"
-_REFERENCE: Final = re.compile(r"host://(?!(?:.*/)?\.\.(?:/|$))\S+|python://\w+(?:\.\w+)*:\w+")
+_PROGRAM_IMAGE_PATTERN: Final = re.compile(r"host://(?!(?:.*/)?\.\.(?:/|$))\S+|python://\w+(?:\.\w+)*:\w+")
 """Matches a ``host://`` or ``python://`` image reference. Paths with ``..`` are rejected, because they could
 escape the directory that a rule allows.
 """
 
 
 def is_host_program_image(image: str) -> bool:
-    return _REFERENCE.fullmatch(image) is not None
+    return _PROGRAM_IMAGE_PATTERN.fullmatch(image) is not None
 
 
 def import_coroutine_function(image: str) -> Callable[[Any], Awaitable[object]]:
     """Imports the function that a ``python://`` reference names. Raises RuntimeServiceError."""
-    module, _, name = image.removeprefix(PYTHON).partition(":")
+    module, _, name = image.removeprefix(PYTHON_SCHEME).partition(":")
     try:
         return getattr(import_module(module), name)  # type: ignore[no-any-return]  # imported dynamically
     except (ImportError, AttributeError) as error:

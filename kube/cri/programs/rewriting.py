@@ -12,7 +12,7 @@ from typing import Final
 
 from kube.base.cache import memoize
 
-_UNSAFE: Final = re.compile(
+_UNSAFE_ENV_VAR_PATTERN: Final = re.compile(
     r"PATH|HOME|SHELL|TMPDIR|IFS|ENV|BASH_\w+|(?:LD|DYLD|GLIBC|MALLOC|PYTHON|PERL|RUBY|NODE|JAVA|JDK|GIT|SSL|OPENSSL)_?\w*"
     r"|\w*_(?:OPTIONS|OPTS|PRELOAD)|GCONV_PATH|CLASSPATH"
 )
@@ -63,4 +63,4 @@ def _paths_pattern(paths: tuple[str, ...]) -> re.Pattern[str] | None:
 
 def is_safe_env_var(variable: str) -> bool:
     """Returns whether a pod may set this environment variable for a host program."""
-    return _UNSAFE.fullmatch(variable.upper()) is None
+    return _UNSAFE_ENV_VAR_PATTERN.fullmatch(variable.upper()) is None

@@ -11,7 +11,7 @@ from kube.api.helpers.images import parse_image_name
 from kube.apimachinery import config_files
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.base.cache import memoize
-from kube.cri.programs.references import HOST, PYTHON, import_coroutine_function, is_host_program_image
+from kube.cri.programs.references import HOST, PYTHON_SCHEME, import_coroutine_function, is_host_program_image
 from kube.cri.wildcard import matches_wildcard
 
 if TYPE_CHECKING:
@@ -69,7 +69,7 @@ class ImageRule(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
     @property
     def is_host_or_python_reference(self) -> bool:
-        return self.image.startswith((HOST, PYTHON))
+        return self.image.startswith((HOST, PYTHON_SCHEME))
 
     @property
     def target(self) -> tuple[str, int]:
@@ -150,7 +150,7 @@ def parse_rule_shorthand(text: str) -> ImageRule:
     """Parses ``IMAGE=COMMAND``, ``IMAGE=HOST:PORT``, ``host://PROGRAM`` or ``python://MODULE:FUNCTION``.
     Raises ValueError.
     """
-    if text.startswith((HOST, PYTHON)):
+    if text.startswith((HOST, PYTHON_SCHEME)):
         return ImageRule(image=text)
     image, _, answer = text.partition("=")
     if not image or not answer.strip():

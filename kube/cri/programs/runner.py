@@ -26,14 +26,14 @@ from kube.cri.programs.program import MAX_LINE, HostProgramContainerLog, PodProc
 from kube.cri.programs.rewriting import PortAndPathRewriter, is_safe_env_var
 from kube.cri.programs.rules import ImageRule, find_image_rule
 
-_LAST_OUTPUT_SECONDS: Final = 1.0
+_OUTPUT_DRAIN_TIMEOUT_SECONDS: Final = 1.0
 """The seconds to wait for remaining output after a program exits. The wait is limited because the program's
 children may keep the pipes open.
 """
 _KILL_SECONDS: Final = 5.0
 """The seconds to wait for a cancelled coroutine before abandoning it."""
 _LOOPBACK: Final = "127.0.0.1"
-_IN_MEMORY: Final = Path("/dev/shm")  # noqa: S108  # subdirectories get random names
+_TMPFS_DIR: Final = Path("/dev/shm")  # noqa: S108  # subdirectories get random names
 
 Access = Callable[[], tuple[str, bytes] | None]
 """Returns the API server's URL and CA certificate (PEM), or None if it has no URL."""
@@ -113,7 +113,7 @@ class HostProgramRunner:
         if self._root is None:
             self._root = self._memory = Path(mkdtemp(prefix="kube-pods-"))
             with suppress(OSError):  # only Linux has /dev/shm
-                self._memory = Path(mkdtemp(prefix="kube-pods-", dir=_IN_MEMORY))
+                self._memory = Path(mkdtemp(prefix="kube-pods-", dir=_TMPFS_DIR))
         folder = self._root / pod_uid
         folder.mkdir(mode=0o700, exist_ok=True)
         return folder
@@ -289,7 +289,7 @@ class HostProgramRunner:
         try:
             code = await process.wait()
             for reader in readers:
-                await wait_for_task(reader, _LAST_OUTPUT_SECONDS)
+                await wait_for_task(reader, _OUTPUT_DRAIN_TIMEOUT_SECONDS)
         finally:
             program.kill()  # kill any remaining child processes
             for reader in readers:
@@ -309,7 +309,7 @@ class HostProgramRunner:
         for program in tuple(self._programs):
             program.kill()
         for program in tuple(self._programs):
-            await wait_for_task(program.task, _LAST_OUTPUT_SECONDS)
+            await wait_for_task(program.task, _OUTPUT_DRAIN_TIMEOUT_SECONDS)
         await self._tasks.aclose()
         for root in self._root_dirs:
             shutil.rmtree(root, ignore_errors=True)

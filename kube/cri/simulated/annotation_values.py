@@ -8,7 +8,7 @@ are reported at the container's first start, even in values that apply only to l
 import re
 from typing import Final
 
-from kube.apimachinery.durations import NUMBER, TERM, parse_seconds
+from kube.apimachinery.durations import NUMBER, NUMBER_AND_UNIT_RE, parse_seconds
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.base.cache import memoize
 
@@ -18,11 +18,11 @@ MAX_EXIT_CODE: Final = 255
 Span = tuple[float, float]
 """The minimum and maximum of a duration in seconds. The actual value is chosen at random in this range."""
 
-_CODE: Final = re.compile(r"[0-9]{1,3}")
-_COUNT: Final = re.compile(r"[0-9]{1,18}")
+_EXIT_CODE_PATTERN: Final = re.compile(r"[0-9]{1,3}")
+_COUNT_PATTERN: Final = re.compile(r"[0-9]{1,18}")
 _SIGNAL_NAMES: Final = "HUP INT QUIT ILL TRAP ABRT BUS FPE KILL USR1 SEGV USR2 PIPE ALRM TERM"
 _SIGNALS: Final = {name: number for number, name in enumerate(_SIGNAL_NAMES.split(), 1)}
-_TRUTH: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
+_BOOLEAN_WORDS: Final = {"true": True, "yes": True, "on": True, "false": False, "no": False, "off": False}
 
 
 @memoize(1024)
@@ -37,7 +37,7 @@ def _parse_span(text: str) -> Span:
         seconds = _parse_seconds_or_forever(text)
         return seconds, seconds
     last = _parse_seconds_or_forever(high)
-    if NUMBER.fullmatch(low.strip()) and (unit := TERM.fullmatch(high.strip())):
+    if NUMBER.fullmatch(low.strip()) and (unit := NUMBER_AND_UNIT_RE.fullmatch(high.strip())):
         low = f"{low}{unit[2]}"
     first = _parse_seconds_or_forever(low)
     if not first <= last < FOREVER:
@@ -54,7 +54,7 @@ def parse_exit_code(text: str) -> int:
     text = text.strip()
     if (number := _SIGNALS.get(text.upper().removeprefix("SIG"))) is not None:
         return 128 + number
-    if not (_CODE.fullmatch(text) and int(text) <= MAX_EXIT_CODE):
+    if not (_EXIT_CODE_PATTERN.fullmatch(text) and int(text) <= MAX_EXIT_CODE):
         raise ValueError(text)
     return int(text)
 
@@ -64,7 +64,7 @@ def parse_count(text: str) -> float:
     text = text.strip().casefold()
     if text == "forever":
         return FOREVER
-    if not _COUNT.fullmatch(text):
+    if not _COUNT_PATTERN.fullmatch(text):
         raise ValueError(text)
     return int(text)
 
@@ -82,7 +82,7 @@ def parse_whole_quantity(text: str) -> int:
 
 
 def parse_bool(text: str) -> bool:
-    found = _TRUTH.get(text.strip().casefold())
+    found = _BOOLEAN_WORDS.get(text.strip().casefold())
     if found is None:
         raise ValueError(text)
     return found

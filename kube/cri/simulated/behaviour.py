@@ -17,10 +17,10 @@ from kube.cri.simulated.plain_commands import simulate_command
 from kube.cri.simulated.script_values import (
     BYTES,
     COUNT,
+    CPU_USAGE,
     DURATION,
     EXIT_CODE,
-    OUTCOME,
-    PROCESSORS,
+    PROBE_OUTCOME,
     TEXT,
     TRANSCRIPT,
     ScriptValueType,
@@ -29,7 +29,7 @@ from kube.cri.simulated.timelines import NumericTimeline, constant_timeline
 from kube.cri.simulated.transcript import ScriptedCommand
 
 PREFIX: Final = "sim.kube-actors.dev/"
-USAGE: Final = "kwok.x-k8s.io/usage-"
+KWOK_USAGE_PREFIX: Final = "kwok.x-k8s.io/usage-"
 """The prefix of KWOK's usage annotations, which are equivalent to ``cpu-usage`` and ``memory-usage``."""
 UNSCRIPTED: Final = "kube-actors.dev/unscripted"
 """The annotation that lists the containers for which no simulated behaviour is defined. The kubelet sets it
@@ -50,12 +50,12 @@ KEYS: Final[Mapping[str, tuple[str, ScriptValueType]]] = {
     "readiness-delay": ("ready_after", DURATION),
     "liveness-fail-after": ("live_until", DURATION),
     "startup-delay": ("started_after", DURATION),
-    "readiness": ("readiness", OUTCOME),
-    "liveness": ("liveness", OUTCOME),
-    "startup": ("startup", OUTCOME),
+    "readiness": ("readiness", PROBE_OUTCOME),
+    "liveness": ("liveness", PROBE_OUTCOME),
+    "startup": ("startup", PROBE_OUTCOME),
     "create-error": ("create_error", TEXT),
     "termination-message": ("termination_message", TEXT),
-    "cpu-usage": ("cpu_usage", PROCESSORS),
+    "cpu-usage": ("cpu_usage", CPU_USAGE),
     "memory-usage": ("memory_usage", BYTES),
     "logs": ("logs", TEXT),
     "log-interval": ("log_interval", DURATION),
@@ -67,7 +67,7 @@ _PULL_DELAY: Final = "image-pull-delay"
 _PULL_FAILURES: Final = "image-pull-failures"
 SEED: Final = "seed"
 POD_LEVEL_KEYS: Final = {_PULL_DELAY: DURATION, _PULL_FAILURES: COUNT, SEED: TEXT}
-_KNOWN: Final = (*KEYS, *POD_LEVEL_KEYS)
+_KNOWN_ANNOTATION_KEYS: Final = (*KEYS, *POD_LEVEL_KEYS)
 
 ALWAYS_TRUE: Final = constant_timeline(True)
 
@@ -118,14 +118,14 @@ class PullBehaviour(msgspec.Struct, frozen=True):
 
 
 ALWAYS: Final = ContainerRunBehaviour()
-_FINISHES: Final = ContainerRunBehaviour(run_time=DEFAULT_RUN_TIME)
+_EXITS_AFTER_DEFAULT_RUN_TIME: Final = ContainerRunBehaviour(run_time=DEFAULT_RUN_TIME)
 _EXITS_IMMEDIATELY: Final = ContainerRunBehaviour(run_time=0.0)
-_PRESENT: Final = PullBehaviour()
+_IMAGE_ALREADY_PRESENT: Final = PullBehaviour()
 
 
 def has_simulation_annotations(annotations: Mapping[str, str]) -> bool:
     """Returns whether any annotation configures the simulated runtime."""
-    return any(key.startswith((PREFIX, USAGE)) for key in annotations)
+    return any(key.startswith((PREFIX, KWOK_USAGE_PREFIX)) for key in annotations)
 
 
 def container_has_script(annotations: Mapping[str, str], container: str) -> bool:
@@ -165,7 +165,7 @@ def default_behaviour(
         return _EXITS_IMMEDIATELY
     if container_type in ("sidecar", "ephemeral") or restart_policy == "Always":
         return ALWAYS
-    return _FINISHES
+    return _EXITS_AFTER_DEFAULT_RUN_TIME
 
 
 def resolve_behaviour(
@@ -223,7 +223,7 @@ def has_pull_annotations(annotations: Mapping[str, str]) -> bool:
 def resolve_pull_behaviour(annotations: Mapping[str, str], chance: random.Random) -> PullBehaviour:
     """Returns the image pull behaviour that the annotations specify. Raises BehaviourError."""
     if not has_pull_annotations(annotations):
-        return _PRESENT
+        return _IMAGE_ALREADY_PRESENT
     delay = annotations.get(f"{PREFIX}{_PULL_DELAY}")
     failures = annotations.get(f"{PREFIX}{_PULL_FAILURES}")
     seconds, times = 0.0, 0.0
@@ -266,9 +266,13 @@ def validate_annotation_keys(annotations: Mapping[str, str], containers: Collect
         if not annotation.startswith(PREFIX):
             continue
         key, dot, container = annotation.removeprefix(PREFIX).partition(".")
-        if key not in _KNOWN:
-            near = difflib.get_close_matches(key.lower().replace("_", "-"), _KNOWN, 1, 0.5)
-            hint = f"did you mean {PREFIX}{near[0]}?" if near else f"the known keys are {', '.join(_KNOWN)}"
+        if key not in _KNOWN_ANNOTATION_KEYS:
+            near = difflib.get_close_matches(key.lower().replace("_", "-"), _KNOWN_ANNOTATION_KEYS, 1, 0.5)
+            hint = (
+                f"did you mean {PREFIX}{near[0]}?"
+                if near
+                else f"the known keys are {', '.join(_KNOWN_ANNOTATION_KEYS)}"
+            )
             raise BehaviourError(f"annotation {annotation} is unknown: {hint}")
         if dot and key in POD_LEVEL_KEYS:
             raise BehaviourError(f"annotation {annotation}: {PREFIX}{key} is for the whole pod")
@@ -295,7 +299,7 @@ def _find_annotation(annotations: Mapping[str, str], key: str, container: str) -
     """Returns the name and value of the annotation that applies to a container, or None."""
     names = [f"{PREFIX}{key}.{container}", f"{PREFIX}{key}"]
     if key.endswith("-usage"):
-        names.append(f"{USAGE}{key.removesuffix('-usage')}")
+        names.append(f"{KWOK_USAGE_PREFIX}{key.removesuffix('-usage')}")
     for annotation in names:
         text = annotations.get(annotation)
         if text is not None:

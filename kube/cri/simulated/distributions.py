@@ -134,8 +134,8 @@ def _require_valid_parameters(valid: bool) -> None:
 _ALLOWED_TIME: Final = (
     "a duration such as 90s, 20m or 1h30m, a range such as 5m..20m, or a distribution such as exponential(1h)"
 )
-_CALL: Final = re.compile(r"([a-z]+) ?-?([a-z]*)\s*\((.*)\)", re.DOTALL)
-_SIMPLE: Final[Mapping[str, type[Distribution]]] = {
+_DISTRIBUTION_CALL_PATTERN: Final = re.compile(r"([a-z]+) ?-?([a-z]*)\s*\((.*)\)", re.DOTALL)
+_DISTRIBUTIONS_BY_NAME: Final[Mapping[str, type[Distribution]]] = {
     "uniform": Uniform,
     "normal": Normal,
     "exponential": Exponential,
@@ -146,12 +146,12 @@ def parse_distribution(text: str, plain: Callable[[str], Any]) -> Any:
     """Parses a distribution. A string that is just a single value is parsed by the function ``plain``. Raises
     ValueError.
     """
-    call = _CALL.fullmatch(text.strip())
+    call = _DISTRIBUTION_CALL_PATTERN.fullmatch(text.strip())
     if call is None:
         return plain(text)
     name, parts = call[1] + call[2], list(split_top_level_commas(call[3]))
-    if name in _SIMPLE:
-        return _create_distribution(_SIMPLE[name], [plain(part) for part in parts])
+    if name in _DISTRIBUTIONS_BY_NAME:
+        return _create_distribution(_DISTRIBUTIONS_BY_NAME[name], [plain(part) for part in parts])
     if name == "lognormal" and len(parts) == 2:
         return LogNormal(plain(parts[0]), float(parts[1]))
     if name == "weighted":

@@ -21,7 +21,7 @@ from kube.cri.simulated.behaviour import (
 from kube.cri.simulated.image_rules import ImageScript, find_image_script, find_pull_behaviour
 from kube.cri.stats import ImageFsInfo
 
-_MISSING: Final = PullBehaviour(failures=inf, absent=True)
+_PULL_ALWAYS_FAILS: Final = PullBehaviour(failures=inf, absent=True)
 _MISSING_TAGS: Final = ("404", "non-existent", "nonexistent")
 MAX_IMAGES: Final = 1024
 """The maximum number of pulled images that a node remembers. The least recently used image is dropped first,
@@ -73,7 +73,7 @@ class SimulatedImages:
             return found
         if self._rules and (by_rule := find_pull_behaviour(self._rules, spec.image, self._rng)) is not None:
             return by_rule
-        return _MISSING if is_nonexistent_image(spec.image) else found
+        return _PULL_ALWAYS_FAILS if is_nonexistent_image(spec.image) else found
 
     def _try_pull(self, image: str, failures: float) -> None:
         """Records a pull attempt. The first ``failures`` attempts raise RuntimeServiceError."""

@@ -18,11 +18,13 @@ from kube.cri.simulated import annotation_values
 from kube.cri.simulated.transcript import is_sh_dash_c_command, is_shell
 
 MAX_SCRIPT: Final = 4096
-_JOINED: Final = (";", "&&")
-_LOOP: Final = re.compile(r"\b(?:while\s+(?:true|:)|until\s+false)\s*;?\s*do\b(.*?)\bdone\b", re.DOTALL)
-_LEAVES: Final = re.compile(r"\b(?:break|exit|return)\b")
-_WAITS: Final = re.compile(r"\b(?:tail\s+-[fF]|sleep\s+inf(?:inity)?)\b")
-_IF: Final = re.compile(
+_STATEMENT_SEPARATORS: Final = (";", "&&")
+_INFINITE_LOOP_PATTERN: Final = re.compile(
+    r"\b(?:while\s+(?:true|:)|until\s+false)\s*;?\s*do\b(.*?)\bdone\b", re.DOTALL
+)
+_LOOP_EXIT_PATTERN: Final = re.compile(r"\b(?:break|exit|return)\b")
+_BLOCKS_FOREVER_PATTERN: Final = re.compile(r"\b(?:tail\s+-[fF]|sleep\s+inf(?:inity)?)\b")
+_IF_STATEMENT_PATTERN: Final = re.compile(
     r"\s*if\s+\[\[?\s+(.+?)\s+\]\]?\s*;?\s*then\b(.*?)(?:\belse\b(.*?))?\bfi\b\s*;?\s*", re.DOTALL
 )
 _ARITHMETIC: Final = re.compile(
@@ -71,7 +73,7 @@ def simulate_command(
     try:
         if is_script:
             script, known = command[2], dict(variables)
-            if (branches := _IF.fullmatch(script)) is not None:
+            if (branches := _IF_STATEMENT_PATTERN.fullmatch(script)) is not None:
                 script = branches[2] if _evaluate_test(branches[1], known, files) else branches[3] or ""
             return _simulate_statements(_split_statements(script.strip(), known))
         is_program = command[0].rpartition("/")[2] in ("sleep", "echo", "true", "false")
@@ -107,8 +109,8 @@ def _evaluate_test(test: str, variables: Mapping[str, str], files: frozenset[str
 
 
 def _runs_forever(script: str) -> bool:
-    return _WAITS.search(script) is not None or any(
-        _LEAVES.search(loop[1]) is None for loop in _LOOP.finditer(script)
+    return _BLOCKS_FOREVER_PATTERN.search(script) is not None or any(
+        _LOOP_EXIT_PATTERN.search(loop[1]) is None for loop in _INFINITE_LOOP_PATTERN.finditer(script)
     )
 
 
@@ -121,7 +123,7 @@ def _split_statements(script: str, variables: Mapping[str, str]) -> Iterator[tup
         lexer.whitespace_split = True
         sign, words = ";", list[str]()
         for token in lexer:
-            if token in _JOINED:
+            if token in _STATEMENT_SEPARATORS:
                 yield sign, words
                 sign, words = token, []
             elif set(token) <= set("();<>|&"):

@@ -57,7 +57,7 @@ if TYPE_CHECKING:
 else:
     stats = LazyModule("kube.cri.simulated.stats")
 
-_IDLE: Final = frozenset({"pause", "agnhost"})
+_IDLE_IMAGE_NAMES: Final = frozenset({"pause", "agnhost"})
 """Images that are commonly used as containers that idle forever."""
 
 
@@ -239,7 +239,10 @@ class SimulatedRuntime:
     def _get_default_behaviour(self, config: ContainerConfig) -> ContainerRunBehaviour:
         words = config.annotations
         command = (*config.command, *config.args)
-        if command in ((), ("pause",)) and config.image.rpartition("/")[2].partition(":")[0] in _IDLE:
+        if (
+            command in ((), ("pause",))
+            and config.image.rpartition("/")[2].partition(":")[0] in _IDLE_IMAGE_NAMES
+        ):
             return ALWAYS
         default = default_behaviour(
             words.get(CONTAINER_TYPE, ""),

@@ -61,7 +61,7 @@ def _make_timeline_parser(plain: Callable[[str], float]) -> Callable[[str], Nume
     return memoize(256)(lambda text: timelines.parse_timeline(text, plain))
 
 
-_OVER_TIME: Final = "or such values over time, as in {0} for 30s, {1} for 1m, repeat"
+_TIMELINE_SYNTAX_HELP: Final = "or such values over time, as in {0} for 30s, {1} for 1m, repeat"
 DURATION: Final = ScriptValueType(
     _parse_durations,
     _pick_value_for_attempt,
@@ -76,21 +76,21 @@ EXIT_CODE: Final = ScriptValueType(
 COUNT: Final = ScriptValueType(
     annotation_values.parse_count, _return_value_unchanged, "a number of times or forever"
 )
-OUTCOME: Final = ScriptValueType(
+PROBE_OUTCOME: Final = ScriptValueType(
     _make_timeline_parser(annotation_values.parse_bool),
     _return_value_unchanged,
-    f"true or false, {_OVER_TIME.format('true', 'false')}",
+    f"true or false, {_TIMELINE_SYNTAX_HELP.format('true', 'false')}",
 )
 TEXT: Final = ScriptValueType(str, _return_value_unchanged, "a text")
-PROCESSORS: Final = ScriptValueType(
+CPU_USAGE: Final = ScriptValueType(
     _make_timeline_parser(annotation_values.parse_nano_quantity),
     _return_value_unchanged,
-    f"a CPU quantity such as 250m or 1.5, {_OVER_TIME.format('100m', '100m..2')}",
+    f"a CPU quantity such as 250m or 1.5, {_TIMELINE_SYNTAX_HELP.format('100m', '100m..2')}",
 )
 BYTES: Final = ScriptValueType(
     _make_timeline_parser(annotation_values.parse_whole_quantity),
     _return_value_unchanged,
-    f"an amount of memory such as 64Mi, {_OVER_TIME.format('64Mi', '64Mi..1Gi')}",
+    f"an amount of memory such as 64Mi, {_TIMELINE_SYNTAX_HELP.format('64Mi', '64Mi..1Gi')}",
 )
 
 TRANSCRIPT: Final = ScriptValueType(

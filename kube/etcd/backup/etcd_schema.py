@@ -24,7 +24,7 @@ import msgspec
 
 from kube.base.wire.protowire import WireError, to_signed
 from kube.etcd.backup.bolt.reader import BoltDatabase, Bucket
-from kube.etcd.backup.bolt.writer import STEP
+from kube.etcd.backup.bolt.writer import ELEMENTS_PER_YIELD
 from kube.etcd.backup.bolt.writer import Bucket as BucketToWrite
 from kube.etcd.backup.key_values import (
     decode_fields,
@@ -44,13 +44,13 @@ from kube.store.raft.messages import ConfState, Snapshot
 CLUSTER_VERSION: Final = b"3.5.0"
 KEY: Final = b"key"
 _META: Final = b"meta"
-_FINISHED: Final = b"finishedCompactRev"
-_SCHEDULED: Final = b"scheduledCompactRev"
+_FINISHED_COMPACT_KEY: Final = b"finishedCompactRev"
+_SCHEDULED_COMPACT_KEY: Final = b"scheduledCompactRev"
 _REVISION: Final = Layout(">QcQ")
 _TOMBSTONE: Final = b"t"
-_NUMBER: Final = Layout(">Q")
-_LAST_INT64: Final = (1 << 63) - 1
-_RUN: Final = 2048
+_UINT64_LAYOUT: Final = Layout(">Q")
+_MAX_INT64: Final = (1 << 63) - 1
+_SORT_BATCH_SIZE: Final = 2048
 """How many elements to sort before yielding to the caller."""
 
 _T = TypeVar("_T")
@@ -138,7 +138,7 @@ class _LeaseBucket:
         """Yields (lease ID, encoded ``leasepb.Lease``) pairs."""
         for lease in self._leases:
             yield (
-                _NUMBER.pack(lease.id % (1 << 64)),
+                _UINT64_LAYOUT.pack(lease.id % (1 << 64)),
                 encode_int_field(1, lease.id) + encode_int_field(2, lease.ttl),
             )
 
@@ -157,7 +157,7 @@ def build_buckets(
                 for each in state.alarms
             ],
         ),
-        _InMemoryBucket(b"auth", [(b"authRevision", _NUMBER.pack(1))]),
+        _InMemoryBucket(b"auth", [(b"authRevision", _UINT64_LAYOUT.pack(1))]),
         _InMemoryBucket(b"authRoles"),
         _InMemoryBucket(b"authUsers"),
         _InMemoryBucket(b"cluster", [(b"clusterVersion", CLUSTER_VERSION)]),
@@ -172,15 +172,15 @@ def build_buckets(
 def sort_incrementally(items: Sequence[_T], key: Callable[[_T], Any]) -> Generator[None, None, list[_T]]:
     """Returns the sorted items. Yields every few milliseconds so that the caller can do other work."""
     runs: list[list[_T]] = []
-    for at in range(0, len(items), _RUN):
-        runs.append(sorted(items[at : at + _RUN], key=key))
+    for at in range(0, len(items), _SORT_BATCH_SIZE):
+        runs.append(sorted(items[at : at + _SORT_BATCH_SIZE], key=key))
         yield
     if len(runs) == 1:
         return runs[0]
     found: list[_T] = []
     for item in heapq.merge(*runs, key=key):
         found.append(item)
-        if not len(found) % STEP:
+        if not len(found) % ELEMENTS_PER_YIELD:
             yield
     return found
 
@@ -188,10 +188,13 @@ def sort_incrementally(items: Sequence[_T], key: Callable[[_T], Any]) -> Generat
 def _build_meta_bucket_key_values(snapshot: Snapshot, kv: KVSnapshot) -> list[tuple[bytes, bytes]]:
     found = [
         (b"confState", _encode_conf_state(snapshot.conf)),
-        (b"consistent_index", _NUMBER.pack(snapshot.index)),
-        (b"term", _NUMBER.pack(snapshot.term)),
+        (b"consistent_index", _UINT64_LAYOUT.pack(snapshot.index)),
+        (b"term", _UINT64_LAYOUT.pack(snapshot.term)),
     ]
-    for name, revision in ((_FINISHED, kv.base_revision), (_SCHEDULED, kv.compact_revision)):
+    for name, revision in (
+        (_FINISHED_COMPACT_KEY, kv.base_revision),
+        (_SCHEDULED_COMPACT_KEY, kv.compact_revision),
+    ):
         if revision != NEVER_COMPACTED:
             found.append((name, _REVISION.pack(revision, b"_", 0)))
     return found
@@ -251,7 +254,7 @@ def _read_compact_revision(meta: Bucket) -> int:
     """Returns the compacted revision. A compaction that was scheduled but not finished counts as done."""
     found = NEVER_COMPACTED
     for name, value in meta.items():
-        if name in {_FINISHED, _SCHEDULED}:
+        if name in {_FINISHED_COMPACT_KEY, _SCHEDULED_COMPACT_KEY}:
             revision, tombstone = parse_revision_key(bytes(value), name.decode())
             if tombstone:
                 raise SchemaError(f"{name.decode()} is the revision of a deletion")
@@ -267,7 +270,7 @@ def parse_revision_key(key: bytes, place: str = "a key") -> tuple[int, bool]:
     if len(key) not in {size, size + 1} or key[size:] not in {b"", _TOMBSTONE}:
         raise SchemaError(f"{place} is {key[:32].hex()}, which is not a revision")
     main, separator, sub = _REVISION.unpack_from(key)
-    if separator != b"_" or main > _LAST_INT64 or sub > _LAST_INT64:
+    if separator != b"_" or main > _MAX_INT64 or sub > _MAX_INT64:
         raise SchemaError(f"{place} is {key.hex()}, which is not a revision")
     return main, len(key) > size
 
@@ -327,7 +330,7 @@ def _parse_lease(entry: tuple[bytes, bytes]) -> LeaseSnapshot:
         found = LeaseSnapshot(to_signed(get_int_field(fields, 1)), to_signed(get_int_field(fields, 2)))
     except WireError as error:
         raise SchemaError(f"the lease {key.hex()} can't be read: {error}") from None
-    if not found.id or key != _NUMBER.pack(found.id % (1 << 64)) or found.ttl < 1:
+    if not found.id or key != _UINT64_LAYOUT.pack(found.id % (1 << 64)) or found.ttl < 1:
         raise SchemaError(f"the lease {key.hex()} has the ID {found.id:x} and a TTL of {found.ttl}")
     return found
 

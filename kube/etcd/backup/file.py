@@ -34,7 +34,7 @@ SHA-256 digest.
 CHUNK_BYTES: Final = 64 << 10
 DIGEST_BYTES: Final = 32
 _READ_BYTES: Final = 1 << 20
-_STEP: Final = 200
+_ELEMENTS_PER_YIELD: Final = 200
 """How many elements to encode before yielding to the event loop."""
 
 
@@ -98,7 +98,7 @@ def encode_backup(snapshot: Snapshot) -> Iterator[bytes]:
             for at in range(0, whole, CHUNK_BYTES):
                 yield data[at : at + CHUNK_BYTES]
             waiting, made = [data[whole:]], 0
-        elif made >= _STEP:
+        elif made >= _ELEMENTS_PER_YIELD:
             yield b""
             made = 0
     yield b"".join(waiting) + digest.digest()

@@ -49,10 +49,10 @@ log = get_logger(__name__)
 MAX_READS: Final = 8
 """The maximum number of concurrent requests for the current revision."""
 _RETRY: Final = Backoff(initial=0.05, cap=0.5)
-ENDPOINT_FAILED: Final = (UnreachableError, ConnectionLostError, NoLeaderError, LearnerError)
+RETRYABLE_ENDPOINT_ERRORS: Final = (UnreachableError, ConnectionLostError, NoLeaderError, LearnerError)
 """Errors after which a retry may succeed, on another member or later on the same one."""
-_NOT_APPLIED: Final = (UnreachableError, NoLeaderError, LearnerError)
-_LEADER_WANTED: Final = ("hasleader", "true")
+_NOT_APPLIED_ERRORS: Final = (UnreachableError, NoLeaderError, LearnerError)
+_REQUIRE_LEADER_METADATA: Final = ("hasleader", "true")
 _LINEARIZABLE: Final = frozenset(KV + method for method in ("Range", "Put", "DeleteRange", "Txn"))
 """The linearizable methods. Their responses never have an older revision than the client had seen before the
 request.
@@ -150,9 +150,9 @@ class EtcdClient:
         the call immediately if there is no leader. Raises StoreError.
         """
         if not self.config.user:
-            return (_LEADER_WANTED,)
+            return (_REQUIRE_LEADER_METADATA,)
         token = await self._login.get_token(partial(self._authenticate, endpoint))
-        return (_LEADER_WANTED, ("token", token)) if token else (_LEADER_WANTED,)
+        return (_REQUIRE_LEADER_METADATA, ("token", token)) if token else (_REQUIRE_LEADER_METADATA,)
 
     async def _authenticate(self, endpoint: Endpoint) -> str:
         request = messages.AuthenticateRequest(name=self.config.user, password=self.config.password)
@@ -185,7 +185,7 @@ class EtcdClient:
         """
         known = replace(asked, current_revision=self.revision, compact_revision=self.compact_revision)
         failure = error_from_rpc(code.name, details or "", known, endpoint.address)
-        if isinstance(failure, ENDPOINT_FAILED) or code is grpc.StatusCode.DEADLINE_EXCEEDED:
+        if isinstance(failure, RETRYABLE_ENDPOINT_ERRORS) or code is grpc.StatusCode.DEADLINE_EXCEEDED:
             self.endpoints.record_failure(endpoint)
         if isinstance(failure, StaleTokenError):
             self._login.invalidate(token)
@@ -202,10 +202,10 @@ class EtcdClient:
         if isinstance(error, StoreReplacedError):
             return False
         if is_write:
-            return isinstance(error, _NOT_APPLIED)
+            return isinstance(error, _NOT_APPLIED_ERRORS)
         if isinstance(error, UnexpectedError):
             return False
-        return error.maybe_applied or isinstance(error, (*_NOT_APPLIED, TooManyRequestsError))
+        return error.maybe_applied or isinstance(error, (*_NOT_APPLIED_ERRORS, TooManyRequestsError))
 
     def error_after_last_retry(self, error: StoreError) -> StoreError:
         """Returns the error to raise after the last retry. An UnreachableError is replaced by one whose

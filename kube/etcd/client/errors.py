@@ -114,20 +114,20 @@ class RequestErrorContext(Struct, frozen=True):
 
 EMPTY_REQUEST_CONTEXT: Final = RequestErrorContext()
 
-_LOCAL: Final = (
+_ERRORS_NOT_SENT_BY_ETCD: Final = (
     errors.StoreError,
     errors.WatchCanceledError,
     errors.SlowWatcherError,
     errors.DiskFullError,
     errors.CorruptError,
 )
-_BY_MESSAGE: Final[Mapping[str, type[StoreError]]] = {
+_ERROR_TYPE_BY_MESSAGE: Final[Mapping[str, type[StoreError]]] = {
     each.message: each
     for each in vars(errors).values()
-    if isinstance(each, type) and issubclass(each, StoreError) and each not in _LOCAL
+    if isinstance(each, type) and issubclass(each, StoreError) and each not in _ERRORS_NOT_SENT_BY_ETCD
 }
 
-_DENIED: Final[Mapping[str, type[AccessDeniedError]]] = {
+_AUTH_ERROR_BY_MESSAGE: Final[Mapping[str, type[AccessDeniedError]]] = {
     "etcdserver: invalid auth token": StaleTokenError,
     "etcdserver: revision of auth store is old": StaleTokenError,
     "auth: revision in header is old": StaleTokenError,  # the wording in etcd 3.5
@@ -142,7 +142,7 @@ _TOO_LARGE: Final = "message larger than max"
 
 def error_from_message(detail: str, asked: RequestErrorContext = EMPTY_REQUEST_CONTEXT) -> StoreError | None:
     """Returns the error for one of etcd's error messages, or None if the message is unknown."""
-    kind = _BY_MESSAGE.get(detail)
+    kind = _ERROR_TYPE_BY_MESSAGE.get(detail)
     if kind is not None:
         return kind(*(getattr(asked, field.name, 0) for field in fields(kind)))
     if detail.startswith(errors.RequestTimeoutError.message):  # etcd may append a cause
@@ -151,7 +151,7 @@ def error_from_message(detail: str, asked: RequestErrorContext = EMPTY_REQUEST_C
         return errors.NoSpaceError()
     if detail.startswith(errors.CorruptError.message):
         return errors.CorruptError(detail.removeprefix(errors.CorruptError.message).lstrip(": "))
-    denied = next((kind for words, kind in _DENIED.items() if detail.startswith(words)), None)
+    denied = next((kind for words, kind in _AUTH_ERROR_BY_MESSAGE.items() if detail.startswith(words)), None)
     return denied(detail) if denied is not None else None
 
 

@@ -15,9 +15,9 @@ from kube.store.kv import ALL_KEYS_END, Event, WatchBatch, WatchFilter, WatchSin
 from kube.store.mvcc.watch_index import WatchIndex
 from kube.store.subscriptions import Subscription
 
-RECENT: Final = 4096
+MAX_RECENT_EVENTS: Final = 4096
 """The number of recent events kept for watches that start slightly in the past."""
-RECENT_BYTES: Final = 16 * 1024 * 1024
+MAX_RECENT_EVENT_BYTES: Final = 16 * 1024 * 1024
 """The maximum total value size of the recent events, in bytes."""
 
 log = get_logger(__name__)
@@ -170,7 +170,7 @@ class WatchEventFeed:
         for event in events:
             recent.append(event)
             self._recent_bytes += len(event.kv.value)
-        while len(recent) > RECENT or (self._recent_bytes > RECENT_BYTES and recent):
+        while len(recent) > MAX_RECENT_EVENTS or (self._recent_bytes > MAX_RECENT_EVENT_BYTES and recent):
             oldest = recent.popleft()
             self._recent_bytes -= len(oldest.kv.value)
             self._recent_after = oldest.kv.mod_revision

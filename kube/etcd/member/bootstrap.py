@@ -29,7 +29,7 @@ from kube.store.raft.messages import Snapshot
 RETRY_INTERVAL = 0.2
 """Seconds to wait before retrying a member that did not respond."""
 
-_WHY: Mapping[RejectionReason, str] = {
+_REJECTION_MESSAGES: Mapping[RejectionReason, str] = {
     RejectionReason.CLUSTER: "{url} belongs to another cluster: {detail}",
     RejectionReason.UNKNOWN: "{url} was started with another --initial-cluster: {detail}",
 }
@@ -214,7 +214,7 @@ async def _fetch_members_with_retry(
         try:
             return await asker.fetch_members(url, hello)
         except HandshakeRejectedError as error:
-            why = _WHY.get(error.refusal.reason, "{url} rejects this member: {detail}")
+            why = _REJECTION_MESSAGES.get(error.refusal.reason, "{url} rejects this member: {detail}")
             raise BootstrapError(why.format(url=url, detail=error.refusal.detail)) from None
         except OSError:
             if not said:

@@ -173,10 +173,12 @@ _CUSTOM_ENCODED = (AppendEntries, InstallSnapshot)
 """The Raft messages that have a special wire format. Snapshots also use a separate connection."""
 _ANSWERS = (Forwarded, Answer)
 _DIRECTLY_ENCODED = tuple(kind for kind in get_args(Message) if kind not in _CUSTOM_ENCODED)
-_WIRE: Any = reduce(operator.or_, (*_DIRECTLY_ENCODED, _Append, _Forward, Forwarded, Question, Answer))
+_WIRE_MESSAGE_UNION: Any = reduce(
+    operator.or_, (*_DIRECTLY_ENCODED, _Append, _Forward, Forwarded, Question, Answer)
+)
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode_wire: Callable[[bytes], list[Any]] = msgspec.msgpack.Decoder(list[_WIRE]).decode
+_decode_wire: Callable[[bytes], list[Any]] = msgspec.msgpack.Decoder(list[_WIRE_MESSAGE_UNION]).decode
 
 
 class Encoder:

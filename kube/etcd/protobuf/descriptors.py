@@ -20,9 +20,9 @@ from typing import Final
 
 from msgspec import Struct
 
-from kube.etcd.protobuf.extra import MESSAGES, require_etcd_extra
+from kube.etcd.protobuf.extra import SERVER_MODULES, require_etcd_extra
 
-require_etcd_extra(MESSAGES)
+require_etcd_extra(SERVER_MODULES)
 
 from google.protobuf import descriptor_pb2, descriptor_pool, message_factory  # noqa: E402  # see require_etcd_extra
 from google.protobuf.message import Message  # noqa: E402  # see require_etcd_extra

@@ -3,9 +3,9 @@
 from importlib import import_module
 from typing import Final
 
-MESSAGES: Final = ("google.protobuf",)
+SERVER_MODULES: Final = ("google.protobuf",)
 """The packages that the server needs."""
-MESSAGES_AND_CLIENT: Final = ("google.protobuf", "grpc.aio")
+SERVER_AND_CLIENT_MODULES: Final = ("google.protobuf", "grpc.aio")
 
 
 class MissingExtraError(ImportError):
@@ -19,7 +19,7 @@ class MissingExtraError(ImportError):
         )
 
 
-def require_etcd_extra(modules: tuple[str, ...] = MESSAGES_AND_CLIENT) -> None:
+def require_etcd_extra(modules: tuple[str, ...] = SERVER_AND_CLIENT_MODULES) -> None:
     """Raises MissingExtraError if a package is missing."""
     for module in modules:
         try:

@@ -19,7 +19,7 @@ _NO_USERS: Final = (
 )
 _NO_USER: Final = (Code.FAILED_PRECONDITION, "etcdserver: user name not found")
 _NO_ROLE: Final = (Code.FAILED_PRECONDITION, "etcdserver: role name not found")
-_REFUSED: Final = {
+_ERROR_STATUS_BY_METHOD: Final = {
     "AuthEnable": (Code.FAILED_PRECONDITION, "etcdserver: root user does not exist"),
     "Authenticate": (Code.FAILED_PRECONDITION, "etcdserver: authentication is not enabled"),
     "UserAdd": _NO_USERS,
@@ -40,7 +40,7 @@ class AuthService(GrpcService):
     name = "etcdserverpb.Auth"
 
     def get_rpc_handler(self, method: str) -> Callable[[Any], Awaitable[Any]]:
-        answer = _REFUSED.get(method)
+        answer = _ERROR_STATUS_BY_METHOD.get(method)
         return (
             super().get_rpc_handler(method)
             if answer is None

@@ -12,7 +12,7 @@ from kube.store.local import LocalStore
 
 REVISION_PERIOD: Final = 300.0
 """Seconds between two checks in mode "revision"."""
-_SAMPLES: Final = 10
+_REVISION_SAMPLES_PER_PERIOD: Final = 10
 """The number of revision samples per period in mode "periodic"."""
 _MAX_INTERVAL: Final = 3600.0
 
@@ -26,7 +26,7 @@ async def compact_periodically(store: LocalStore, clock: Clock, period: float) -
     due = clock.monotonic() + period
     while True:
         samples.append((clock.monotonic(), await _get_revision(store)))
-        await clock.sleep(interval / _SAMPLES)
+        await clock.sleep(interval / _REVISION_SAMPLES_PER_PERIOD)
         now = clock.monotonic()
         if now < due:
             continue

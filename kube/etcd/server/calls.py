@@ -25,18 +25,18 @@ from kube.etcd.server.page_router import PageRouter
 from kube.etcd.server.status import DEADLINE_EXCEEDED, RpcError, percent_encode, to_grpc_status
 from kube.store.errors import Code, StoreError
 
-PREFIX: Final = 5
+MESSAGE_PREFIX_BYTES: Final = 5
 """The size of the prefix before each message: a compression flag and the length."""
 HIGH_WATER: Final = 262_144
 """``drain`` blocks while more than this many bytes are queued on a stream."""
-_UNREAD: Final = 65_536
+_MAX_UNREAD_BYTES: Final = 65_536
 """The maximum bytes of unread requests to buffer. Beyond this, flow control stops the client from sending
 more.
 """
 
-_HEAD: Final = encode([(b":status", b"200"), (b"content-type", b"application/grpc")])
-_OK: Final = encode([(b"grpc-status", b"0"), (b"grpc-message", b"")])
-_UNITS: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
+_RESPONSE_HEADERS: Final = encode([(b":status", b"200"), (b"content-type", b"application/grpc")])
+_OK_TRAILERS: Final = encode([(b"grpc-status", b"0"), (b"grpc-message", b"")])
+_SECONDS_PER_TIMEOUT_UNIT: Final = {"H": 3600.0, "M": 60.0, "S": 1.0, "m": 1e-3, "u": 1e-6, "n": 1e-9}
 
 
 class GrpcMethod(Struct, frozen=True):
@@ -156,7 +156,7 @@ def status_headers(code: Code, message: str) -> list[tuple[bytes, bytes]]:
 
 def trailers_only(code: Code, message: str) -> bytes:
     """Encodes a gRPC Trailers-Only response, which has a status and no messages."""
-    return _HEAD + encode(status_headers(code, message))
+    return _RESPONSE_HEADERS + encode(status_headers(code, message))
 
 
 def _non_grpc_response(status: bytes, text: str) -> bytes:
@@ -196,9 +196,14 @@ def parse_timeout(text: str) -> float:
     1.5
     """
     digits, unit = text[:-1], text[-1:]
-    if not digits.isascii() or not digits.isdigit() or len(digits) > 8 or unit not in _UNITS:
+    if (
+        not digits.isascii()
+        or not digits.isdigit()
+        or len(digits) > 8
+        or unit not in _SECONDS_PER_TIMEOUT_UNIT
+    ):
         raise ValueError(f'malformed grpc-timeout: "{text}"')
-    return int(digits) * _UNITS[unit]
+    return int(digits) * _SECONDS_PER_TIMEOUT_UNIT[unit]
 
 
 class _BaseGrpcCall:
@@ -299,7 +304,7 @@ class UnaryCall(_BaseGrpcCall):
         endpoint, dispatcher = self.endpoint, self.dispatcher
         try:
             try:
-                request = endpoint.request.FromString(body[PREFIX:])
+                request = endpoint.request.FromString(body[MESSAGE_PREFIX_BYTES:])
             except DecodeError as error:
                 raise RpcError(Code.INTERNAL, f"grpc: error unmarshalling request: {error}") from None
             if dispatcher.admission.needs_leadership_check(self.head):
@@ -311,21 +316,23 @@ class UnaryCall(_BaseGrpcCall):
             return
         if self.timer is not None:
             self.timer.cancel()
-        self.connection.respond(self.stream, _HEAD, b"\0" + len(response).to_bytes(4, "big") + response, _OK)
+        self.connection.respond(
+            self.stream, _RESPONSE_HEADERS, b"\0" + len(response).to_bytes(4, "big") + response, _OK_TRAILERS
+        )
 
 
 def validate_unary_body(body: bytes | bytearray, most: int, *, ended: bool) -> tuple[Code, str] | None:
     """Validates the bytes of a unary request received so far. Returns an error status, or None."""
-    if len(body) < PREFIX:
+    if len(body) < MESSAGE_PREFIX_BYTES:
         return (Code.INTERNAL, "unexpected EOF") if ended else None
     if body[0]:
         return _compression_error(body[0])
-    size = int.from_bytes(body[1:PREFIX], "big")
+    size = int.from_bytes(body[1:MESSAGE_PREFIX_BYTES], "big")
     if size > most:
         return Code.RESOURCE_EXHAUSTED, f"grpc: received message larger than max ({size} vs. {most})"
-    if len(body) > PREFIX + size:
+    if len(body) > MESSAGE_PREFIX_BYTES + size:
         return Code.INTERNAL, "a unary call received more than one request message"
-    if ended and len(body) < PREFIX + size:
+    if ended and len(body) < MESSAGE_PREFIX_BYTES + size:
         return Code.INTERNAL, "unexpected EOF"
     return None
 
@@ -383,8 +390,8 @@ class StreamingCall(_BaseGrpcCall):
             return
         buffer = self._buffer
         buffer += payload
-        while len(buffer) >= PREFIX and self._problem is None:
-            size = int.from_bytes(buffer[1:PREFIX], "big")
+        while len(buffer) >= MESSAGE_PREFIX_BYTES and self._problem is None:
+            size = int.from_bytes(buffer[1:MESSAGE_PREFIX_BYTES], "big")
             if buffer[0]:
                 self._problem = _compression_error(buffer[0])
             elif size > self.dispatcher.max_message:
@@ -392,12 +399,12 @@ class StreamingCall(_BaseGrpcCall):
                     Code.RESOURCE_EXHAUSTED,
                     f"grpc: received message larger than max ({size} vs. {self.dispatcher.max_message})",
                 )
-            elif len(buffer) < PREFIX + size:
+            elif len(buffer) < MESSAGE_PREFIX_BYTES + size:
                 break
             else:
-                self._requests.append(bytes(buffer[PREFIX : PREFIX + size]))
-                self._unread += PREFIX + size
-                del buffer[: PREFIX + size]
+                self._requests.append(bytes(buffer[MESSAGE_PREFIX_BYTES : MESSAGE_PREFIX_BYTES + size]))
+                self._unread += MESSAGE_PREFIX_BYTES + size
+                del buffer[: MESSAGE_PREFIX_BYTES + size]
         if ended and buffer and self._problem is None:
             self._problem = (Code.INTERNAL, "unexpected EOF")
         self._ended = self._ended or ended
@@ -406,7 +413,7 @@ class StreamingCall(_BaseGrpcCall):
         _wake_waiter(self._reader)
 
     def _replenish_window(self) -> None:
-        if self._held and self._unread < _UNREAD:
+        if self._held and self._unread < _MAX_UNREAD_BYTES:
             self.connection.acknowledge_data(self.stream, self._held)
             self._held = 0
 
@@ -429,7 +436,7 @@ class StreamingCall(_BaseGrpcCall):
             self._reader = self.dispatcher.loop.create_future()
             await self._reader
         body = self._requests.popleft()
-        self._unread -= PREFIX + len(body)
+        self._unread -= MESSAGE_PREFIX_BYTES + len(body)
         self._replenish_window()
         try:
             return self.endpoint.request.FromString(body)
@@ -440,7 +447,7 @@ class StreamingCall(_BaseGrpcCall):
         """Send an encoded message. A handler that sends many must await ``drain`` between them."""
         if not self._headers_sent:
             self._headers_sent = True
-            self.connection.send_headers(self.stream, _HEAD)
+            self.connection.send_headers(self.stream, _RESPONSE_HEADERS)
         self.connection.send_data(self.stream, b"\0" + len(body).to_bytes(4, "big") + body)
 
     async def drain(self) -> None:
@@ -468,13 +475,13 @@ class StreamingCall(_BaseGrpcCall):
         finally:
             dispatcher.admission.on_stream_ended(self)
             dispatcher.streaming.pop(self, None)
-        self._finish_with_trailers(_OK)
+        self._finish_with_trailers(_OK_TRAILERS)
 
     def _finish_with_trailers(self, trailers: bytes) -> None:
         if self.timer is not None:
             self.timer.cancel()
         if not self._headers_sent:
-            self.connection.send_headers(self.stream, _HEAD)
+            self.connection.send_headers(self.stream, _RESPONSE_HEADERS)
         self.connection.send_trailers(self.stream, trailers)
 
     def fail(self, code: Code, message: str) -> None:

@@ -17,7 +17,7 @@ from kube.etcd.server.service import GrpcService
 from kube.store.kv import MAX_TXN_OPS, RangeResult
 from kube.store.local import LocalStore
 
-LARGE_RANGE: Final = 1_000
+LARGE_RANGE_KEY_COUNT: Final = 1_000
 """A range with more keys than this is encoded in batches."""
 
 
@@ -32,7 +32,7 @@ class KVService(GrpcService):
     async def range(self, request: messages.RangeRequest) -> messages.RangeResponse | bytes:
         result = await self.store.read(parse_range_request(request), serializable=request.serializable)
         header = self.header(result.revision)
-        if len(result.kvs) > LARGE_RANGE:
+        if len(result.kvs) > LARGE_RANGE_KEY_COUNT:
             return await encode_range_response(result, header)
         return build_range_response(result, header)
 

@@ -12,9 +12,9 @@ from kube.store.errors import LearnerError, NoLeaderError, StoreError
 from kube.store.kv import StoreStatus
 from kube.store.local import LocalStore
 
-PERIOD: Final = 0.5
+LEADER_CHECK_INTERVAL: Final = 0.5
 """Seconds between two checks."""
-MISSES: Final = 3
+MAX_CHECKS_WITHOUT_LEADER: Final = 3
 """The number of consecutive checks without a leader after which streams that require a leader are cancelled
 (etcd's maxNoLeaderCnt).
 """
@@ -46,7 +46,7 @@ class LeadershipMonitor(RpcAdmissionHook):
         """Polls the store's leader status forever."""
         while True:
             await self._update_leader_health()
-            await self._clock.sleep(PERIOD)
+            await self._clock.sleep(LEADER_CHECK_INTERVAL)
 
     async def _update_leader_health(self) -> None:
         status = await self._get_status()
@@ -57,7 +57,7 @@ class LeadershipMonitor(RpcAdmissionHook):
             self.healthy = healthy
             self._changed.set_result(None)
             self._changed = asyncio.get_running_loop().create_future()
-        if self._misses >= MISSES:
+        if self._misses >= MAX_CHECKS_WITHOUT_LEADER:
             streams, self._streams = self._streams, {}
             for call in streams:
                 call.cancel(NoLeaderError())

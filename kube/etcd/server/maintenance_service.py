@@ -15,7 +15,7 @@ from kube.store.errors import Code, NoLeaderError
 SERVER_VERSION: Final = "3.5.21"
 """The etcd version that this server reports. Clients use it to decide which features to use."""
 
-_VERSION: Final = re.compile(r"v?\d+\.\d+(\.\d+)?([-+].*)?")
+_VERSION_PATTERN: Final = re.compile(r"v?\d+\.\d+(\.\d+)?([-+].*)?")
 
 
 class MaintenanceService(GrpcService):
@@ -100,6 +100,6 @@ class MaintenanceService(GrpcService):
         """Always fails with etcd's error for an invalid downgrade, because this store has no older version."""
         if request.action == messages.DowngradeRequest.CANCEL:
             raise RpcError(Code.FAILED_PRECONDITION, "etcdserver: no inflight downgrade job")
-        if not _VERSION.fullmatch(request.version):
+        if not _VERSION_PATTERN.fullmatch(request.version):
             raise RpcError(Code.INVALID_ARGUMENT, "etcdserver: wrong downgrade target version format")
         raise RpcError(Code.INVALID_ARGUMENT, "etcdserver: invalid downgrade target version")

@@ -16,7 +16,7 @@ from kube.store.errors import StoreError
 from kube.store.kv import StoreStatus
 from kube.store.local import LocalStore
 
-_STATM: Final = Path("/proc/self/statm")
+_PROC_STATM_PATH: Final = Path("/proc/self/statm")
 _METRICS: Final[tuple[tuple[str, str, str, Callable[[StoreStatus], int]], ...]] = (
     ("etcd_server_has_leader", "gauge", "Whether a leader exists.", lambda status: int(status.leader != 0)),
     (
@@ -96,7 +96,7 @@ def _resident_memory_metric_lines() -> list[str]:
     reads this metric.
     """
     try:
-        pages = int(_STATM.read_text().split()[1])
+        pages = int(_PROC_STATM_PATH.read_text().split()[1])
     except OSError:
         return []
     size = pages * mmap.PAGESIZE

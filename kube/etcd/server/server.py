@@ -41,7 +41,7 @@ PREFACE_TIMEOUT: Final = 120.0
 """How long a client has to send the HTTP/2 preface (grpc-go's connection timeout). Without it, silent clients
 would hold sockets for hours.
 """
-CLOSE_SECONDS: Final = 1.0
+SHUTDOWN_GRACE_SECONDS: Final = 1.0
 """The grace period in seconds for running calls when the server closes."""
 
 
@@ -164,7 +164,7 @@ class EtcdServer:
         for protocol in tuple(self._connections):
             protocol.shut_down()
         try:
-            async with asyncio.timeout(CLOSE_SECONDS):
+            async with asyncio.timeout(SHUTDOWN_GRACE_SECONDS):
                 await self._empty.wait()
         except TimeoutError:
             for protocol in tuple(self._connections):

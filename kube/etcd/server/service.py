@@ -9,7 +9,7 @@ from kube.etcd.protobuf.descriptors import methods_by_path
 from kube.etcd.server.calls import GrpcMethod
 from kube.store.local import LocalStore
 
-_WORD: Final = re.compile("(?<=[a-z])(?=[A-Z])")
+_CAMEL_CASE_BOUNDARY: Final = re.compile("(?<=[a-z])(?=[A-Z])")
 """Matches word boundaries in a CamelCase name such as HashKV."""
 
 
@@ -23,7 +23,9 @@ class GrpcService:
 
     def get_rpc_handler(self, method: str) -> Callable[[Any], Awaitable[Any]]:
         """Returns the handler for an RPC, which is the method with the RPC's name in snake case."""
-        handler: Callable[[Any], Awaitable[Any]] = getattr(self, _WORD.sub("_", method).lower())
+        handler: Callable[[Any], Awaitable[Any]] = getattr(
+            self, _CAMEL_CASE_BOUNDARY.sub("_", method).lower()
+        )
         return handler
 
     def endpoints(self) -> dict[str, GrpcMethod]:

@@ -31,18 +31,18 @@ FRAGMENT_BYTES: Final = 2_097_152
 """A response larger than this many bytes is split if the watch allows fragments. The value is etcd's request
 size limit plus its gRPC overhead.
 """
-_RESPONSE_EVENTS: Final = 1_000
+_MAX_EVENTS_PER_RESPONSE: Final = 1_000
 """The maximum number of events per response, unless a single revision has more."""
-_RESPONSE_BYTES: Final = 1_048_576
+_MAX_BYTES_PER_RESPONSE: Final = 1_048_576
 """The maximum bytes of keys and values per response, unless a single revision has more. Clients accept 4 MiB
 by default.
 """
-_MAX_CONTROL: Final = 128
+_MAX_QUEUED_CONTROL_RESPONSES: Final = 128
 """The maximum number of queued control responses before the stream stops reading requests (etcd's ctrlStreamBufLen)."""
-_ENCODED: Final = 64
+_ENCODED_BATCH_CACHE_SIZE: Final = 64
 """The number of encoded batches to cache for other watches that get the same events."""
-_FRAGMENT: Final = messages.WatchResponse(fragment=True).SerializeToString()
-NO_WATCH: Final = -1
+_ENCODED_FRAGMENT_FLAG: Final = messages.WatchResponse(fragment=True).SerializeToString()
+NO_WATCH_ID: Final = -1
 """The watch ID of a response that is not about a specific watch."""
 
 DUPLICATE_ID: Final = "mvcc: duplicate watch ID provided on the WatchStream"
@@ -68,7 +68,7 @@ class EventEncoder:
 
     def __init__(self) -> None:
         self._known: LruCache[tuple[int, bool], tuple[tuple[Event, ...], bytes]] = LruCache(
-            _ENCODED, 4 * _RESPONSE_BYTES, lambda _, known: len(known[1])
+            _ENCODED_BATCH_CACHE_SIZE, 4 * _MAX_BYTES_PER_RESPONSE, lambda _, known: len(known[1])
         )
         """Caches encoded batches by the id() of their events tuple. Each entry keeps a reference to the
         tuple, so that Python can't reuse its ID.
@@ -97,8 +97,8 @@ def estimate_event_size(event: Event, *, prev_kv: bool) -> int:
 
 def split_into_batches(
     events: tuple[Event, ...],
-    most: int = _RESPONSE_EVENTS,
-    most_bytes: int = _RESPONSE_BYTES,
+    most: int = _MAX_EVENTS_PER_RESPONSE,
+    most_bytes: int = _MAX_BYTES_PER_RESPONSE,
     *,
     prev_kv: bool = False,
 ) -> list[tuple[Event, ...]]:
@@ -216,7 +216,7 @@ class WatchSession:
         try:
             async for request in self._call:
                 await self._handle_request(request)
-                while len(self._control) > _MAX_CONTROL:
+                while len(self._control) > _MAX_QUEUED_CONTROL_RESPONSES:
                     self._control_room = asyncio.get_running_loop().create_future()
                     await self._control_room
         finally:
@@ -241,7 +241,7 @@ class WatchSession:
                     self._queue_control_response(await self._build_control_response(watch.id, canceled=True))
             case "progress_request":
                 if not self._watches:
-                    self._queue_control_response(await self._build_control_response(NO_WATCH))
+                    self._queue_control_response(await self._build_control_response(NO_WATCH_ID))
                 self._request_progress()
             case None:
                 """Unknown requests are ignored, as in etcd."""
@@ -255,7 +255,7 @@ class WatchSession:
     async def _create_watch(self, request: messages.WatchCreateRequest) -> None:
         refusal = validate_create_request(request, self._watches)
         if refusal:
-            response = await self._build_control_response(NO_WATCH, created=True, canceled=True)
+            response = await self._build_control_response(NO_WATCH_ID, created=True, canceled=True)
             response.cancel_reason = refusal
             self._queue_control_response(response)
             return
@@ -415,7 +415,7 @@ class WatchSession:
                 await self._write_queued_batches(watch)
             if progress and self._watches:
                 header = self._service.header(progress)
-                await self._call.send(messages.WatchResponse(header=header, watch_id=NO_WATCH))
+                await self._call.send(messages.WatchResponse(header=header, watch_id=NO_WATCH_ID))
             if not (self._control or self._ready or self._progress_wanted):
                 self._work = asyncio.get_running_loop().create_future()
                 await self._work
@@ -461,7 +461,7 @@ class WatchSession:
         if revision != known or term != known_term:
             header = messages.WatchResponse(header=self._service.header(revision)).SerializeToString()
             self._header = (revision, term, header)
-        return b"".join((header, watch.head, _FRAGMENT if fragment else b"", events))
+        return b"".join((header, watch.head, _ENCODED_FRAGMENT_FLAG if fragment else b"", events))
 
     async def _send_cancellation(self, watch: StreamedWatch, error: StoreError) -> None:
         """Reports that the store has ended a watch. Re-raises errors that affect the whole stream."""

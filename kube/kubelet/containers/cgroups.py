@@ -13,12 +13,12 @@ from typing import Final
 from kube.cri.linux import LinuxContainerResources
 from kube.kubelet.containers.linux_resources import MAX_SHARES, MIN_SHARES
 
-CGROUPS: Final = Path("/sys/fs/cgroup")
+CGROUP_MOUNT_PATH: Final = Path("/sys/fs/cgroup")
 _CONTROLLERS: Final = ("cpu", "memory", "pids")
 
 
 class CgroupManager:
-    def __init__(self, mount: Path = CGROUPS) -> None:
+    def __init__(self, mount: Path = CGROUP_MOUNT_PATH) -> None:
         self._mount = mount
         self.is_unified = (mount / "cgroup.controllers").exists()
 

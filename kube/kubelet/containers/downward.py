@@ -15,8 +15,8 @@ from kube.apimachinery.gofmt import quote
 from kube.apimachinery.quantity import Quantity, parse_quantity
 from kube.kubelet.container import all_containers
 
-_ENTRY: Final = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
-_DEFAULTED: Final = ("cpu", "memory", "ephemeral-storage")
+_LABEL_OR_ANNOTATION_PATTERN: Final = re.compile(r"metadata\.(labels|annotations)\['(.*)'\]")
+_LIMITS_DEFAULTING_TO_ALLOCATABLE: Final = ("cpu", "memory", "ephemeral-storage")
 
 
 class PodRuntimeInfo(msgspec.Struct, frozen=True):
@@ -51,7 +51,7 @@ def resolve_field_ref(facts: PodRuntimeInfo, selector: ObjectFieldSelector) -> s
     if path in ("metadata.labels", "metadata.annotations"):
         entries = pod.metadata.labels if path.endswith("labels") else pod.metadata.annotations
         return "\n".join(f"{key}={quote(value)}" for key, value in sorted(entries.items()))
-    if entry := _ENTRY.fullmatch(path):
+    if entry := _LABEL_OR_ANNOTATION_PATTERN.fullmatch(path):
         entries = pod.metadata.labels if entry[1] == "labels" else pod.metadata.annotations
         return entries.get(entry[2], "")
     raise ValueError(f"unsupported fieldPath: {path}")
@@ -74,7 +74,12 @@ def _get_container_resource_amount(facts: PodRuntimeInfo, container: Container, 
     resources = container.resources
     given = (resources.requests if kind == "requests" else resources.limits).get(name)
     amount = 0 if given is None else parse_quantity(given)
-    if not amount and kind == "limits" and name in _DEFAULTED and name in facts.allocatable:
+    if (
+        not amount
+        and kind == "limits"
+        and name in _LIMITS_DEFAULTING_TO_ALLOCATABLE
+        and name in facts.allocatable
+    ):
         return parse_quantity(facts.allocatable[name])
     return amount
 

@@ -18,7 +18,7 @@ from kube.kubelet.containers.downward import (
 from kube.kubelet.objects.data import read_string_data
 from kube.kubelet.objects.manager import ReferencedObjectReader
 
-_REFERENCE: Final = re.compile(r"\$(?:\$|\(([^)]*)\))")
+_VARIABLE_REFERENCE_PATTERN: Final = re.compile(r"\$(?:\$|\(([^)]*)\))")
 
 FromFile = Callable[[FileKeySelector], Awaitable[str | None]]
 """Returns the value of a key in an env file in a volume, or None if it is optional and missing."""
@@ -26,12 +26,14 @@ FromFile = Callable[[FileKeySelector], Awaitable[str | None]]
 
 def expand_variables(text: str, variables: Mapping[str, str]) -> str:
     """Replaces each ``$(NAME)`` with the variable's value, if the variable exists, and ``$$`` with a dollar sign."""
-    return _REFERENCE.sub(lambda found: "$" if found[1] is None else variables.get(found[1], found[0]), text)
+    return _VARIABLE_REFERENCE_PATTERN.sub(
+        lambda found: "$" if found[1] is None else variables.get(found[1], found[0]), text
+    )
 
 
 def referenced_variables(text: str) -> list[str]:
     """Returns the variable names that ``expand_variables`` would look up in ``text``."""
-    return [found[1] for found in _REFERENCE.finditer(text) if found[1] is not None]
+    return [found[1] for found in _VARIABLE_REFERENCE_PATTERN.finditer(text) if found[1] is not None]
 
 
 def expand_variables_in_all(texts: Iterable[str], variables: Mapping[str, str]) -> tuple[str, ...]:

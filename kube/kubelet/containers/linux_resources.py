@@ -32,8 +32,8 @@ GUARANTEED_OOM_SCORE: Final = -997
 BEST_EFFORT_OOM_SCORE: Final = 1000
 _CRITICAL_PRIORITY: Final = 2_000_000_000
 _NODE_CRITICAL: Final = "system-node-critical"
-_MILLI: Final = 10**6
-_UNIT: Final = 10**9
+_NANOS_PER_MILLI: Final = 10**6
+_NANOS_PER_UNIT: Final = 10**9
 _NO_STATUS: Final = PodStatus()
 
 
@@ -54,10 +54,12 @@ def build_linux_container_resources(
     """
     requests, limits = container.resources.requests, container.resources.limits
     of_pod: Mapping[str, Quantity] = {} if pod.spec.resources is None else pod.spec.resources.limits
-    cpu = _get_quantity_in_units(limits, "cpu", _MILLI) or _get_quantity_in_units(of_pod, "cpu", _MILLI)
+    cpu = _get_quantity_in_units(limits, "cpu", _NANOS_PER_MILLI) or _get_quantity_in_units(
+        of_pod, "cpu", _NANOS_PER_MILLI
+    )
     return LinuxContainerResources(
         cpu_shares=milli_cpu_to_shares(
-            _get_quantity_in_units(requests, "cpu", _MILLI) if "cpu" in requests else cpu
+            _get_quantity_in_units(requests, "cpu", _NANOS_PER_MILLI) if "cpu" in requests else cpu
         ),
         cpu_quota=milli_cpu_to_quota(cpu),
         cpu_period=QUOTA_PERIOD,
@@ -75,13 +77,13 @@ def build_pod_cgroup_resources(pod: Pod) -> LinuxContainerResources:
     if qos == "BestEffort":
         return LinuxContainerResources(cpu_shares=MIN_SHARES)
     limits = pod_limits(replace(pod, status=_NO_STATUS))  # ignore the old limits in the status
-    cpu, memory = limits.get("cpu", 0) // _MILLI, limits.get("memory", 0) // _UNIT
+    cpu, memory = limits.get("cpu", 0) // _NANOS_PER_MILLI, limits.get("memory", 0) // _NANOS_PER_UNIT
     spec = pod.spec
     own = () if spec.resources is None else spec.resources.limits
     is_cpu_limited = "cpu" in own or all_containers_have_limit(spec, "cpu")
     is_memory_limited = "memory" in own or all_containers_have_limit(spec, "memory")
     return LinuxContainerResources(
-        cpu_shares=milli_cpu_to_shares(pod_requests(pod).get("cpu", 0) // _MILLI),
+        cpu_shares=milli_cpu_to_shares(pod_requests(pod).get("cpu", 0) // _NANOS_PER_MILLI),
         cpu_quota=milli_cpu_to_quota(cpu) if is_cpu_limited else 0,
         cpu_period=QUOTA_PERIOD if is_cpu_limited else 0,
         memory_limit_in_bytes=memory if is_memory_limited else 0,
@@ -130,11 +132,11 @@ def _pod_memory_share_per_container(pod: Pod) -> int:
     whole = _get_quantity_in_units(spec.resources.requests, "memory")
     if not whole:
         return 0
-    assigned = sum_container_requests(spec).get("memory", 0) // _UNIT
+    assigned = sum_container_requests(spec).get("memory", 0) // _NANOS_PER_UNIT
     return (whole - assigned) // (len(spec.containers) + len(spec.init_containers))
 
 
-def _get_quantity_in_units(quantities: Mapping[str, Quantity], name: str, unit: int = _UNIT) -> int:
+def _get_quantity_in_units(quantities: Mapping[str, Quantity], name: str, unit: int = _NANOS_PER_UNIT) -> int:
     """Returns the named quantity as a multiple of ``unit``, rounded up. ``unit`` is in billionths of the base
     unit. A missing quantity counts as 0.
     """

@@ -14,10 +14,10 @@ MAX_HOSTNAME: Final = 63
 MAX_NAMESERVERS: Final = 3
 MAX_SEARCHES: Final = 32
 MAX_SEARCH_CHARACTERS: Final = 2048
-_MAX_DOMAIN: Final = 253
-_CLUSTER_OPTIONS: Final = ("ndots:5",)
+_MAX_DOMAIN_LENGTH: Final = 253
+_CLUSTER_DNS_OPTIONS: Final = ("ndots:5",)
 
-_HOSTS: Final = """\
+_DEFAULT_HOSTS_ENTRIES: Final = """\
 # Kubernetes-managed hosts file.
 127.0.0.1\tlocalhost
 ::1\tlocalhost ip6-localhost ip6-loopback
@@ -63,7 +63,7 @@ def build_hosts_file(pod: Pod, ips: Iterable[str], cluster_domain: str, of_node:
     name, domain = hostname_and_domain(pod, cluster_domain)
     names = f"{name}.{domain}\t{name}" if domain else name
     own = "".join([f"{ip}\t{names}\n" for ip in ips])
-    return f"{_HOSTS}{own}{_format_host_aliases(pod.spec.host_aliases)}"
+    return f"{_DEFAULT_HOSTS_ENTRIES}{own}{_format_host_aliases(pod.spec.host_aliases)}"
 
 
 def _format_host_aliases(aliases: Sequence[HostAlias]) -> str:
@@ -88,7 +88,7 @@ def build_pod_dns_config(
         config = DNSConfig()
     elif policy != "Default" and servers:
         zones = (f"{pod.metadata.namespace}.svc.{cluster_domain}", f"svc.{cluster_domain}", cluster_domain)
-        config = DNSConfig(tuple(servers), _deduplicate((*zones, *of_node.searches)), _CLUSTER_OPTIONS)
+        config = DNSConfig(tuple(servers), _deduplicate((*zones, *of_node.searches)), _CLUSTER_DNS_OPTIONS)
     if spec.dns_config is not None:
         own = spec.dns_config
         given = [f"{each.name}:{each.value}" if each.value else each.name for each in own.options]
@@ -117,7 +117,9 @@ def _deduplicate(texts: Iterable[str]) -> tuple[str, ...]:
 
 
 def _limit_search_domains(searches: Sequence[str]) -> tuple[str, ...]:
-    found: tuple[str, ...] = tuple(each for each in searches[:MAX_SEARCHES] if len(each) <= _MAX_DOMAIN)
+    found: tuple[str, ...] = tuple(
+        each for each in searches[:MAX_SEARCHES] if len(each) <= _MAX_DOMAIN_LENGTH
+    )
     while len(" ".join(found)) > MAX_SEARCH_CHARACTERS:
         found = found[:-1]
     return found

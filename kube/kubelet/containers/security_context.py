@@ -55,13 +55,13 @@ _INHERITED_FIELDS: Final = ("se_linux_options", "run_as_user", "run_as_group", "
 """The fields that a container inherits from its pod."""
 _IDS_PER_POD: Final = 65_536
 """The number of UIDs in a pod's user namespace (userNamespaces.idsPerPod)."""
-_USER_RANGES: Final = 65_533
-_NO_CONTEXT: Final = SecurityContext()
-_NO_POD_CONTEXT: Final = PodSecurityContext()
+_UID_RANGE_COUNT: Final = 65_533
+_EMPTY_SECURITY_CONTEXT: Final = SecurityContext()
+_EMPTY_POD_SECURITY_CONTEXT: Final = PodSecurityContext()
 
 
 def effective_security_context(pod: Pod, container: Container) -> SecurityContext:
-    own, of_pod = container.security_context or _NO_CONTEXT, pod.spec.security_context
+    own, of_pod = container.security_context or _EMPTY_SECURITY_CONTEXT, pod.spec.security_context
     if of_pod is None:
         return own
     return replace(
@@ -73,7 +73,10 @@ def verify_run_as_non_root(pod: Pod, container: Container, uid: int | None = Non
     """Returns an error message if ``runAsNonRoot`` forbids starting the container, or an empty string. The
     image's user is given as ``uid`` or ``username``. If neither is given, the image's user is unknown.
     """
-    own, of_pod = container.security_context or _NO_CONTEXT, pod.spec.security_context or _NO_POD_CONTEXT
+    own, of_pod = (
+        container.security_context or _EMPTY_SECURITY_CONTEXT,
+        pod.spec.security_context or _EMPTY_POD_SECURITY_CONTEXT,
+    )
     # Neither the container nor the pod sets runAsNonRoot.
     if not own.run_as_non_root and not of_pod.run_as_non_root:
         return ""
@@ -117,13 +120,13 @@ def build_user_namespace_options(pod: Pod) -> UserNamespace:
     """
     if pod.spec.host_users is not False:
         return UserNamespace()
-    number = int.from_bytes(sha256(pod.metadata.uid.encode()).digest()[:8]) % _USER_RANGES + 1
+    number = int.from_bytes(sha256(pod.metadata.uid.encode()).digest()[:8]) % _UID_RANGE_COUNT + 1
     mapping = (IDMapping(host_id=number * _IDS_PER_POD, container_id=0, length=_IDS_PER_POD),)
     return UserNamespace(NamespaceMode.POD, mapping, mapping)
 
 
 def sandbox_security_context(pod: Pod) -> LinuxSandboxSecurityContext:
-    of_pod = pod.spec.security_context or _NO_POD_CONTEXT
+    of_pod = pod.spec.security_context or _EMPTY_POD_SECURITY_CONTEXT
     return LinuxSandboxSecurityContext(
         namespace_options=build_namespace_options(pod),
         privileged=any(
@@ -151,7 +154,7 @@ def build_container_security_context(
     ``profiles`` is the node's seccomp profile directory. Raises ValueError.
     """
     context = effective_security_context(pod, container)
-    of_pod = pod.spec.security_context or _NO_POD_CONTEXT
+    of_pod = pod.spec.security_context or _EMPTY_POD_SECURITY_CONTEXT
     is_unmasked = context.proc_mount == "Unmasked"
     capabilities = context.capabilities
     apparmor = context.app_armor_profile or of_pod.app_armor_profile

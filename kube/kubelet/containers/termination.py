@@ -9,8 +9,8 @@ from typing import Final
 
 from kube.cri.interface import ContainerStatus
 
-MAX_MESSAGE: Final = 4096
-MAX_LOG: Final = 2048
+MAX_MESSAGE_BYTES: Final = 4096
+MAX_LOG_BYTES: Final = 2048
 MAX_LOG_LINES: Final = 80
 
 
@@ -20,8 +20,8 @@ def read_termination_message(path: Path, policy: str, status: ContainerStatus) -
     """
     try:
         with path.open("rb") as file:
-            file.seek(max(0, path.stat().st_size - MAX_MESSAGE))
-            message = file.read(MAX_MESSAGE).decode(errors="replace")
+            file.seek(max(0, path.stat().st_size - MAX_MESSAGE_BYTES))
+            message = file.read(MAX_MESSAGE_BYTES).decode(errors="replace")
     except FileNotFoundError:
         message = ""
     except OSError as error:
@@ -34,7 +34,7 @@ def read_termination_message(path: Path, policy: str, status: ContainerStatus) -
     except OSError as error:
         return f"Error on reading termination message from logs: {error.strerror}"
     text = b"".join([_parse_log_line(line) for line in lines])
-    return text[-MAX_LOG:].decode(errors="replace")
+    return text[-MAX_LOG_BYTES:].decode(errors="replace")
 
 
 def _parse_log_line(line: bytes) -> bytes:

@@ -152,7 +152,7 @@ def _check_free_resources(pod: Pod, node: Node, usage: NodeResourceUsage) -> Pod
     allocatable = usage.get_allocatable(node)
     if "pods" in lacking:
         return _out_of_resource_rejection("pods", 1, len(usage.pods), allocatable.get("pods", 0) // 10**9)
-    name = min(lacking, key=lambda each: _ORDER.get(each, len(_ORDER)))
+    name = min(lacking, key=lambda each: _RESOURCE_CHECK_ORDER.get(each, len(_RESOURCE_CHECK_ORDER)))
     requested, used = usage.get_pod_requests(pod)[name], usage.amounts.get(name, 0)
     unit = display_unit_in_nanos(name)
     return _out_of_resource_rejection(
@@ -165,7 +165,7 @@ def display_unit_in_nanos(name: str) -> int:
     return 10**6 if name == "cpu" else 10**9
 
 
-_ORDER: Final = {"cpu": 0, "memory": 1, "ephemeral-storage": 2}
+_RESOURCE_CHECK_ORDER: Final = {"cpu": 0, "memory": 1, "ephemeral-storage": 2}
 
 
 def _predicate_rejection(name: str, why: str) -> PodAdmissionRejection:

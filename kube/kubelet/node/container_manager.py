@@ -48,8 +48,8 @@ from kube.kubelet.containers.service_environment import MASTER, build_service_en
 from kube.kubelet.containers.termination import read_termination_message
 from kube.kubelet.node.devices import reject_if_devices_needed
 
-HOSTS: Final = "/etc/hosts"
-_IN_MEMORY: Final = Path("/run/kubelet/pods")
+ETC_HOSTS_PATH: Final = "/etc/hosts"
+_POD_TMPFS_ROOT: Final = Path("/run/kubelet/pods")
 _REMOVE_SCRIPT: Final = """
 for place in "$1"/volume-subpaths/*/*/* "$1"/volumes/*; do
   if mountpoint -q "$place"; then umount "$place" 2>/dev/null || umount -l "$place" || exit; fi
@@ -101,7 +101,7 @@ class ContainerManager:
 
     def pod_tmpfs_directory(self, uid: str) -> Path:
         """Returns the pod's in-memory directory, as a path inside the node."""
-        return _IN_MEMORY / uid
+        return _POD_TMPFS_ROOT / uid
 
     def log_directory(self, pod: Pod) -> Path:
         metadata = pod.metadata
@@ -215,13 +215,13 @@ class ContainerManager:
     ) -> tuple[Mount, ...]:
         """Creates /etc/hosts and the termination message file, and returns their mounts."""
         mounts = []
-        if all(mount.container_path != HOSTS for mount in config.mounts):
+        if all(mount.container_path != ETC_HOSTS_PATH for mount in config.mounts):
             path = self.pod_directory(pod.metadata.uid) / "etc-hosts"
             path.write_text(
-                build_hosts_file(pod, ips, self._config.cluster_domain, _read_text_or_empty(HOSTS))
+                build_hosts_file(pod, ips, self._config.cluster_domain, _read_text_or_empty(ETC_HOSTS_PATH))
             )
             path.chmod(0o644)
-            mounts.append(Mount(HOSTS, str(path)))
+            mounts.append(Mount(ETC_HOSTS_PATH, str(path)))
         if container.termination_message_path:
             path = self._termination_message_path(pod, container.name, config.attempt)
             path.parent.mkdir(mode=0o750, parents=True, exist_ok=True)

@@ -34,7 +34,7 @@ from kube.kubelet.node.machine_info import read_meminfo, read_pid_usage
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.node.storage_limits import PodDiskUsage, describe_exceeded_storage_limit, has_storage_limits
 
-PERIOD: Final = 10.0
+MONITORING_INTERVAL_SECONDS: Final = 10.0
 PRESSURE_TRANSITION_PERIOD: Final = 300.0
 """How long a node condition remains set after the pressure has ended, in seconds."""
 
@@ -64,7 +64,7 @@ class EvictionManager:
             await self.synchronize()
         except (RuntimeServiceError, OSError) as error:
             self._host.log.warning("failed to measure node pressure", error=str(error))
-        self._host.call_later(PERIOD, self.start)
+        self._host.call_later(MONITORING_INTERVAL_SECONDS, self.start)
 
     async def synchronize(self) -> None:
         """Updates the pressure conditions and evicts pods if necessary. Raises RuntimeServiceError or OSError."""

@@ -34,7 +34,7 @@ from kube.kubelet.node.status import (
 )
 from kube.kubelet.objects.watch import ObjectWatch
 
-RETRY: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
+RETRY_BACKOFF: Final = Backoff(0.1, 7.0, factor=2.0, jitter=0.1)
 """The back-off after a failed registration or heartbeat."""
 ALIGNMENT_FRACTION: Final = 0.0251327
 """Heartbeat times are rounded to a multiple of this fraction of the heartbeat interval, so that the store can
@@ -43,7 +43,7 @@ batch the writes of many nodes.
 The value is deliberately not a round number. Otherwise, heartbeats would coincide with other timers and
 affect the order of events in a simulation.
 """
-STATUS_TRIES: Final = 5
+MAX_STATUS_UPDATE_ATTEMPTS: Final = 5
 
 
 class NodeHeartbeat:
@@ -94,7 +94,7 @@ class NodeHeartbeat:
                 self._log_error_once("node not registered", error)
             else:
                 return
-            await self._state.clock.sleep(RETRY.delay(attempts, self._rng))
+            await self._state.clock.sleep(RETRY_BACKOFF.delay(attempts, self._rng))
 
     async def _try_register(self) -> Node:
         """Create the Node, or update an existing one with its name. Raises ApiError."""
@@ -169,7 +169,7 @@ class NodeHeartbeat:
             except (ApiError, RuntimeServiceError) as error:
                 self._log_error_once("failed to send heartbeat", error)
                 self._lease = None
-                again = RETRY.delay(self._failures, self._rng)
+                again = RETRY_BACKOFF.delay(self._failures, self._rng)
                 next_ = self._state.clock.monotonic() + min(again, self._interval)
                 self._failures += 1
             else:
@@ -253,7 +253,7 @@ class NodeHeartbeat:
     async def _write_status(self, images: tuple[Image, ...], now: float, *, due: bool) -> None:
         """Updates the status of the cached Node, and retries with the latest Node after a conflict. Raises ApiError."""
         state = self._state
-        for tries in range(1, STATUS_TRIES + 1):
+        for tries in range(1, MAX_STATUS_UPDATE_ATTEMPTS + 1):
             node = state.node
             status = build_node_status(
                 node,
@@ -270,7 +270,7 @@ class NodeHeartbeat:
             try:
                 written = await self._client.update_status(replace(node, status=status))
             except ApiError as error:
-                if not errors.is_conflict(error) or tries == STATUS_TRIES:
+                if not errors.is_conflict(error) or tries == MAX_STATUS_UPDATE_ATTEMPTS:
                     raise
                 state.cache_node_if_newer(await self._client.get(Node, state.config.node_name))
             else:

@@ -17,7 +17,7 @@ _START_BUCKETS: Final = (
     *(0.5, 1, 2, 3, 4, 5, 6, 8, 10, 20, 30, 45, 60, 120, 180, 240, 300, 360, 480, 600, 900, 1200, 1800),
     *(2700, 3600),
 )
-_TYPES: Final = {
+_CONTAINER_TYPE_LABELS: Final = {
     "init": "init_container",
     "sidecar": "init_container",
     "regular": "container",
@@ -59,14 +59,14 @@ class LifecycleMetrics:
 
     def record_container_start(self, type_: str) -> None:
         """Counts a container start. ``type_`` is a kubelet ``ContainerType``."""
-        self._started.get_or_create_series(_TYPES[type_]).inc()
+        self._started.get_or_create_series(_CONTAINER_TYPE_LABELS[type_]).inc()
 
     @contextmanager
     def count_start_failures(self, type_: str, code: str) -> Iterator[None]:
         try:
             yield
         except RuntimeServiceError:
-            self._failed.get_or_create_series(_TYPES[type_], code).inc()
+            self._failed.get_or_create_series(_CONTAINER_TYPE_LABELS[type_], code).inc()
             raise
 
     def record_status_change(self, pod: Pod, old: PodStatus, new: PodStatus, now: float) -> None:

@@ -14,7 +14,7 @@ from kube.cri.interface import ContainerState, RuntimeServiceError
 from kube.kubelet.host import Host
 from kube.kubelet.node.state import NodeState
 
-PERIOD: Final = 10.0
+CHECK_INTERVAL_SECONDS: Final = 10.0
 MAX_SIZE: Final = 10 * 1024 * 1024
 MAX_FILES: Final = 5
 """The maximum number of log files per container, including the active file."""
@@ -34,7 +34,7 @@ class LogRotator:
             await self.rotate()
         except (RuntimeServiceError, OSError) as error:
             self._host.log.warning("logs could not be rotated", error=str(error))
-        self._host.call_later(PERIOD, self.start)
+        self._host.call_later(CHECK_INTERVAL_SECONDS, self.start)
 
     async def rotate(self) -> None:
         """Rotates every container log that has reached the maximum size. Raises RuntimeServiceError or OSError."""

@@ -13,14 +13,14 @@ from kube.api.types.core_v1 import Pod
 from kube.kubelet.containers.linux_resources import is_critical_pod
 from kube.kubelet.node.admission import display_unit_in_nanos
 
-MESSAGE: Final = "Preempted in order to admit critical pod"
-DISRUPTION: Final = "Pod was preempted by Kubelet to accommodate a critical pod."
-UNEXPECTED: Final = "UnexpectedAdmissionError"
-FAILED: Final = (
+PREEMPTION_MESSAGE: Final = "Preempted in order to admit critical pod"
+DISRUPTION_MESSAGE: Final = "Pod was preempted by Kubelet to accommodate a critical pod."
+UNEXPECTED_ADMISSION_ERROR: Final = "UnexpectedAdmissionError"
+PREEMPTION_FAILED_MESSAGE: Final = (
     "Unexpected error while attempting to recover from admission failure: "
     "preemption: error finding a set of pods to preempt"
 )
-_CLASSES: Final = ("BestEffort", "Burstable", "Guaranteed")
+_QOS_CLASSES: Final = ("BestEffort", "Burstable", "Guaranteed")
 
 
 class NoVictimsError(Exception):
@@ -29,7 +29,7 @@ class NoVictimsError(Exception):
 
 def select_victims(pod: Pod, others: Iterable[Pod], lacking: Amounts) -> list[Pod]:
     """Returns the pods to preempt in order to free the amounts in ``lacking``. Raises NoVictimsError."""
-    classes: dict[str, list[Pod]] = {name: [] for name in _CLASSES}
+    classes: dict[str, list[Pod]] = {name: [] for name in _QOS_CLASSES}
     for other in others:
         if _is_preemptable(pod, other):
             classes[get_pod_qos_class(other)].append(other)

@@ -30,7 +30,7 @@ from kube.kubelet.containers.linux_resources import build_linux_container_resour
 from kube.kubelet.containers.prober import ProbeState
 from kube.kubelet.host import BackgroundRunner, PodWorkerHost
 
-_UNMEASURED: Final = nullcontext()
+_NO_OP_TIMER: Final = nullcontext()
 
 
 class RuntimeHelper:
@@ -175,7 +175,7 @@ class RuntimeHelper:
     # Metrics
 
     def measure_pod_sync_duration(self, pod: Pod) -> AbstractContextManager[None]:
-        return _UNMEASURED
+        return _NO_OP_TIMER
 
     def record_status_change(self, pod: Pod, old: ApiPodStatus, new: ApiPodStatus) -> None:
         """Updates the metrics when the pod worker writes a new status."""

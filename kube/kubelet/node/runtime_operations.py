@@ -11,7 +11,10 @@ from kube.base.metrics import Metrics
 from kube.kubelet.node.lifecycle_metrics import LifecycleMetrics
 
 _BUCKETS: Final = tuple(round(0.005 * 2.5**exponent, 9) for exponent in range(14))
-_NAMES: Final = {"pod_status": "podsandbox_status", "update_container_resources": "update_container"}
+_OPERATION_LABEL_BY_METHOD: Final = {
+    "pod_status": "podsandbox_status",
+    "update_container_resources": "update_container",
+}
 
 
 class RuntimeMetrics:
@@ -37,7 +40,7 @@ class RuntimeMetrics:
     def measure_call(self, method: str) -> Iterator[None]:
         """Counts and times the enclosed block as a call to ``method`` of ``RuntimeService`` or ``ImageService``."""
         name = method.replace("pod_sandboxes", "podsandbox").replace("pod_sandbox", "podsandbox")
-        name = _NAMES.get(method, name)
+        name = _OPERATION_LABEL_BY_METHOD.get(method, name)
         began = self._stopwatch()
         self._calls.get_or_create_series(name).inc()
         starts_pod = name == "run_podsandbox"

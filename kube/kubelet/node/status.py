@@ -54,7 +54,7 @@ RUNTIME_NOT_READY: Final = (
     "container runtime not ready: RuntimeReady=false reason:ContainerRuntimeNotReady message:"
 )
 MAX_NAMES_PER_IMAGE: Final = 5
-KERNEL: Final = "6.12.0-simulated"
+SIMULATED_KERNEL_VERSION: Final = "6.12.0-simulated"
 """The kernel version of simulated nodes, without the architecture suffix. It looks like a real version so
 that tools can compare it.
 """
@@ -68,12 +68,12 @@ to add it.
 ConditionState = tuple[str, str, str]
 """A condition's (status, reason, message)."""
 
-_WITHOUT_PRESSURE: Final[dict[str, ConditionState]] = {
+_NO_PRESSURE_CONDITIONS: Final[dict[str, ConditionState]] = {
     MEMORY_PRESSURE: ("False", "KubeletHasSufficientMemory", "kubelet has sufficient memory available"),
     DISK_PRESSURE: ("False", "KubeletHasNoDiskPressure", "kubelet has no disk pressure"),
     PID_PRESSURE: ("False", "KubeletHasSufficientPID", "kubelet has sufficient PID available"),
 }
-_UNDER_PRESSURE: Final[Mapping[str, ConditionState]] = {
+_PRESSURE_CONDITIONS: Final[Mapping[str, ConditionState]] = {
     MEMORY_PRESSURE: ("True", "KubeletHasInsufficientMemory", "kubelet has insufficient memory available"),
     DISK_PRESSURE: ("True", "KubeletHasDiskPressure", "kubelet has disk pressure"),
     PID_PRESSURE: ("True", "KubeletHasInsufficientPID", "kubelet has insufficient PID available"),
@@ -207,8 +207,8 @@ def _build_conditions(
     node: Node, now: float, errors: tuple[str, str], pressures: Collection[str]
 ) -> tuple[NodeCondition, ...]:
     """Returns the conditions set by other components, followed by the kubelet's four conditions with Ready last."""
-    own = _WITHOUT_PRESSURE | {
-        type_: verdict for type_, verdict in _UNDER_PRESSURE.items() if type_ in pressures
+    own = _NO_PRESSURE_CONDITIONS | {
+        type_: verdict for type_, verdict in _PRESSURE_CONDITIONS.items() if type_ in pressures
     }
     starts = RUNTIME_NOT_READY, NETWORK_NOT_READY
     faults = [f"{start}{error}" for start, error in zip(starts, errors, strict=True) if error]
@@ -293,7 +293,7 @@ def _build_node_system_info(config: KubeletConfig, runtime_version: str) -> Node
         machine_id=digest[:32],
         system_uuid=_format_uuid(digest[:32]),
         boot_id=_format_uuid(digest[32:]),
-        kernel_version=config.kernel_version or f"{KERNEL}-{config.architecture}",
+        kernel_version=config.kernel_version or f"{SIMULATED_KERNEL_VERSION}-{config.architecture}",
         os_image=config.os_image or runtime_version,
         container_runtime_version=runtime_version,
         kubelet_version=config.kubelet_version,

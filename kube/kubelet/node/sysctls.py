@@ -9,7 +9,7 @@ from typing import Final
 from kube.api.types.core_v1 import Pod, PodSpec
 from kube.kubelet.node.admission import PodAdmissionRejection
 
-_SAFE: Final = (
+_SAFE_SYSCTLS: Final = (
     "kernel.shm_rmid_forced",
     "net.ipv4.ip_local_port_range",
     "net.ipv4.tcp_syncookies",
@@ -33,7 +33,7 @@ def check_sysctls(pod: Pod, unsafe: Iterable[str]) -> PodAdmissionRejection | No
     """
     context = pod.spec.security_context
     for sysctl in () if context is None else context.sysctls:
-        if fault := _validate_sysctl(normalize_sysctl_name(sysctl.name), pod.spec, (*_SAFE, *unsafe)):
+        if fault := _validate_sysctl(normalize_sysctl_name(sysctl.name), pod.spec, (*_SAFE_SYSCTLS, *unsafe)):
             return PodAdmissionRejection("SysctlForbidden", f"forbidden sysctl: {fault}")
     return None
 

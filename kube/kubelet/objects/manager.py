@@ -18,7 +18,7 @@ from kube.kubelet.host import Host
 from kube.kubelet.objects.references import ROOT_CA, Referable, RequiredObjectReference
 from kube.kubelet.objects.watch import ObjectWatch
 
-ROOT_CA_SECONDS: Final = 60.0
+ROOT_CA_CACHE_SECONDS: Final = 60.0
 """How long the root CA ConfigMap is assumed to exist after a successful read. Nearly every pod mounts it."""
 MAX_NAMESPACES: Final = 4096
 
@@ -50,7 +50,7 @@ class ReferencedObjectReader:
         with ignoring_errors(errors.is_not_found):
             found: Referable = await self._client.get(reference.kind, reference.name, namespace=namespace)
             if reference.name == ROOT_CA and reference.kind is ConfigMap:
-                self._root_cas[namespace] = self.clock.monotonic() + ROOT_CA_SECONDS
+                self._root_cas[namespace] = self.clock.monotonic() + ROOT_CA_CACHE_SECONDS
             return found
         return None
 

@@ -18,7 +18,7 @@ from kube.kubelet.host import Host
 
 T = TypeVar("T", bound=HasMetadata)
 
-RETRY: Final = Backoff(0.8, 30.0, factor=2.0, jitter=1.0)
+RETRY_BACKOFF: Final = Backoff(0.8, 30.0, factor=2.0, jitter=1.0)
 """The same back-off as client-go's reflector."""
 
 
@@ -85,6 +85,6 @@ class ObjectWatch(Generic[T]):
     def closed(self, error: ApiError | None) -> None:  # noqa: ARG002  # the watch restarts after any error
         if self._stopped or self._host.is_stopping:
             return
-        delay = RETRY.delay(self._attempts, self._rng)
+        delay = RETRY_BACKOFF.delay(self._attempts, self._rng)
         self._attempts += 1
         self._host.call_later(delay, self.start)

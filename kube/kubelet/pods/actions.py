@@ -60,12 +60,12 @@ class PodActions(Struct, frozen=True):
     reset: bool = False
 
 
-KILLED: Final = 137
+KILLED_EXIT_CODE: Final = 137
 """The assumed exit code of a container that the kubelet kills."""
 
-NOTHING: Final = PodActions()
-FINISHED: Final = PodActions(finished=True)
-RESET: Final = PodActions(reset=True)
+NO_ACTIONS: Final = PodActions()
+POD_FINISHED_ACTIONS: Final = PodActions(finished=True)
+RESTART_ALL_ACTIONS: Final = PodActions(reset=True)
 
 
 def compute_pod_actions(
@@ -89,14 +89,14 @@ def compute_pod_actions(
     if sandbox is None or sandbox.state is not SandboxState.READY:
         attempt = 0 if sandbox is None else sandbox.attempt + 1
         if attempt and not _has_containers_to_run(spec, status):
-            return FINISHED
+            return POD_FINISHED_ACTIONS
         first = _start_actions_for_new_sandbox(spec, status)
         return PodActions(create_sandbox=True, attempt=attempt, start=first)
     for container in all_containers(spec):
         if container.restart_policy_rules and _triggers_restart_all(
             container, status.find_container_status(container.name)
         ):
-            return RESET
+            return RESTART_ALL_ACTIONS
     steps = _ActionPlanner(spec, status, health, under_way, replaced, resized)
     if spec.ephemeral_containers:
         steps.plan_ephemeral_containers()
@@ -166,9 +166,9 @@ class _ActionPlanner(Struct):
 
     def to_pod_actions(self) -> PodActions:
         if self.finished:
-            return FINISHED
+            return POD_FINISHED_ACTIONS
         if not self.start and not self.kill:
-            return NOTHING
+            return NO_ACTIONS
         return PodActions(start=tuple(self.start), kill=tuple(self.kill))
 
     def plan_ephemeral_containers(self) -> None:
@@ -237,7 +237,7 @@ class _ActionPlanner(Struct):
             message = f"Container {container.name} definition changed, will be restarted"
             self.kill.append(KillAction(known, message, replaced=True))
         elif health.failed:
-            again = should_restart(container, self.spec, KILLED)
+            again = should_restart(container, self.spec, KILLED_EXIT_CODE)
             message = f"Container {container.name} {health.failed}{', will be restarted' if again else ''}"
             self.kill.append(KillAction(known, message, health.grace))
         elif known.id in self.resized:

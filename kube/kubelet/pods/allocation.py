@@ -19,7 +19,7 @@ from kube.kubelet.pods.resize import (
     restore_allocated_resources,
 )
 
-PENDING_SECONDS: Final = 180.0
+PENDING_RESIZE_RETRY_SECONDS: Final = 180.0
 """The retry interval for a resize that does not fit on the node. The resize is also retried when another pod
 terminates.
 """
@@ -107,4 +107,4 @@ class PodResourceAllocation:
             node.record_event(events.pod_reference(pod), events.RESIZE_COMPLETED, message)
         if not resize.conditions:
             self.resize = None
-        return node.clock.now() + PENDING_SECONDS if resize.is_pending else None
+        return node.clock.now() + PENDING_RESIZE_RETRY_SECONDS if resize.is_pending else None

@@ -49,7 +49,7 @@ RestartAllContainers rule.
 ConditionState = tuple[bool, str, str]
 """A condition's (status, reason, message)."""
 
-TRUE: Final[ConditionState] = (True, "", "")
+CONDITION_TRUE: Final[ConditionState] = (True, "", "")
 NO_SANDBOX: Final[ConditionState] = (False, "PodSandboxNotReady", "no pod sandbox exists")
 STOPPED_SANDBOX: Final[ConditionState] = (False, "PodSandboxNotReady", "pod sandbox is not ready")
 
@@ -76,7 +76,7 @@ def build_pod_conditions(
         if containers_ready[0]
         else containers_ready,
         containers_ready,
-        TRUE,
+        CONDITION_TRUE,
     )
     if has_restart_all_rule(pod.spec):
         verdicts = (*verdicts, _restart_all_condition(phase, resetting=resetting))
@@ -132,7 +132,7 @@ def _containers_ready_condition(
         return False, POD_COMPLETED, ""
     unready = [name for name in wanted if name in statuses and not statuses[name].ready]
     message = _format_containers_by_status(("unknown", unknown), ("unready", unready))
-    return (False, CONTAINERS_NOT_READY, message) if message else TRUE
+    return (False, CONTAINERS_NOT_READY, message) if message else CONDITION_TRUE
 
 
 def _pod_ready_condition(
@@ -162,14 +162,14 @@ def _initialized_condition(
     if phase == SUCCEEDED and not unknown:
         return True, POD_COMPLETED, ""
     if initialized or not spec.init_containers:
-        return TRUE
+        return CONDITION_TRUE
     incomplete = []
     for container in spec.init_containers:
         status = statuses.get(container.name)
         if status is not None and not (status.started if is_sidecar(container) else status.ready):
             incomplete.append(container.name)
     message = _format_containers_by_status(("unknown", unknown), ("incomplete", incomplete))
-    return (False, CONTAINERS_NOT_INITIALIZED, message) if message else TRUE
+    return (False, CONTAINERS_NOT_INITIALIZED, message) if message else CONDITION_TRUE
 
 
 def _format_containers_by_status(*kinds: tuple[str, Sequence[str]]) -> str:

@@ -27,34 +27,34 @@ from kube.base.cache import memoize, memoize_recent_calls
 from kube.cri.interface import ContainerState, ContainerStatus
 from kube.cri.interface import PodStatus as RuntimeStatus
 from kube.cri.linux import LinuxContainerUser as RuntimeUser
-from kube.kubelet.container import RECURSIVE, RESTARTING_ALL_CONTAINERS
+from kube.kubelet.container import RECURSIVE_READ_ONLY_MODES, RESTARTING_ALL_CONTAINERS
 from kube.kubelet.containers.prober import ContainerProbes
 from kube.kubelet.pods.resize import PendingPodResize
 
 CONTAINER_STATUS_UNKNOWN: Final = "ContainerStatusUnknown"
 CREATING: Final = ApiState(waiting=ContainerStateWaiting(reason="ContainerCreating"))
 INITIALIZING: Final = ApiState(waiting=ContainerStateWaiting(reason="PodInitializing"))
-LOST: Final = ApiState(
+LOST_CONTAINER_STATE: Final = ApiState(
     terminated=ContainerStateTerminated(
         reason=CONTAINER_STATUS_UNKNOWN,
         message="The container could not be located when the pod was terminated",
         exit_code=137,
     )
 )
-_VANISHED: Final = ApiState(
+_LOST_ON_POD_DELETION_STATE: Final = ApiState(
     terminated=ContainerStateTerminated(
         reason=CONTAINER_STATUS_UNKNOWN,
         message="The container could not be located when the pod was deleted.  The container used to be Running",
         exit_code=137,
     )
 )
-_RESET_MESSAGE: Final = "The container is removed because RestartAllContainers in place"
-_RESETTING: Final = ApiState(
-    waiting=ContainerStateWaiting(reason=RESTARTING_ALL_CONTAINERS, message=_RESET_MESSAGE)
+_RESTART_ALL_MESSAGE: Final = "The container is removed because RestartAllContainers in place"
+_RESTART_ALL_WAITING_STATE: Final = ApiState(
+    waiting=ContainerStateWaiting(reason=RESTARTING_ALL_CONTAINERS, message=_RESTART_ALL_MESSAGE)
 )
-_RESET: Final = ApiState(
+_RESTART_ALL_TERMINATED_STATE: Final = ApiState(
     terminated=ContainerStateTerminated(
-        reason=RESTARTING_ALL_CONTAINERS, message=_RESET_MESSAGE, exit_code=137
+        reason=RESTARTING_ALL_CONTAINERS, message=_RESTART_ALL_MESSAGE, exit_code=137
     )
 )
 _NO_STATE: Final = ApiState()
@@ -126,7 +126,7 @@ def _status_for_unknown_container(
     state, last, restarts = initial, _NO_STATE, 0
     removed = facts.removed.get(container.name)
     if removed is not None:
-        state, last, restarts = _RESETTING, _RESET, removed + 1
+        state, last, restarts = _RESTART_ALL_WAITING_STATE, _RESTART_ALL_TERMINATED_STATE, removed + 1
     elif before is not None:
         last, restarts = before.last_state, before.restart_count
         if before.state.terminated is not None:
@@ -134,7 +134,7 @@ def _status_for_unknown_container(
                 return before
             last = before.state
         elif before.state.running is not None and pod.metadata.deletion_timestamp is None:
-            last, restarts = _VANISHED, restarts + 1
+            last, restarts = _LOST_ON_POD_DELETION_STATE, restarts + 1
     return ApiStatus(
         name=container.name,
         image=container.image,
@@ -231,7 +231,7 @@ def _last_termination_state(
     if known.attempt and (previous := _find_previous_instance(facts.runtime, known)) is not None:
         return ApiState(terminated=_terminated_state(previous, f"{facts.runtime_name}://{previous.id}"))
     if facts.removed.get(known.name) == known.attempt - 1:
-        return _RESET
+        return _RESTART_ALL_TERMINATED_STATE
     if before is None:
         return _NO_STATE
     # Compare the IDs without their ``runtime://`` prefix. The prefix changes when pods are copied from a real
@@ -240,7 +240,7 @@ def _last_termination_state(
         if before.state.terminated is not None:
             return before.state
         if before.state.running is not None:
-            return _VANISHED
+            return _LOST_ON_POD_DELETION_STATE
     return before.last_state
 
 
@@ -260,7 +260,7 @@ def _volume_mount_statuses(
     mounts: tuple[VolumeMount, ...], recursive_read_only: bool
 ) -> tuple[VolumeMountStatus, ...]:
     """Builds the volume mount statuses. Pods from the same template share the result."""
-    enabled = RECURSIVE if recursive_read_only else ()
+    enabled = RECURSIVE_READ_ONLY_MODES if recursive_read_only else ()
     return tuple(
         VolumeMountStatus(
             name=mount.name,

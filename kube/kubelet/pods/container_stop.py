@@ -14,7 +14,7 @@ from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
 from kube.kubelet.pods.actions import KillAction
 
-MIN_GRACE: Final = 1.0
+MIN_GRACE_PERIOD_SECONDS: Final = 1.0
 
 
 class ContainerStopper:
@@ -57,7 +57,7 @@ class ContainerStopper:
         """Removes a container, first stopping it with the minimum grace period if it has not exited."""
         if container.state is not ContainerState.EXITED:
             self._record_killing_event(pod, container, "killing")
-            await self._stop_container(pod, status, container, MIN_GRACE)
+            await self._stop_container(pod, status, container, MIN_GRACE_PERIOD_SECONDS)
         await self._node.runtime.remove_container(container.id)
 
     async def stop_all(self, pod: Pod, status: PodStatus, grace: float) -> None:
@@ -65,7 +65,7 @@ class ContainerStopper:
         total grace period in seconds.
         """
         clock = self._node.clock
-        grace = max(grace, MIN_GRACE)
+        grace = max(grace, MIN_GRACE_PERIOD_SECONDS)
         end = clock.monotonic() + grace
         running, sidecars = _split_containers_to_stop(pod, status)
         for each in (*running, *sidecars):
@@ -78,13 +78,15 @@ class ContainerStopper:
                 if isinstance(result, BaseException):
                     raise result
         for each in sidecars:
-            await self._stop_container(pod, status, each, max(end - clock.monotonic(), MIN_GRACE))
+            await self._stop_container(
+                pod, status, each, max(end - clock.monotonic(), MIN_GRACE_PERIOD_SECONDS)
+            )
 
     async def _stop_container(
         self, pod: Pod, status: PodStatus, container: ContainerStatus, grace: float
     ) -> None:
         grace -= await self._node.helper.pre_stop(pod, status, container, grace)
-        await self._node.runtime.stop_container(container.id, max(grace, MIN_GRACE))
+        await self._node.runtime.stop_container(container.id, max(grace, MIN_GRACE_PERIOD_SECONDS))
 
     def _record_killing_event_once(self, pod: Pod, container: ContainerStatus, message: str) -> bool:
         """Records a Killing event and returns True, unless the container is already being stopped."""

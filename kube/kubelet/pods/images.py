@@ -18,10 +18,10 @@ from kube.kubelet import events
 from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
 
-PULL_ERROR_SECONDS: Final = 1.0
+PULL_ERROR_DISPLAY_SECONDS: Final = 1.0
 """How many seconds the status shows ErrImagePull before it changes to ImagePullBackOff."""
 RETRY_SECONDS: Final = 10.0
-_IDENTIFIER: Final = re.compile("[a-f0-9]{64}")
+_IMAGE_ID_PATTERN: Final = re.compile("[a-f0-9]{64}")
 
 
 class ImagePuller:
@@ -118,8 +118,8 @@ class ImagePuller:
         if due > now:
             shown = self._waiting.get(name, ("", ""))[0]
             failed_at = due - backoff.get(image)
-            if shown == "ErrImagePull" and now < failed_at + PULL_ERROR_SECONDS:
-                return failed_at + PULL_ERROR_SECONDS
+            if shown == "ErrImagePull" and now < failed_at + PULL_ERROR_DISPLAY_SECONDS:
+                return failed_at + PULL_ERROR_DISPLAY_SECONDS
             if shown != "ImagePullBackOff":
                 message = f'Back-off pulling image "{image}"'
                 self._node.record_event(reference, events.BACK_OFF, message)
@@ -167,7 +167,7 @@ class ImagePuller:
 
 def image_name_error(image: str) -> str:
     """Returns the reason that an image name is invalid, worded as in github.com/distribution/reference."""
-    if _IDENTIFIER.fullmatch(image):
+    if _IMAGE_ID_PATTERN.fullmatch(image):
         return f"invalid repository name ({image}), cannot specify 64-byte hexadecimal strings"
     domain, slash, rest = image.partition("/")
     if not slash or not ("." in domain or ":" in domain or domain == "localhost" or domain.lower() != domain):

@@ -24,11 +24,11 @@ from kube.kubelet.pods.container_stop import ContainerStopper
 from kube.kubelet.pods.prerequisites import VolumeChecker
 from kube.kubelet.pods.probe_manager import ProbeManager
 
-MAX_STEPS: Final = 64
+MAX_SYNC_ITERATIONS: Final = 64
 """The maximum number of iterations of the loop in ``sync_pod``. It must exceed the number of containers that
 a pod starts one after another.
 """
-RESET_SECONDS: Final = 1.0
+MIN_RESTART_ALL_INTERVAL: Final = 1.0
 """The minimum seconds between two restarts of all of a pod's containers (RestartAllContainers). The value
 matches how often the upstream kubelet checks for exited containers.
 """
@@ -100,7 +100,7 @@ class PodRuntime:
             await self.refresh_status()
             return
         started = False
-        for _ in range(MAX_STEPS):
+        for _ in range(MAX_SYNC_ITERATIONS):
             await self.refresh_status()
             if self.resetting or (started and self._all_containers_running()):
                 break
@@ -223,7 +223,7 @@ class PodRuntime:
         if now < self._reset_due:
             self._schedule_sync(self._reset_due)
             return
-        self._reset_due = now + RESET_SECONDS
+        self._reset_due = now + MIN_RESTART_ALL_INTERVAL
         self.resetting = True
         background(self._remove_all_containers(), "restart all containers")
 

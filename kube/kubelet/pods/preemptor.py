@@ -36,8 +36,12 @@ class CriticalPodPreemptor:
                 pod, others, resource_shortfall(pod, node.node, node.usage)
             )
         except preemption.NoVictimsError as error:
-            return PodAdmissionRejection(preemption.UNEXPECTED, f"{preemption.FAILED}: {error}")
+            return PodAdmissionRejection(
+                preemption.UNEXPECTED_ADMISSION_ERROR, f"{preemption.PREEMPTION_FAILED_MESSAGE}: {error}"
+            )
         for each in self._victims:
-            node.record_warning(events.pod_reference(each), events.PREEMPTING, preemption.MESSAGE)
-            self._host.evict(each, events.PREEMPTING, preemption.MESSAGE, preemption.DISRUPTION)
+            node.record_warning(events.pod_reference(each), events.PREEMPTING, preemption.PREEMPTION_MESSAGE)
+            self._host.evict(
+                each, events.PREEMPTING, preemption.PREEMPTION_MESSAGE, preemption.DISRUPTION_MESSAGE
+            )
         return None

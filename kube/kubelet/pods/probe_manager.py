@@ -14,7 +14,7 @@ from kube.kubelet.containers.prober import ContainerProbes, ContainerProbeStatus
 from kube.kubelet.host import BackgroundRunner
 from kube.kubelet.node.state import NodeState
 
-_NO_HEALTH: Final[Mapping[str, ContainerProbeStatus]] = {}
+_NO_PROBE_RESULTS: Final[Mapping[str, ContainerProbeStatus]] = {}
 
 
 class _ProbeTarget(NamedTuple):
@@ -55,7 +55,9 @@ class ProbeManager:
 
     def health_by_container(self) -> Mapping[str, ContainerProbeStatus]:
         return (
-            {id_: probes.probe_health for id_, probes in self.probes.items()} if self.probes else _NO_HEALTH
+            {id_: probes.probe_health for id_, probes in self.probes.items()}
+            if self.probes
+            else _NO_PROBE_RESULTS
         )
 
     async def run(self, pod: Pod, status: PodStatus, background: BackgroundRunner) -> float | None:

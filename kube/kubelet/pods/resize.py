@@ -19,7 +19,7 @@ from kube.cri.interface import ContainerState, PodStatus
 from kube.kubelet.pods.conditions import RESIZE_IN_PROGRESS, RESIZE_PENDING
 
 DEFERRED: Final = "Deferred"
-_POD: Final = ""
+_POD_LEVEL_KEY: Final = ""
 
 ResourcesByContainer = Mapping[str, ResourceRequirements | None]
 """Maps each container name to its resources. Pod-level resources are stored under the empty string."""
@@ -27,7 +27,10 @@ ResourcesByContainer = Mapping[str, ResourceRequirements | None]
 
 def resources_by_container(pod: Pod) -> ResourcesByContainer:
     spec = pod.spec
-    return {_POD: spec.resources, **{each.name: each.resources for each in _resizable_containers(pod)}}
+    return {
+        _POD_LEVEL_KEY: spec.resources,
+        **{each.name: each.resources for each in _resizable_containers(pod)},
+    }
 
 
 def replace_container_resources(pod: Pod, wanted: ResourcesByContainer) -> Pod:
@@ -39,7 +42,7 @@ def replace_container_resources(pod: Pod, wanted: ResourcesByContainer) -> Pod:
     spec = pod.spec
     changed = replace(
         spec,
-        resources=wanted.get(_POD),
+        resources=wanted.get(_POD_LEVEL_KEY),
         containers=resize_containers(spec.containers),
         init_containers=resize_containers(spec.init_containers),
     )
@@ -54,7 +57,7 @@ def restore_allocated_resources(pod: Pod) -> ResourcesByContainer | None:
         return None
     status = pod.status
     known = {each.name: each for each in (*status.init_container_statuses, *status.container_statuses)}
-    found: dict[str, ResourceRequirements | None] = {_POD: pod.spec.resources}
+    found: dict[str, ResourceRequirements | None] = {_POD_LEVEL_KEY: pod.spec.resources}
     for container in _resizable_containers(pod):
         seen = known.get(container.name)
         if seen is not None and seen.resources is not None:

@@ -21,7 +21,7 @@ from kube.apimachinery.errors import ApiError
 from kube.apimachinery.meta.v1 import OwnerReference
 from kube.client.manifest import parse_manifest_objects
 
-HASH: Final = "kubernetes.io/config.hash"
+CONFIG_HASH_ANNOTATION: Final = "kubernetes.io/config.hash"
 MAX_SIZE: Final = 10 << 20
 
 
@@ -48,7 +48,11 @@ def read_static_pod(content: bytes, path: str, node: str) -> Pod:
                 name=f"{pod.metadata.name}-{node.lower()}",
                 namespace=pod.metadata.namespace or "default",
                 uid=uid,
-                annotations={**pod.metadata.annotations, HASH: uid, CONFIG_SOURCE_ANNOTATION: "file"},
+                annotations={
+                    **pod.metadata.annotations,
+                    CONFIG_HASH_ANNOTATION: uid,
+                    CONFIG_SOURCE_ANNOTATION: "file",
+                },
             ),
             spec=replace(pod.spec, node_name=node, tolerations=add_toleration(pod.spec.tolerations, always)),
             status=PodStatus(phase=PENDING),
@@ -68,7 +72,10 @@ def build_mirror_pod(pod: Pod, node_uid: str) -> Pod:
         pod.metadata,
         uid="",
         resource_version="",
-        annotations={**pod.metadata.annotations, MIRROR_POD_ANNOTATION: pod.metadata.annotations[HASH]},
+        annotations={
+            **pod.metadata.annotations,
+            MIRROR_POD_ANNOTATION: pod.metadata.annotations[CONFIG_HASH_ANNOTATION],
+        },
         owner_references=(owner,),
     )
     return replace(pod, metadata=metadata)
@@ -77,4 +84,7 @@ def build_mirror_pod(pod: Pod, node_uid: str) -> Pod:
 def is_mirror_of(mirror: Pod, pod: Pod) -> bool:
     """Returns whether the mirror pod matches this version of the static pod and is not being deleted."""
     shown = mirror.metadata.annotations.get(MIRROR_POD_ANNOTATION)
-    return shown == pod.metadata.annotations[HASH] and mirror.metadata.deletion_timestamp is None
+    return (
+        shown == pod.metadata.annotations[CONFIG_HASH_ANNOTATION]
+        and mirror.metadata.deletion_timestamp is None
+    )

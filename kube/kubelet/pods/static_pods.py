@@ -19,7 +19,7 @@ from kube.kubelet.pods.mirror_pods import MirrorPodManager
 from kube.kubelet.pods.static_manifests import MAX_SIZE, read_static_pod
 from kube.kubelet.pods.status_manager import StatusManager
 
-PERIOD: Final = 1.0
+POLL_INTERVAL_SECONDS: Final = 1.0
 
 PodKey = tuple[str, str]
 """A pod's (namespace, name)."""
@@ -68,7 +68,7 @@ class StaticPodManager:
         """Polls the manifest directory now and then periodically."""
         if self._manifest_path is None:
             return
-        self._host.call_later(PERIOD, self.start)
+        self._host.call_later(POLL_INTERVAL_SECONDS, self.start)
         try:
             wanted = self._load_desired_pods()
             self._last_error = ""

@@ -30,16 +30,16 @@ from kube.base.cache import memoize, memoize_recent_calls
 from kube.cri.interface import SandboxState
 from kube.kubelet.container import ephemeral_containers, is_sidecar
 from kube.kubelet.pods.conditions import (
+    CONDITION_TRUE,
     NO_SANDBOX,
     STOPPED_SANDBOX,
-    TRUE,
     ConditionState,
     build_pod_conditions,
 )
 from kube.kubelet.pods.container_status import (
     CREATING,
     INITIALIZING,
-    LOST,
+    LOST_CONTAINER_STATE,
     PodStatusInputs,
     build_api_container_status,
 )
@@ -204,7 +204,7 @@ def build_terminal_pod_status(status: PodStatus) -> PodStatus:
 def _mark_terminated(status: ApiStatus) -> ApiStatus:
     if status.state.terminated is not None:
         return status
-    return replace(status, state=LOST, ready=False, started=False)
+    return replace(status, state=LOST_CONTAINER_STATE, ready=False, started=False)
 
 
 def _has_container_run(status: ApiStatus) -> bool:
@@ -222,7 +222,7 @@ def _build_sandbox_ready_condition(facts: PodStatusInputs) -> ConditionState:
     sandbox = facts.runtime.sandbox
     if sandbox is None:
         return NO_SANDBOX
-    return TRUE if sandbox.state is SandboxState.READY else STOPPED_SANDBOX
+    return CONDITION_TRUE if sandbox.state is SandboxState.READY else STOPPED_SANDBOX
 
 
 def _resolve_phase_reason_and_message(

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import quote
 
-_TEXT: Final = "text/plain; charset=utf-8"
-_HTML: Final = "text/html; charset=utf-8"
+_TEXT_CONTENT_TYPE: Final = "text/plain; charset=utf-8"
+_HTML_CONTENT_TYPE: Final = "text/html; charset=utf-8"
 
 
 def read_log_path(root: Path, path: str) -> tuple[str, bytes] | None:
@@ -24,10 +24,10 @@ def read_log_path(root: Path, path: str) -> tuple[str, bytes] | None:
             return render_directory_listing(
                 each.name + "/" * each.is_dir() for each in sorted(place.iterdir())
             )
-        return _TEXT, place.read_bytes()
+        return _TEXT_CONTENT_TYPE, place.read_bytes()
     return None
 
 
 def render_directory_listing(names: Iterable[str]) -> tuple[str, bytes]:
     links = [f'<a href="{quote(name)}">{escape(name)}</a>\n' for name in names]
-    return _HTML, f"<!doctype html>\n<pre>\n{''.join(links)}</pre>\n".encode()
+    return _HTML_CONTENT_TYPE, f"<!doctype html>\n<pre>\n{''.join(links)}</pre>\n".encode()

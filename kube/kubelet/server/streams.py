@@ -27,7 +27,7 @@ else:
     logs = LazyModule("kube.kubelet.containers.logs")
     log_files = LazyModule("kube.kubelet.server.log_files")
 
-_WAITING: Final = {
+_WAITING_REASON_MESSAGES: Final = {
     "ErrImagePull": "image can't be pulled",
     "ImagePullBackOff": "trying and failing to pull image",
 }
@@ -171,7 +171,7 @@ def _waiting_reason_suffix(status: ContainerStatus) -> str:
     waiting = status.state.waiting
     if waiting is None:
         return " - no logs yet"
-    return f": {_WAITING.get(waiting.reason, waiting.reason)}"
+    return f": {_WAITING_REASON_MESSAGES.get(waiting.reason, waiting.reason)}"
 
 
 def _strip_scheme(container_id: str) -> str:

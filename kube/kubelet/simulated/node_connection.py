@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Coroutine
 from typing import Any, Final
 
-from kube.base.clock import Clock, get_timer_scheduler, unwrap_stall_guard
+from kube.base.clock import Clock, get_timer_scheduler, get_underlying_clock
 from kube.client.errors import ConnectionFailedError
 from kube.client.interface import Request, Transport, WatchHandle, WatchSink
 
@@ -19,7 +19,7 @@ class FaultInjectingNodeTransport:
         """``make`` returns a new transport for a node's name."""
         self._name = name
         self._create_transport = make
-        self._clock = unwrap_stall_guard(clock)
+        self._clock = get_underlying_clock(clock)
         self._inner = make(name)
         self._changed: asyncio.Event | None = None
         """An event that is set when the injected faults change, or None while no fault is injected."""

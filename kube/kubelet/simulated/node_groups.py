@@ -28,12 +28,12 @@ else:
 
 MAX_NODES: Final = 100_000
 """The maximum group size. A larger number is probably a typo and would exhaust memory."""
-MAX_BOOT: Final = 900.0
+MAX_NODE_PROVISION_SECONDS: Final = 900.0
 """The autoscaler deletes a machine that is not Ready after this many seconds (--max-node-provision-time)."""
 EXPANDERS: Final = ("least-waste", "least-nodes", "most-pods", "price", "priority", "random")
-_PODS: Final = "pods"
+_POD_COUNT_RESOURCE: Final = "pods"
 """The name of the pod count resource. It is valid in a node's capacity, although containers can't request it."""
-_EFFECTS: Final = (NO_SCHEDULE, PREFER_NO_SCHEDULE, NO_EXECUTE)
+_TAINT_EFFECTS: Final = (NO_SCHEDULE, PREFER_NO_SCHEDULE, NO_EXECUTE)
 
 
 class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -89,7 +89,7 @@ class NodeGroup(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     def _validate_autoscaling_fields(self) -> None:
         force_setattr(self, "boot", parse_time_field("boot", self.boot))
-        if isinstance(self.boot, int | float) and self.boot >= MAX_BOOT:
+        if isinstance(self.boot, int | float) and self.boot >= MAX_NODE_PROVISION_SECONDS:
             raise FieldError("boot", "the autoscaler gives up on a node after 15m, so it must boot sooner")
         if self.price is not None and not 0 <= self.price < inf:
             raise FieldError("price", f"the hourly price of a node must be 0 or more, not {self.price}")
@@ -178,7 +178,7 @@ class AutoscalerOptions(Struct, frozen=True, kw_only=True, forbid_unknown_fields
 
 
 def _parse_quantity(field: str, resource: str, given: object) -> str:
-    if resource != _PODS and container_resource_name_errors(resource):
+    if resource != _POD_COUNT_RESOURCE and container_resource_name_errors(resource):
         hint = (
             f"did you mean {resource.lower()}?"
             if resource.lower() in DEFAULT_CAPACITY
@@ -205,8 +205,8 @@ def _parse_taint(given: Any) -> Taint:
         return given
     setting, _, effect = str(given).rpartition(":")
     key, _, value = setting.partition("=")
-    if not key or effect not in _EFFECTS:
+    if not key or effect not in _TAINT_EFFECTS:
         raise FieldError(
-            "taints", f"{given} is not KEY=VALUE:EFFECT or KEY:EFFECT with one of {', '.join(_EFFECTS)}"
+            "taints", f"{given} is not KEY=VALUE:EFFECT or KEY:EFFECT with one of {', '.join(_TAINT_EFFECTS)}"
         )
     return Taint(key=key, value=value, effect=effect)

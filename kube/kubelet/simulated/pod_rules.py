@@ -12,7 +12,7 @@ from kube.apimachinery import labels
 from kube.apimachinery.config_files import FieldError
 from kube.apimachinery.meta.struct import EMPTY_MAP
 from kube.cri.programs.rules import image_name_variants
-from kube.cri.simulated.behaviour import POD_LEVEL_KEYS, PREFIX, SEED, USAGE, container_has_script
+from kube.cri.simulated.behaviour import KWOK_USAGE_PREFIX, POD_LEVEL_KEYS, PREFIX, SEED, container_has_script
 from kube.cri.simulated.scripts import Script
 from kube.cri.wildcard import matches_wildcard
 from kube.kubelet.container import all_containers
@@ -24,7 +24,7 @@ else:
 
 _CRONJOB_JOB_NAME: Final = re.compile(r"(.+)-[0-9]{6,}")
 """Matches the name of a Job that a CronJob created."""
-_HASH: Final = "pod-template-hash"
+_POD_TEMPLATE_HASH_LABEL: Final = "pod-template-hash"
 
 
 class PodRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -107,7 +107,7 @@ def _owner_names(pod: Pod) -> Iterator[str]:
     """Yields the pod's owners as ``KIND/NAME``. This includes indirect owners, such as a Deployment or
     CronJob.
     """
-    hashed = f"-{pod.metadata.labels.get(_HASH, '')}"
+    hashed = f"-{pod.metadata.labels.get(_POD_TEMPLATE_HASH_LABEL, '')}"
     for owner in pod.metadata.owner_references:
         yield f"{owner.kind}/{owner.name}"
         if owner.kind == "ReplicaSet" and owner.name.endswith(hashed):
@@ -132,7 +132,11 @@ def build_script_annotations(pod: Pod, rules: Sequence[PodRule], seed: int | Non
     annotations take precedence over rules, and earlier rules over later ones.
     """
     own = pod.metadata.annotations
-    usage = {f"{key.removeprefix(USAGE)}-usage": text for key, text in own.items() if key.startswith(USAGE)}
+    usage = {
+        f"{key.removeprefix(KWOK_USAGE_PREFIX)}-usage": text
+        for key, text in own.items()
+        if key.startswith(KWOK_USAGE_PREFIX)
+    }
     found = {
         **usage,
         **{key.removeprefix(PREFIX): text for key, text in own.items() if key.startswith(PREFIX)},

@@ -55,7 +55,7 @@ _METRICS: Final[dict[str, tuple[str, Labels]]] = {
     },
 }
 """Maps each metric name to its help string and its extra labels, which come after ``_OWNER_LABELS``."""
-_MACHINE: Final = ("boot_id", "machine_id", "system_uuid")
+_MACHINE_LABELS: Final = ("boot_id", "machine_id", "system_uuid")
 
 
 class _CgroupUsage(Struct, frozen=True):
@@ -93,7 +93,7 @@ def render_cadvisor_metrics(node: Node, usage: NodeUsage) -> bytes:
         ("machine_memory_bytes", "Memory.", "memory"),
     ):
         if resource in capacity:  # a KWOK Stage may omit the resource
-            page.gauge(name, description, _MACHINE).get_or_create_series(*ids).set(
+            page.gauge(name, description, _MACHINE_LABELS).get_or_create_series(*ids).set(
                 parse_quantity(capacity[resource]) / 1e9
             )
     return page.render()

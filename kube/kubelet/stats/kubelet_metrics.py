@@ -14,7 +14,7 @@ from kube.base.metrics import Metrics, Sample
 from kube.base.process_metrics import add_build_info, add_process_metrics
 from kube.kubelet.stats.types import PodStats
 
-_VOLUMES: Final = {
+_VOLUME_METRIC_HELP: Final = {
     "capacity_bytes": "Capacity in bytes of the volume",
     "available_bytes": "Number of available bytes in the volume",
     "used_bytes": "Number of used bytes in the volume",
@@ -54,7 +54,7 @@ def render_volume_metrics(pods: Iterable[PodStats]) -> bytes:
         field: page.gauge(
             f"kubelet_volume_stats_{field}", description, ("namespace", "persistentvolumeclaim")
         )
-        for field, description in _VOLUMES.items()
+        for field, description in _VOLUME_METRIC_HELP.items()
     }
     for each in [volume for pod in pods for volume in pod.volume if volume.pvc_ref is not None]:
         assert each.pvc_ref is not None

@@ -13,8 +13,8 @@ from kube.base.metrics import Metrics, Sample
 from kube.cri.stats import ContainerStats, PodSandboxStats
 from kube.kubelet.stats.usage import NodeUsage, running_since
 
-_POD: Final = ("pod", "namespace")
-_CONTAINER: Final = ("container", "pod", "namespace")
+_POD_LABELS: Final = ("pod", "namespace")
+_CONTAINER_LABELS: Final = ("container", "pod", "namespace")
 
 Owner = tuple[tuple[str, ...], NodeUsage | PodSandboxStats | ContainerStats]
 """The label values and the usage of a node, pod or container."""
@@ -26,11 +26,13 @@ def render_resource_metrics(usage: NodeUsage | None) -> bytes:
     if usage is not None:
         containers = [(pod, each) for pod, stats in usage.pods for each in stats.containers]
         _add_usage_metrics(page, "node", (), [((), usage)])
-        _add_usage_metrics(page, "pod", _POD, [(_pod_label_values(pod), stats) for pod, stats in usage.pods])
+        _add_usage_metrics(
+            page, "pod", _POD_LABELS, [(_pod_label_values(pod), stats) for pod, stats in usage.pods]
+        )
         _add_usage_metrics(
             page,
             "container",
-            _CONTAINER,
+            _CONTAINER_LABELS,
             [((each.name, *_pod_label_values(pod)), each) for pod, each in containers],
         )
         limits: list[Sample] = []
@@ -41,7 +43,7 @@ def render_resource_metrics(usage: NodeUsage | None) -> bytes:
                 limits.append((key, (swap.swap_usage_bytes or 0) + swap.swap_available_bytes, swap.timestamp))
             if (since := running_since(pod, each.name)) is not None:
                 starts.append((key, to_seconds(since)))
-        reading = partial(page.register_callback, labels=_CONTAINER)
+        reading = partial(page.register_callback, labels=_CONTAINER_LABELS)
         reading("container_swap_limit_bytes", "The most swap that the container may use.", limits.copy)
         reading("container_start_time_seconds", "When the container started, in Unix time.", starts.copy)
     for name in ("scrape_error", "resource_scrape_error"):

@@ -23,11 +23,11 @@ from kube.kubelet.stats.declared_usage import apply_declared_usage
 U = TypeVar("U", CpuUsage, MemoryUsage)
 Samples = dict[str, tuple[CpuUsage, int | None]]
 
-_RATE_SECONDS: Final = 1.0
+_MIN_CPU_RATE_WINDOW_SECONDS: Final = 1.0
 """The minimum window over which the CPU usage rate is computed."""
 
 
-_IDLE_CORES: Final = 10_000_000
+_IDLE_NANOCORES: Final = 10_000_000
 _IDLE_MEMORY: Final = MemoryUsage(0, 100 << 20, usage_bytes=100 << 20, rss_bytes=100 << 20)
 """The memory usage of an idle simulated node. It is not zero, because metrics-server ignores nodes with zero usage."""
 
@@ -92,7 +92,7 @@ class UsageCollector:
         """
         since = self._node.node.metadata.creation_timestamp
         last = self._simulated or CpuUsage(now if since is None else to_seconds(since), 0)
-        cores = _IDLE_CORES + sum(each.usage_nano_cores or 0 for each in pods if each is not None)
+        cores = _IDLE_NANOCORES + sum(each.usage_nano_cores or 0 for each in pods if each is not None)
         used = (last.usage_core_nano_seconds or 0) + int(cores * max(now - last.timestamp, 0))
         self._simulated = CpuUsage(now, used, cores)
         return self._simulated
@@ -117,7 +117,7 @@ class UsageCollector:
             return usage
         last, rate = self._samples.get(key, (usage, None))
         seconds = usage.timestamp - last.timestamp
-        if seconds >= _RATE_SECONDS:
+        if seconds >= _MIN_CPU_RATE_WINDOW_SECONDS:
             rate = max(int((used - (last.usage_core_nano_seconds or 0)) / seconds), 0)
             last = usage
         samples[key] = last, rate

@@ -18,8 +18,8 @@ from typing import Final
 
 import msgspec
 
-DATA: Final = "..data"
-_NEW_DATA: Final = "..data_tmp"
+DATA_SYMLINK_NAME: Final = "..data"
+_NEW_DATA_SYMLINK_NAME: Final = "..data_tmp"
 _DIRECTORY_MODE: Final = 0o755
 _MAX_PATH: Final = 4096
 _MAX_NAME: Final = 255
@@ -45,7 +45,7 @@ def write_files(
     long.
     """
     files = {_normalize_path(path): file for path, file in files.items()}
-    link = target / DATA
+    link = target / DATA_SYMLINK_NAME
     old = target / link.readlink() if link.is_symlink() else None
     if old is None:
         target.chmod(_DIRECTORY_MODE)
@@ -57,9 +57,9 @@ def write_files(
     names = {path.partition("/")[0] for path in files}
     for name in names:
         if not os.path.lexists(target / name):
-            (target / name).symlink_to(f"{DATA}/{name}")
+            (target / name).symlink_to(f"{DATA_SYMLINK_NAME}/{name}")
     for entry in target.iterdir():
-        if entry.is_symlink() and entry.name not in names and entry.name != DATA:
+        if entry.is_symlink() and entry.name not in names and entry.name != DATA_SYMLINK_NAME:
             entry.unlink()
     if is_changed and old is not None:
         shutil.rmtree(old, ignore_errors=True)
@@ -86,9 +86,9 @@ def _swap_data_directory(target: Path, files: Files, now: float, finish: Callabl
             make_directories(new, posixpath.dirname(name))
             _write_file(new / name, file)
         finish(target)
-        (target / _NEW_DATA).unlink(missing_ok=True)
-        (target / _NEW_DATA).symlink_to(new.name)
-        (target / _NEW_DATA).replace(target / DATA)
+        (target / _NEW_DATA_SYMLINK_NAME).unlink(missing_ok=True)
+        (target / _NEW_DATA_SYMLINK_NAME).symlink_to(new.name)
+        (target / _NEW_DATA_SYMLINK_NAME).replace(target / DATA_SYMLINK_NAME)
     except OSError:
         shutil.rmtree(new, ignore_errors=True)  # otherwise each retry would leak a directory
         raise

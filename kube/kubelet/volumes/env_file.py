@@ -6,7 +6,7 @@ Semantics: pkg/kubelet/util/env. Each entry is ``NAME='value'``, without escapes
 from typing import Final
 
 MAX_SIZE: Final = 1 << 20
-_BLANK: Final = " \t"
+_WHITESPACE_CHARS: Final = " \t"
 
 
 def lookup_env_value(content: bytes, key: str) -> str:
@@ -18,14 +18,14 @@ def lookup_env_value(content: bytes, key: str) -> str:
     text = content.decode("utf-8", "surrogateescape")
     lines = enumerate((line.removesuffix("\r") for line in text.split("\n")), 1)
     for number, line in lines:
-        entry = line.lstrip(_BLANK)
+        entry = line.lstrip(_WHITESPACE_CHARS)
         if not entry or entry.startswith("#"):
             continue
         name, equals, rest = entry.partition("=")
         mistake = ValueError(f"line {number} is not of the form NAME='value'")
-        if not equals or not name or name[-1] in _BLANK:
+        if not equals or not name or name[-1] in _WHITESPACE_CHARS:
             raise mistake
-        if rest.startswith(tuple(_BLANK)):  # as in a shell, a space after "=" means an empty value
+        if rest.startswith(tuple(_WHITESPACE_CHARS)):  # as in a shell, a space after "=" means an empty value
             rest = "''"
         if not rest.startswith("'"):
             raise mistake
@@ -33,7 +33,7 @@ def lookup_env_value(content: bytes, key: str) -> str:
         while "'" not in parts[-1] and (following := next(lines, None)) is not None:
             parts.append(following[1])
         value, quote, after = "\n".join(parts).partition("'")
-        if not quote or after.lstrip(_BLANK)[:1] not in ("", "#"):
+        if not quote or after.lstrip(_WHITESPACE_CHARS)[:1] not in ("", "#"):
             raise mistake
         if name == key:
             return value

@@ -17,7 +17,7 @@ from kube.apimachinery.errors import ApiError
 from kube.client.typed import TypedClient
 from kube.cri.interface import Device, Mount, MountPropagation, RuntimeServiceError
 from kube.kubelet.config import ExtraMount
-from kube.kubelet.container import RECURSIVE, VolumeError
+from kube.kubelet.container import RECURSIVE_READ_ONLY_MODES, VolumeError
 from kube.kubelet.containers.downward import PodRuntimeInfo
 from kube.kubelet.objects import references
 from kube.kubelet.objects.manager import PodDependencyWatcher, ReferencedObjectReader
@@ -33,7 +33,7 @@ TOKEN_RENEWAL_FRACTION: Final = 0.8
 """The fraction of a token's lifetime after which it is renewed."""
 RETRY_SECONDS: Final = 10.0
 """The retry delay after a volume's files could not be updated."""
-_FAILURES: Final = (ApiError, RuntimeServiceError, OSError, ValueError)
+_VOLUME_SETUP_ERRORS: Final = (ApiError, RuntimeServiceError, OSError, ValueError)
 _PROPAGATION: Final = {
     "HostToContainer": MountPropagation.HOST_TO_CONTAINER,
     "Bidirectional": MountPropagation.BIDIRECTIONAL,
@@ -152,7 +152,7 @@ class VolumeManager(ABC):
             volume = next(each for each in facts.pod.spec.volumes if each.name == name)
             try:
                 source = await self._set_up_volume(volume, mounted, objects)
-            except _FAILURES as error:
+            except _VOLUME_SETUP_ERRORS as error:
                 raise VolumeError(references.mount_failed_message(name, [str(error)])) from None
             if source is not None:
                 mounted.sources[name] = source
@@ -185,7 +185,7 @@ class VolumeManager(ABC):
             path,
             str(host),
             readonly=wanted.read_only or source.read_only,
-            recursive_read_only=recursive in RECURSIVE and facts.recursive_read_only,
+            recursive_read_only=recursive in RECURSIVE_READ_ONLY_MODES and facts.recursive_read_only,
             propagation=_PROPAGATION.get(wanted.mount_propagation or "", MountPropagation.PRIVATE),
         )
 
@@ -206,7 +206,7 @@ class VolumeManager(ABC):
             if due is not None and (changed or is_resized or now >= due):
                 try:
                     await self._write_projected_volume(volume, mounted, objects)
-                except _FAILURES as error:
+                except _VOLUME_SETUP_ERRORS as error:
                     mounted.renew_at[volume.name] = now + RETRY_SECONDS
                     warn(references.mount_failed_message(volume.name, [str(error)]))
         due = min(mounted.renew_at.values(), default=inf)

@@ -9,9 +9,9 @@ import sys
 from pathlib import Path
 from typing import Final
 
-_READ_WRITE: Final = 0o660
-_READ: Final = 0o440
-_ENTER: Final = 0o110
+_READ_WRITE_MODE_BITS: Final = 0o660
+_READ_ONLY_MODE_BITS: Final = 0o440
+_EXECUTE_MODE_BITS: Final = 0o110
 
 
 def set_volume_ownership(
@@ -30,8 +30,8 @@ def set_volume_ownership(
             _make_world_readable(folder)
         if read_only or folder.stat().st_mode & stat.S_IWOTH:
             return
-    allowed = _READ if read_only else _READ_WRITE
-    if policy == "OnRootMismatch" and _has_expected_ownership(folder, group, allowed | _ENTER):
+    allowed = _READ_ONLY_MODE_BITS if read_only else _READ_WRITE_MODE_BITS
+    if policy == "OnRootMismatch" and _has_expected_ownership(folder, group, allowed | _EXECUTE_MODE_BITS):
         return
     for place, folders, files in os.walk(folder, topdown=False):
         for name in (*folders, *files):
@@ -43,7 +43,7 @@ def _make_world_readable(folder: Path) -> None:
     for path in folder.rglob("*"):
         mode = path.lstat().st_mode
         if stat.S_ISREG(mode):
-            path.chmod(stat.S_IMODE(mode) | _READ | stat.S_IROTH)
+            path.chmod(stat.S_IMODE(mode) | _READ_ONLY_MODE_BITS | stat.S_IROTH)
 
 
 def _has_expected_ownership(folder: Path, group: int, allowed: int) -> bool:
@@ -58,5 +58,5 @@ def _set_group_and_mode(path: Path, group: int, allowed: int) -> None:
     if stat.S_ISLNK(mode):
         return
     if stat.S_ISDIR(mode):
-        allowed |= _ENTER | stat.S_ISGID
+        allowed |= _EXECUTE_MODE_BITS | stat.S_ISGID
     path.chmod(stat.S_IMODE(mode) | allowed)

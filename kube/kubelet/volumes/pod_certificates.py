@@ -25,7 +25,7 @@ if TYPE_CHECKING:
 
 POLL_SECONDS: Final = 30.0
 """The interval between polls of a pending PodCertificateRequest."""
-_REFUSED: Final = {"Denied": "denied", "Failed": "failed"}
+_REJECTION_CONDITION_TYPES: Final = {"Denied": "denied", "Failed": "failed"}
 
 
 class Credential(msgspec.Struct, frozen=True):
@@ -111,7 +111,7 @@ class PodCertificateManager:
             return
         status = found.status
         for each in status.conditions:
-            if (verb := _REFUSED.get(each.type)) is not None:
+            if (verb := _REJECTION_CONDITION_TYPES.get(each.type)) is not None:
                 why = f"reason={quote(each.reason)} message={quote(each.message)}"
                 record.refusal = f"PodCertificateRequest was permanently {verb}: {why}"
             elif each.type == "Issued" and status.begin_refresh_at is not None:

@@ -14,7 +14,7 @@ from kube.cri.interface import RuntimeServiceError
 from kube.kubelet.containers.environment import expand_variables, referenced_variables
 from kube.kubelet.volumes.plugins.interface import Run
 
-_FIND: Final = """
+_RESOLVE_SUB_PATH_SCRIPT: Final = """
 enter() { cd -P "$1"; case "$(pwd -P)/" in "${volume%/}"/*) ;; *) exit 1 ;; esac; }
 cd -P "$1"
 volume=$(pwd -P) mode=$(stat -c %a .) place=$3 entry=. IFS=/
@@ -37,7 +37,7 @@ symlink later.
 
 If the mount target ``place`` is set, missing directories are created with the volume's mode.
 """
-_BIND: Final = f"""{_FIND}
+_BIND_MOUNT_SCRIPT: Final = f"""{_RESOLVE_SUB_PATH_SCRIPT}
 is_mounted() {{ [ "$(stat -c %d:%i "./$entry")" = "$(stat -c %d:%i "$place" 2>&1)" ]; }}
 is_mounted && exit
 umount -l "$place" 2>/dev/null || true
@@ -52,7 +52,9 @@ is_mounted
 An existing mount is replaced if the file has changed, as after a ConfigMap update. The script fails if a
 container swaps the subPath for a symlink in the meantime.
 """
-_READ: Final = f'{_FIND}[ -f "./$entry" ]; dd if="./$entry" iflag=nofollow,nonblock bs="$4" count=1'
+_READ_FILE_SCRIPT: Final = (
+    f'{_RESOLVE_SUB_PATH_SCRIPT}[ -f "./$entry" ]; dd if="./$entry" iflag=nofollow,nonblock bs="$4" count=1'
+)
 
 
 def resolve_sub_path(mount: VolumeMount, variables: Mapping[str, str]) -> str:
@@ -78,7 +80,7 @@ async def bind_mount_sub_path(volume: Path, path: str, place: Path, run: Run) ->
     about host files.
     """
     try:
-        await run("sh", "-ec", _BIND, "sh", str(volume), path, str(place))
+        await run("sh", "-ec", _BIND_MOUNT_SCRIPT, "sh", str(volume), path, str(place))
     except RuntimeServiceError:
         name, container = place.parts[-3:-1]
         raise ValueError(
@@ -90,6 +92,6 @@ async def bind_mount_sub_path(volume: Path, path: str, place: Path, run: Run) ->
 async def read_sub_path(volume: Path, path: str, size: int, run: Run) -> bytes:
     """The first ``size`` bytes of a regular file in a volume. Raises ValueError."""
     try:
-        return await run("sh", "-ec", _READ, "sh", str(volume), path, "", str(size))
+        return await run("sh", "-ec", _READ_FILE_SCRIPT, "sh", str(volume), path, "", str(size))
     except RuntimeServiceError:
         raise ValueError("the volume has no such file") from None

@@ -29,7 +29,7 @@ assert sys.platform == "linux", "only Linux has nftables"
 
 _LOG: Final = get_logger(__name__)
 
-_PROBE: Final = """\
+_KERNEL_SUPPORT_TEST_SCRIPT: Final = """\
 table ip kube-proxy-probe {
     chain probe {
         type nat hook output priority -100;
@@ -77,7 +77,7 @@ class NftablesProxier:
 
     async def check_kernel_support(self) -> None:
         """Checks kernel support by adding the most demanding kind of rule to a temporary table. Raises ProxierError."""
-        await self._run_nft_script(_PROBE)
+        await self._run_nft_script(_KERNEL_SUPPORT_TEST_SCRIPT)
 
     async def clean_up(self) -> None:
         """Remove all rules. Raises ProxierError."""

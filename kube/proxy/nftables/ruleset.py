@@ -10,10 +10,10 @@ from kube.cri.network.nftables import Chain, NftablesSet, Table
 from kube.proxy.change_tracker import Changes
 from kube.proxy.nftables.service_rules import (
     CLUSTER_IPS,
-    HAIRPINS,
-    MARK,
+    HAIRPIN_CONNECTIONS_SET,
+    MARK_FOR_MASQUERADE,
     MASQUERADE_MARK,
-    REJECT,
+    REJECT_CHAIN,
     SERVICE_IPS,
     SERVICE_NODE_PORTS,
     Element,
@@ -24,9 +24,9 @@ from kube.proxy.service_port import IPV6, ServicePortName
 from kube.proxy.settings import ProxierSettings
 from kube.proxy.virtual_server import VirtualServer
 
-STALE_SECONDS: Final = 1.0
-_NONE: Final = ServiceRules()
-_EMPTY: Final = Chain()
+STALE_CHAIN_DELETE_DELAY: Final = 1.0
+_NO_SERVICE_RULES: Final = ServiceRules()
+_EMPTY_CHAIN: Final = Chain()
 
 
 class Ruleset:
@@ -52,18 +52,20 @@ class Ruleset:
     def update(self, changes: Changes, now: float) -> None:
         """Applies the changes to the table. ``now`` is a monotonic time in seconds."""
         chains, sets = dict(self.table.chains), dict(self.table.sets)
-        for chain in [chain for chain, since in self._stale.items() if now - since >= STALE_SECONDS]:
+        for chain in [
+            chain for chain, since in self._stale.items() if now - since >= STALE_CHAIN_DELETE_DELAY
+        ]:
             del chains[chain], self._stale[chain]
         elements: dict[str, dict[str, str]] = {}
         for name, server in changes.items():
-            old = self._rules.pop(name, _NONE)
-            new = _NONE if server is None else build_service_rules(name, server, self.settings)
+            old = self._rules.pop(name, _NO_SERVICE_RULES)
+            new = _NO_SERVICE_RULES if server is None else build_service_rules(name, server, self.settings)
             if server is None:
                 self.servers.pop(name, None)
             else:
                 self.servers[name], self._rules[name] = server, new
             for chain in [each for each in old.chains if each not in new.chains]:
-                chains[chain], self._stale[chain] = _EMPTY, now
+                chains[chain], self._stale[chain] = _EMPTY_CHAIN, now
             for chain in new.chains:
                 self._stale.pop(chain, None)
             chains |= new.chains
@@ -112,21 +114,23 @@ def _build_base_table(settings: ProxierSettings) -> Table:
     if settings.service_cidrs:
         services.insert(2, f"{ip} daddr {{ {', '.join(settings.service_cidrs)} }} drop")
     if settings.pod_cidr:
-        services.insert(0, f"{ip} daddr @{CLUSTER_IPS} {ip} saddr != {settings.pod_cidr} {MARK}")
+        services.insert(
+            0, f"{ip} daddr @{CLUSTER_IPS} {ip} saddr != {settings.pod_cidr} {MARK_FOR_MASQUERADE}"
+        )
     mark = MASQUERADE_MARK
     masquerade = (
         f"meta mark & {mark} != 0 meta mark set meta mark ^ {mark} masquerade fully-random",
-        f"ct status dnat {ip} saddr . {ip} daddr @{HAIRPINS} masquerade fully-random",
+        f"ct status dnat {ip} saddr . {ip} daddr @{HAIRPIN_CONNECTIONS_SET} masquerade fully-random",
     )
     return Table(
         sets={
             CLUSTER_IPS: NftablesSet(address),
-            HAIRPINS: NftablesSet(f"{address} . {address}"),
+            HAIRPIN_CONNECTIONS_SET: NftablesSet(f"{address} . {address}"),
             SERVICE_IPS: NftablesSet(f"{address} . inet_proto . inet_service : verdict"),
             SERVICE_NODE_PORTS: NftablesSet("inet_proto . inet_service : verdict"),
         },
         chains={
-            REJECT: Chain(("reject",)),
+            REJECT_CHAIN: Chain(("reject",)),
             "services": Chain(tuple(services)),
             "nat-prerouting": Chain(("jump services",), "type nat hook prerouting priority -100;"),
             "nat-output": Chain(("jump services",), "type nat hook output priority -100;"),

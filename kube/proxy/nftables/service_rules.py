@@ -21,11 +21,11 @@ from kube.proxy.virtual_server import VirtualServer
 CLUSTER_IPS: Final = "cluster-ips"
 SERVICE_IPS: Final = "service-ips"
 SERVICE_NODE_PORTS: Final = "service-nodeports"
-HAIRPINS: Final = "hairpin-connections"
-REJECT: Final = "reject-chain"
+HAIRPIN_CONNECTIONS_SET: Final = "hairpin-connections"
+REJECT_CHAIN: Final = "reject-chain"
 
 MASQUERADE_MARK: Final = "0x4000"
-MARK: Final = f"meta mark set meta mark | {MASQUERADE_MARK}"
+MARK_FOR_MASQUERADE: Final = f"meta mark set meta mark | {MASQUERADE_MARK}"
 
 Element = tuple[str, str]
 """The name of a shared set or map, and a key in it."""
@@ -71,8 +71,8 @@ def build_service_rules(
             chains[chain] = (_random_dnat_rule(endpoints, protocol, settings.ip),)
 
     internal = names.local if port.internal_local else names.service
-    external = f"goto {names.external}" if server.has_endpoints else f"goto {REJECT}"
-    elements = dict.fromkeys(((HAIRPINS, f"{ip} . {ip}") for ip in server.own_ips), "")
+    external = f"goto {names.external}" if server.has_endpoints else f"goto {REJECT_CHAIN}"
+    elements = dict.fromkeys(((HAIRPIN_CONNECTIONS_SET, f"{ip} . {ip}") for ip in server.own_ips), "")
     elements[CLUSTER_IPS, port.cluster_ip] = ""
     for ip in port.external_ips:
         elements[SERVICE_IPS, f"{ip} . {protocol} . {port.port}"] = external
@@ -82,7 +82,11 @@ def build_service_rules(
     if port.node_port:
         elements[SERVICE_NODE_PORTS, f"{protocol} . {port.node_port}"] = external
     elements[SERVICE_IPS, f"{port.cluster_ip} . {protocol} . {port.port}"] = (
-        f"goto {REJECT}" if not server.has_endpoints else f"goto {internal}" if internal in chains else "drop"
+        f"goto {REJECT_CHAIN}"
+        if not server.has_endpoints
+        else f"goto {internal}"
+        if internal in chains
+        else "drop"
     )
     if port.is_external and server.has_endpoints:
         chains[names.external] = _build_external_chain_rules(names, server, settings)
@@ -127,13 +131,13 @@ def _build_external_chain_rules(
     names: _ChainNames, server: VirtualServer, settings: ProxierSettings
 ) -> tuple[str, ...]:
     if not server.port.external_local:
-        return (MARK, f"goto {names.service}")
+        return (MARK_FOR_MASQUERADE, f"goto {names.service}")
     # externalTrafficPolicy: Local does not apply to this node or its pods, which may reach endpoints on any
     # node.
     pods = (f"{settings.ip} saddr {settings.pod_cidr} goto {names.service}",) if settings.pod_cidr else ()
     return (
         *pods,
-        f"fib saddr type local {MARK} goto {names.service}",
+        f"fib saddr type local {MARK_FOR_MASQUERADE} goto {names.service}",
         f"goto {names.local}" if server.local else "drop",
     )
 

@@ -17,12 +17,12 @@ from kube.client.cache.lister import Lister
 from kube.scheduler.cache.affinity_terms import AffinityTermIndex
 from kube.scheduler.cache.columns import NodeColumns
 from kube.scheduler.cache.pod_facts import (
-    PodFactsCache,
     PodSchedulingProperties,
+    PodSchedulingPropertiesCache,
     status_resources_differ_from_spec,
 )
 
-_MAX_LOGGED_BYTES: Final = 64 << 10
+_MAX_CHANGE_LOG_POD_BYTES: Final = 64 << 10
 """The pod size in bytes above which removing a pod also clears the cache's change log. The log refers to
 removed pods, and would keep a large pod in memory.
 """
@@ -40,7 +40,7 @@ class Cache:
 
     def __init__(self, watch_namespaces: Callable[[], Lister[Namespace]] = Lister) -> None:
         self.columns = NodeColumns(AffinityTermIndex(watch_namespaces))
-        self.facts = PodFactsCache()
+        self.facts = PodSchedulingPropertiesCache()
         self._pods: dict[str, AssignedPod] = {}
         self._pods_without_node: dict[str, dict[str, AssignedPod]] = {}
         """Pods whose node is not in the cache."""
@@ -107,9 +107,11 @@ class Cache:
         uid, node = pod.metadata.uid, pod.spec.node_name
         known = self._pods.get(uid)
         if known is None:
-            self._add_assigned_pod(AssignedPod(pod, self.facts.get_facts(pod), node, assumed=False))
+            self._add_assigned_pod(
+                AssignedPod(pod, self.facts.get_scheduling_properties(pod), node, assumed=False)
+            )
             return True
-        facts, was_assumed = self._refresh_pod_facts(known, pod), known.assumed
+        facts, was_assumed = self._refresh_scheduling_properties(known, pod), known.assumed
         known.assumed = False
         if known.node == node and known.facts is facts:
             before, known.pod = known.pod, pod
@@ -121,7 +123,7 @@ class Cache:
         self._add_assigned_pod(AssignedPod(pod, facts, node, assumed=False))
         return was_assumed
 
-    def _refresh_pod_facts(self, known: AssignedPod, pod: Pod) -> PodSchedulingProperties:
+    def _refresh_scheduling_properties(self, known: AssignedPod, pod: Pod) -> PodSchedulingProperties:
         """Returns the pod's cached ``PodSchedulingProperties``, or new ones if its resource requests or host
         ports changed.
         """
@@ -135,7 +137,7 @@ class Cache:
             and not status_resources_differ_from_spec(before)
         ):
             return known.facts
-        facts = self.facts.get_facts(pod)
+        facts = self.facts.get_scheduling_properties(pod)
         return known.facts if facts.has_same_node_usage(known.facts) else facts
 
     def remove_pod(self, uid: str) -> None:
@@ -184,8 +186,8 @@ class Cache:
             except Exception:
                 self._rebuild_node_columns()
                 raise
-            if estimate_size_bytes(assigned.pod) > _MAX_LOGGED_BYTES:
-                self.columns.drop_log()
+            if estimate_size_bytes(assigned.pod) > _MAX_CHANGE_LOG_POD_BYTES:
+                self.columns.clear_change_log()
             return
         homeless = self._pods_without_node[assigned.node]
         del homeless[uid]

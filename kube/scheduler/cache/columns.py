@@ -37,12 +37,12 @@ Change = tuple[int, Pod | None, int]
 (node index, None, 0).
 """
 
-_FIRST_CAPACITY: Final = 64
-_LOG_LIMIT: Final = 256
+_INITIAL_NODE_CAPACITY: Final = 64
+_MAX_CHANGE_LOG_LENGTH: Final = 256
 """The maximum length of the change log. A reader that falls further behind recomputes all nodes, which is
 cheaper than applying that many changes one by one.
 """
-EXACT_LIMIT: Final = 1 << 45
+FLOAT_EXACT_AMOUNT_LIMIT: Final = 1 << 45
 """If all resource amounts are below this limit, scores can be computed with floats and still match integer
 arithmetic exactly.
 """
@@ -67,7 +67,7 @@ class NodeColumns:
     """
 
     def __init__(self, affinity: AffinityTermIndex) -> None:
-        capacity = _FIRST_CAPACITY
+        capacity = _INITIAL_NODE_CAPACITY
         self.capacity = capacity
         self.size = 0
         self.count = 0
@@ -118,7 +118,7 @@ class NodeColumns:
         start = position - self._log_base
         return None if start < 0 else self.log[start:]
 
-    def drop_log(self) -> None:
+    def clear_change_log(self) -> None:
         """Clears the change log so that the pods in it can be garbage collected. Readers that have not read
         the whole log will recompute everything.
         """
@@ -149,8 +149,8 @@ class NodeColumns:
     def _append_to_change_log(self, row: int, pod: Pod | None = None, sign: int = 0) -> None:
         self.versions[row] += 1
         self.log.append((row, pod, sign))
-        if len(self.log) > _LOG_LIMIT:
-            dropped = _LOG_LIMIT // 2
+        if len(self.log) > _MAX_CHANGE_LOG_LENGTH:
+            dropped = _MAX_CHANGE_LOG_LENGTH // 2
             del self.log[:dropped]
             self._log_base += dropped
 
@@ -253,7 +253,7 @@ class NodeColumns:
         amounts = {
             name: to_scheduler_units(name, parse_quantity(quantity)) for name, quantity in allocatable.items()
         }
-        if max(amounts.values(), default=0) >= EXACT_LIMIT:
+        if max(amounts.values(), default=0) >= FLOAT_EXACT_AMOUNT_LIMIT:
             self.exact = False
         self.allowed_pods[row] = amounts.pop(PODS, 0)
         for name in self.resources.set_allocatable(row, before, amounts):

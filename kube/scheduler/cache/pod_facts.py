@@ -25,7 +25,7 @@ MAX_AMOUNT: Final = 2**52
 """Amounts are capped at this value (4 PiB), so that they are exact as floats and their sums fit in 64 bits."""
 
 _MILLI: Final = NANO // 1000
-_NON_MISSING: Final = {CPU: DEFAULT_MILLI_CPU * _MILLI, MEMORY: DEFAULT_MEMORY * NANO}
+_DEFAULT_SCORING_REQUESTS: Final = {CPU: DEFAULT_MILLI_CPU * _MILLI, MEMORY: DEFAULT_MEMORY * NANO}
 _CACHE_SIZE: Final = 1024
 ANY_IP: Final = "0.0.0.0"
 
@@ -57,7 +57,7 @@ class PodSchedulingProperties:
         }
         filled = requests
         if use_status or not all(map(_requests_cpu_and_memory, (*spec.init_containers, *spec.containers))):
-            filled = pod_requests(pod, use_status=use_status, non_missing=_NON_MISSING)
+            filled = pod_requests(pod, use_status=use_status, non_missing=_DEFAULT_SCORING_REQUESTS)
         self.non_zero_milli_cpu = to_scheduler_units(CPU, filled.get(CPU, 0))
         self.non_zero_memory = to_scheduler_units(MEMORY, filled.get(MEMORY, 0))
         self.host_ports: tuple[HostPort, ...] = tuple(
@@ -100,7 +100,7 @@ def _pod_images(spec: PodSpec) -> Iterable[str]:
             yield volume.image.reference
 
 
-class PodFactsCache:
+class PodSchedulingPropertiesCache:
     """An LRU cache that gives pods with the same signature the same ``PodSchedulingProperties`` object."""
 
     def __init__(self) -> None:
@@ -110,7 +110,7 @@ class PodFactsCache:
         consecutively.
         """
 
-    def get_facts(self, pod: Pod) -> PodSchedulingProperties:
+    def get_scheduling_properties(self, pod: Pod) -> PodSchedulingProperties:
         """Returns the pod's ``PodSchedulingProperties``. For a pod that is being resized, they also account
         for the resources in the pod's status (KEP-1287).
         """

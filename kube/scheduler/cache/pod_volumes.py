@@ -6,7 +6,7 @@ from typing import Final
 from kube.api.helpers.volumes import pod_pvc_keys
 from kube.api.types.core_v1 import Pod
 
-_NOWHERE: Final[dict[int, int]] = {}
+_NO_NODES: Final[dict[int, int]] = {}
 
 
 class PodVolumeUsageIndex:
@@ -36,7 +36,7 @@ class PodVolumeUsageIndex:
             changed.add(row)
 
     def nodes_using_pvc(self, claim: str) -> Iterable[int]:
-        return self._users.get(claim, _NOWHERE)
+        return self._users.get(claim, _NO_NODES)
 
     def track_changed_nodes(self) -> set[int]:
         """Returns a set of node indexes that this object keeps adding to. A node is added whenever one of its

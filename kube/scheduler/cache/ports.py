@@ -14,7 +14,7 @@ from kube.scheduler.cache.pod_facts import ANY_IP, HostPort
 
 Counts = npt.NDArray[np.int64]
 
-_ALL: Final = "*"
+_ALL_IPS_KEY: Final = "*"
 """A pseudo IP address under which a port's uses on all IP addresses are counted."""
 
 
@@ -25,7 +25,7 @@ class PortColumns:
 
     def update_port_counts(self, row: int, ports: Iterable[HostPort], sign: int, capacity: int) -> None:
         for ip, protocol, number in ports:
-            for key in ((ip, protocol, number), (_ALL, protocol, number)):
+            for key in ((ip, protocol, number), (_ALL_IPS_KEY, protocol, number)):
                 column = self._columns.get(key)
                 if column is None:
                     column = self._columns[key] = np.zeros(capacity, np.int64)
@@ -51,5 +51,5 @@ class PortColumns:
         is free on a node only if all these counts are 0.
         """
         ip, protocol, number = port
-        keys = ((_ALL, protocol, number),) if ip == ANY_IP else (port, (ANY_IP, protocol, number))
+        keys = ((_ALL_IPS_KEY, protocol, number),) if ip == ANY_IP else (port, (ANY_IP, protocol, number))
         return [column for key in keys if (column := self._columns.get(key)) is not None]

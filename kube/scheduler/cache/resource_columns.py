@@ -14,7 +14,7 @@ from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY
 
 Ints = npt.NDArray[np.int64]
 
-FIRST_RESOURCES: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
+INITIAL_DENSE_RESOURCES: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
 _DENSE_FRACTION: Final = 1 / 16
 """A resource is stored in an array once more than this fraction of the nodes has it. For rarer resources, a
 dictionary takes less memory.
@@ -43,7 +43,8 @@ class ResourceColumns:
     def __init__(self, capacity: int) -> None:
         self._capacity = capacity
         self.common: dict[str, tuple[Ints, Ints]] = {
-            name: (np.zeros(capacity, np.int64), np.zeros(capacity, np.int64)) for name in FIRST_RESOURCES
+            name: (np.zeros(capacity, np.int64), np.zeros(capacity, np.int64))
+            for name in INITIAL_DENSE_RESOURCES
         }
         self._rare: dict[str, tuple[_SparseColumn, _SparseColumn]] = {}
 

@@ -34,8 +34,10 @@ from kube.scheduler.framework.profile import DEFAULT_PLUGINS, DEFAULT_SCHEDULER_
 from kube.scheduler.plugins.registry import IN_TREE
 from kube.scheduler.scheduler import Scheduler
 
-_FIT: Final = "NodeResourcesFit"
-_ATTRIBUTES: Final = {each.encode_name: each.name for each in fields(Plugins) if each.encode_name in METHODS}
+_NODE_RESOURCES_FIT: Final = "NodeResourcesFit"
+_ATTRIBUTE_BY_JSON_NAME: Final = {
+    each.encode_name: each.name for each in fields(Plugins) if each.encode_name in METHODS
+}
 
 
 class SchedulerConfiguration(Struct, frozen=True):
@@ -177,10 +179,12 @@ def _convert_profile(
             if hasattr(found, "timeout"):
                 timeouts[each.name] = found.timeout()
     if ignored_resources:
-        fit = args.get(_FIT) or ARGS_SCHEMAS[_FIT]().args()
-        args[_FIT] = replace(fit, ignored_resources=ignored_resources)
+        fit = args.get(_NODE_RESOURCES_FIT) or ARGS_SCHEMAS[_NODE_RESOURCES_FIT]().args()
+        args[_NODE_RESOURCES_FIT] = replace(fit, ignored_resources=ignored_resources)
     own = written.percentage_of_nodes_to_score
-    sets = {point: getattr(written.plugins, attribute) for point, attribute in _ATTRIBUTES.items()}
+    sets = {
+        point: getattr(written.plugins, attribute) for point, attribute in _ATTRIBUTE_BY_JSON_NAME.items()
+    }
     return Profile(
         scheduler_name=written.scheduler_name,
         plugins=_merge_default_plugins(written.plugins.multi_point),

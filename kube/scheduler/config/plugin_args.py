@@ -22,7 +22,7 @@ from kube.scheduler.plugins.resource_allocation import DEFAULT_RESOURCES, Resour
 from kube.scheduler.plugins.spread_constraints import PodTopologySpreadArgs
 
 _STRATEGIES: Final = ("LeastAllocated", "MostAllocated", "RequestedToCapacityRatio")
-_RATIO: Final = "RequestedToCapacityRatio"
+_REQUESTED_TO_CAPACITY_RATIO: Final = "RequestedToCapacityRatio"
 _MAX_SCORE: Final = 10
 
 
@@ -127,11 +127,11 @@ class _NodeResourcesFitConfig(Struct, frozen=True, rename="camel"):
                 detail = f"resource weight of {resource.name} not in valid range (0, 100]"
                 at.child("weight").report_invalid(resource.weight, detail)
         ratio, field = strategy.requested_to_capacity_ratio, field.child("requestedToCapacityRatio")
-        if strategy.type != _RATIO:
+        if strategy.type != _REQUESTED_TO_CAPACITY_RATIO:
             if ratio is not None:
-                field.forbidden(f"must be nil when type is not {_RATIO}")
+                field.forbidden(f"must be nil when type is not {_REQUESTED_TO_CAPACITY_RATIO}")
         elif ratio is None:
-            field.required(f"must be specified when type is {_RATIO}")
+            field.required(f"must be specified when type is {_REQUESTED_TO_CAPACITY_RATIO}")
         else:
             _validate_shape(ratio.shape, field.child("shape"))
 

@@ -22,9 +22,9 @@ from kube.scheduler.config.types import (
 )
 from kube.scheduler.extenders import Extender
 
-_REMOVED: Final = ("AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits")
+_REMOVED_PLUGINS: Final = ("AzureDiskLimits", "CinderLimits", "EBSLimits", "GCEPDLimits")
 """Plugins that were removed in version v1."""
-_GREATER: Final = "must be greater than zero"
+_MUST_BE_POSITIVE_MESSAGE: Final = "must be greater than zero"
 
 
 def validate(configuration: KubeSchedulerConfiguration, field: Field, plugins: Container[str]) -> None:
@@ -65,7 +65,7 @@ def _validate_election(election: LeaderElectionConfig, field: Field) -> None:
     }
     for name, number in seconds.items():
         if number is not None and number <= 0:
-            field.child(name).report_invalid(number, _GREATER)
+            field.child(name).report_invalid(number, _MUST_BE_POSITIVE_MESSAGE)
     lease, deadline = seconds["leaseDuration"], seconds["renewDeadline"]
     if lease is not None and deadline is not None and lease <= deadline:
         field.child("leaseDuration").report_invalid(
@@ -107,7 +107,7 @@ def _validate_plugins(chosen: Plugins, field: Field, plugins: Container[str]) ->
             if plugin.name in seen:
                 at.child("name").duplicate(plugin.name)
             seen.add(plugin.name)
-            if plugin.name in _REMOVED:
+            if plugin.name in _REMOVED_PLUGINS:
                 at.report_invalid(plugin.name, _removed_plugin_message())
             elif plugin.name not in plugins:
                 at.child("name").not_found(plugin.name, "does not exist in the plugin registry")
@@ -119,7 +119,7 @@ def _validate_plugin_config(profile: SchedulerProfile, field: Field) -> None:
         if each.name in seen:
             at.duplicate(each.name)
         seen.add(each.name)
-        if each.name in _REMOVED:
+        if each.name in _REMOVED_PLUGINS:
             at.report_invalid(each.name, _removed_plugin_message())
 
 

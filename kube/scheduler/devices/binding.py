@@ -20,7 +20,7 @@ from kube.client.typed import TypedClient
 from kube.scheduler.devices.requests import AllocationError
 from kube.scheduler.framework.handle import FrameworkHandle
 
-TRIES: Final = 5
+MAX_WRITE_ATTEMPTS: Final = 5
 """The maximum number of attempts to write a ResourceClaim when there are conflicts."""
 
 
@@ -51,7 +51,7 @@ class ResourceClaimBinder:
         """
         client, metadata = self._client, claim.metadata
         name = f"{metadata.namespace}/{metadata.name}"
-        for left in reversed(range(TRIES)):
+        for left in reversed(range(MAX_WRITE_ATTEMPTS)):
             try:
                 if decided is not None and FINALIZER not in claim.metadata.finalizers:
                     finalizers = (*claim.metadata.finalizers, FINALIZER)

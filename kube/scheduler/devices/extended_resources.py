@@ -23,7 +23,7 @@ from kube.apimachinery.meta.accessor import controller_of, owner_reference
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.quantity import NANO, parse_quantity
 
-_NAME: Final = "<extended-resources>"
+_PLACEHOLDER_CLAIM_NAME: Final = "<extended-resources>"
 """The placeholder name of a claim that has not been created yet."""
 
 
@@ -51,14 +51,14 @@ def extended_claim_owner_uid(claim: ResourceClaim) -> str | None:
 
 def is_placeholder_claim(claim: ResourceClaim) -> bool:
     """Whether the claim has yet to be created."""
-    return claim.metadata.name == _NAME
+    return claim.metadata.name == _PLACEHOLDER_CLAIM_NAME
 
 
 def build_placeholder_claim(pod: Pod, requests: Iterable[DeviceRequest]) -> ResourceClaim:
     metadata = ObjectMeta(
-        name=_NAME,
+        name=_PLACEHOLDER_CLAIM_NAME,
         namespace=pod.metadata.namespace,
-        uid=f"{pod.metadata.uid}/{_NAME}",
+        uid=f"{pod.metadata.uid}/{_PLACEHOLDER_CLAIM_NAME}",
         generate_name=f"{pod.metadata.name}-extended-resources-",
         owner_references=(owner_reference(pod, block_owner_deletion=False),),
         annotations={EXTENDED_RESOURCE_CLAIM_ANNOTATION: "true"},

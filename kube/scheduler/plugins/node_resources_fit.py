@@ -14,7 +14,7 @@ from msgspec import Struct
 from kube.api.helpers.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from kube.api.types.core_v1 import Node, Pod
 from kube.apimachinery.quantity import parse_quantity
-from kube.scheduler.cache.columns import EXACT_LIMIT, AnyArray, Bools, Ints, NodeColumns, RowView
+from kube.scheduler.cache.columns import FLOAT_EXACT_AMOUNT_LIMIT, AnyArray, Bools, Ints, NodeColumns, RowView
 from kube.scheduler.cache.derived import FloatResourceColumns
 from kube.scheduler.cache.pod_facts import PodInfo, PodSchedulingProperties, to_scheduler_units
 from kube.scheduler.framework.cycle_state import CycleState
@@ -167,7 +167,11 @@ class NodeResourcesFit(VectorPlugin):
 
     def score_all(self, state: CycleState, pod: PodInfo, view: RowView) -> Ints | None:  # noqa: ARG002  # required by the interface
         usage, columns = self._usage, view.columns
-        if self._is_default and columns.exact and max(pod.facts.requests.values(), default=0) < EXACT_LIMIT:
+        if (
+            self._is_default
+            and columns.exact
+            and max(pod.facts.requests.values(), default=0) < FLOAT_EXACT_AMOUNT_LIMIT
+        ):
             cpu, memory = columns.resource(CPU)[0], columns.resource(MEMORY)[0]
             usage.refresh_from_columns(
                 columns, [(cpu, columns.non_zero_cpu), (memory, columns.non_zero_memory)]

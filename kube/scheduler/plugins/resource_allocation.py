@@ -70,7 +70,7 @@ def scored_resource_memoryviews(
 def floor_percentage(part: Ints, whole: Ints, *, exact: bool) -> Ints:
     """Returns ``part`` as a percentage of ``whole``, rounded down.
 
-    Pass ``exact`` only if all amounts are below EXACT_LIMIT. It selects float division, which is four times
+    Pass ``exact`` only if all amounts are below FLOAT_EXACT_AMOUNT_LIMIT. It selects float division, which is four times
     as fast as integer division and gives the same result in that range.
     """
     if exact:

@@ -141,7 +141,7 @@ class GangPreemption:
 
     def _place_gang_member(self, pod: Pod, result: PlacementResult) -> None:
         cycle, cache = self._gang.cycle, self._cache
-        info = PodInfo(pod, cache.facts.get_facts(pod))
+        info = PodInfo(pod, cache.facts.get_scheduling_properties(pod))
         row = cache.columns.row_of[result.node_name]
         reaches_far = bool(cycle.framework.get_active_filters(result.state.skip_filter).extensions)
         trial = PreemptionDryRun(cycle.framework, cache, result.state, info)

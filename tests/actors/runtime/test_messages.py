@@ -16,7 +16,7 @@ from kube.actors.runtime.errors import (
 )
 from kube.actors.runtime.mailbox import MailboxSpec, Overflow
 from kube.actors.runtime.system import ActorSystem
-from kube.actors.runtime.turns import BATCH
+from kube.actors.runtime.turns import MAX_MESSAGES_PER_TURN
 from kube.base.cause import CURRENT, because
 from kube.base.chance import SeededRandom
 from tests.clock import FakeClock
@@ -96,14 +96,16 @@ class EagerRecorder(Recorder):
 @pytest.mark.parametrize("kind", [Recorder, EagerRecorder, BatchRecorder])
 async def test_many_messages_do_not_block_the_event_loop(system, kind):
     seen = []
-    ref = system.spawn(lambda: kind(seen), name="actor", mailbox=MailboxSpec(capacity=10 * BATCH))
-    for number in range(4 * BATCH):
+    ref = system.spawn(
+        lambda: kind(seen), name="actor", mailbox=MailboxSpec(capacity=10 * MAX_MESSAGES_PER_TURN)
+    )
+    for number in range(4 * MAX_MESSAGES_PER_TURN):
         ref.tell(number)
     await asyncio.sleep(0)
     await asyncio.sleep(0)
-    assert len(seen) <= 2 * BATCH
+    assert len(seen) <= 2 * MAX_MESSAGES_PER_TURN
     await settle()
-    assert len(seen) == 4 * BATCH
+    assert len(seen) == 4 * MAX_MESSAGES_PER_TURN
 
 
 async def test_a_turn_ends_when_its_time_is_up():
@@ -121,7 +123,7 @@ async def test_a_batch_is_what_has_arrived_up_to_its_limit_and_to_the_next_ask(s
     batches = []
 
     class Batches(Actor):
-        mailbox = MailboxSpec(capacity=10 * BATCH)
+        mailbox = MailboxSpec(capacity=10 * MAX_MESSAGES_PER_TURN)
 
         def receive_batch(self, messages):
             batches.append(messages)
@@ -130,14 +132,19 @@ async def test_a_batch_is_what_has_arrived_up_to_its_limit_and_to_the_next_ask(s
             batches.append(message)
 
     ref = system.spawn(Batches, name="actor")
-    for number in range(BATCH + 4):
+    for number in range(MAX_MESSAGES_PER_TURN + 4):
         ref.tell(number)
     answer = asyncio.create_task(ref.ask("ask", timeout=60))
     await asyncio.sleep(0)
     ref.tell("after")
     await answer
     await settle()
-    assert batches == [list(range(BATCH)), list(range(BATCH, BATCH + 4)), "ask", ["after"]]
+    assert batches == [
+        list(range(MAX_MESSAGES_PER_TURN)),
+        list(range(MAX_MESSAGES_PER_TURN, MAX_MESSAGES_PER_TURN + 4)),
+        "ask",
+        ["after"],
+    ]
 
 
 async def test_an_idle_actor_has_no_task(system):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from kube.api.admission.expressions import CONDITION, MESSAGE, AdmissionCelCompiler
+from kube.api.admission.expressions import CONDITION_RESULT_TYPES, MESSAGE_RESULT_TYPES, AdmissionCelCompiler
 
 
 @pytest.mark.parametrize(
@@ -17,7 +17,7 @@ from kube.api.admission.expressions import CONDITION, MESSAGE, AdmissionCelCompi
     ],
 )
 def test_a_condition_of_a_webhook(source: str, fault: str) -> None:
-    found = AdmissionCelCompiler(params=False).compile(source, CONDITION)
+    found = AdmissionCelCompiler(params=False).compile(source, CONDITION_RESULT_TYPES)
     assert fault in found.fault
     assert (found.program is None) is bool(fault)
 
@@ -26,5 +26,5 @@ def test_a_policy_reads_parameters_and_the_variables_defined_before() -> None:
     compiler = AdmissionCelCompiler(params=True, composed=True)
     assert compiler.define_variable("a", "params.a").fault == ""
     assert compiler.define_variable("b", "variables.c").fault
-    assert compiler.compile("string(variables.a)", MESSAGE).fault == ""
-    assert "undefined field 'c'" in compiler.compile("string(variables.c)", MESSAGE).fault
+    assert compiler.compile("string(variables.a)", MESSAGE_RESULT_TYPES).fault == ""
+    assert "undefined field 'c'" in compiler.compile("string(variables.c)", MESSAGE_RESULT_TYPES).fault

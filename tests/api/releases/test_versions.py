@@ -9,7 +9,7 @@ import pytest
 import kube
 from kube import ApiError, Cluster, ConfigurationError
 from kube.api import schema
-from kube.api.releases.features import CHANGES, resolve_features
+from kube.api.releases.features import FEATURE_SPECS, resolve_features
 from kube.api.resources.table import list_runtime_config_keys
 from kube.api.types.core_v1 import Lifecycle
 from kube.apiserver.admission.plugins.names import PLUGINS
@@ -37,8 +37,8 @@ def pod(**spec: Any) -> dict[str, Any]:
 def test_the_table_names_what_exists_and_each_working_gate_has_an_effect() -> None:
     source = "".join(path.read_text() for path in Path(kube.__file__).parent.glob("api*/**/*.py"))
     asked = set(re.findall(r'"([\w.]+)"\s+(?:not )?in\s+[\w.]*features\b', source))
-    assert asked <= {name for name, change in CHANGES.items() if change.effect in ("api", "release")}
-    for change in CHANGES.values():
+    assert asked <= {name for name, change in FEATURE_SPECS.items() if change.effect in ("api", "release")}
+    for change in FEATURE_SPECS.values():
         if change.effect == "api" and change.name != "GangScheduling":  # it follows GenericWorkload
             assert change.name in asked or change.fields or change.resources or change.plugins, change.name
         for package, kind, field in (name.split(".") for name in change.fields):

@@ -7,7 +7,7 @@ import pytest
 from kube.apimachinery.errors import ApiError
 from kube.apimachinery.json.body_limits import (
     MAX_DEPTH,
-    MAX_NAMES,
+    MAX_FIELD_NAMES,
     MAX_OBJECTS,
     MAX_VALUES,
     enforce_body_limits,
@@ -34,13 +34,13 @@ def encoded(tree: object, indent: int | None = None) -> bytes:
         (encoded(["a,b"] * (MAX_VALUES + 1)), VALUES),
         (b"[" * 210_000, VALUES),
         (b"{" + b'"a"' * 250_000, None),
-        (encoded(names(MAX_NAMES + 1)), NAMES),
-        (encoded(names(MAX_NAMES + 1), indent=1).replace(b":", b" :"), NAMES),
-        (encoded(names(MAX_NAMES + 1, '\\"')), NAMES),
-        (encoded(names(MAX_NAMES)), None),
-        (encoded([names(MAX_NAMES // 4)] * 6), None),
-        (encoded([names(MAX_NAMES), names(MAX_NAMES, "f:")]), None),
-        (encoded(names(MAX_NAMES + 1, "f:")), NAMES),
+        (encoded(names(MAX_FIELD_NAMES + 1)), NAMES),
+        (encoded(names(MAX_FIELD_NAMES + 1), indent=1).replace(b":", b" :"), NAMES),
+        (encoded(names(MAX_FIELD_NAMES + 1, '\\"')), NAMES),
+        (encoded(names(MAX_FIELD_NAMES)), None),
+        (encoded([names(MAX_FIELD_NAMES // 4)] * 6), None),
+        (encoded([names(MAX_FIELD_NAMES), names(MAX_FIELD_NAMES, "f:")]), None),
+        (encoded(names(MAX_FIELD_NAMES + 1, "f:")), NAMES),
         (encoded({"dashboard.json": json.dumps([{"a": ["b", 1]}] * 100_000)}), None),
         (b'"' + rb"\"" * 500_000, None),
         (b'"' + rb"\"" * 500_000 + b"\\", None),
@@ -84,7 +84,7 @@ def test_depth(beside):
 
 
 def test_large_objects_may_shrink():
-    large = encoded(names(MAX_NAMES + 10))
+    large = encoded(names(MAX_FIELD_NAMES + 10))
     enforce_limits_after_patch(large[:-10], large)
     with pytest.raises(ApiError, match=NAMES):
         enforce_limits_after_patch(large, large[:-10])

@@ -20,7 +20,7 @@ from kube.api.validation import validate
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.aggregator.api_services import local_api_services
 from kube.apiserver.aggregator.availability import check_availability
-from kube.apiserver.registry.api_services import LOCAL, with_available_condition
+from kube.apiserver.registry.api_services import LOCAL_AVAILABLE_CONDITION, with_available_condition
 from kube.apiserver.webhook.errors import OutgoingRequestError
 from kube.apiserver.webhook.target import WebhookResponse
 
@@ -86,8 +86,8 @@ async def test_what_keeps_a_server_from_being_used(services, slices, answer, rea
 
 
 def test_a_condition_that_says_the_same_stays():
-    first = with_available_condition(SERVICE, LOCAL, 1.0)
-    assert with_available_condition(first, LOCAL, 2.0) is first
+    first = with_available_condition(SERVICE, LOCAL_AVAILABLE_CONDITION, 1.0)
+    assert with_available_condition(first, LOCAL_AVAILABLE_CONDITION, 2.0) is first
     since = first.status.conditions[0].last_transition_time
     assert (
         with_available_condition(first, ("True", "Passed", "m"), 3.0)
@@ -99,7 +99,7 @@ def test_a_condition_that_says_the_same_stays():
 
 def test_other_conditions_stay():
     status = APIServiceStatus(conditions=(APIServiceCondition(type="Good", status="True"),))
-    found = with_available_condition(replace(SERVICE, status=status), LOCAL, 1.0)
+    found = with_available_condition(replace(SERVICE, status=status), LOCAL_AVAILABLE_CONDITION, 1.0)
     assert [condition.type for condition in found.status.conditions] == ["Good", "Available"]
 
 

@@ -8,9 +8,9 @@ import pytest
 from kube.api.protobuf import json_to_protobuf
 from kube.api.resources import build_builtin_resource_table
 from kube.apimachinery.errors import ApiError
-from kube.apimachinery.json.body_limits import MAX_NAMES, MAX_OBJECTS_OF_PODS, MAX_VALUES
+from kube.apimachinery.json.body_limits import MAX_FIELD_NAMES, MAX_OBJECTS_OF_PODS, MAX_VALUES
 from kube.apimachinery.meta.v1 import DeleteOptions
-from kube.apiserver.endpoints.body import INLINE_YAML, BodyReader
+from kube.apiserver.endpoints.body import MAX_YAML_BYTES_ON_LOOP, BodyReader
 from kube.base.wire.protowire import encode_bytes_field
 
 TABLE = build_builtin_resource_table()
@@ -197,7 +197,9 @@ async def test_long_yaml_does_not_hold_up_the_loop():
 
     others = asyncio.create_task(turn())
     long = (
-        b"spec: {nodeSelector: {" + b", ".join(b"k%d: v" % each for each in range(INLINE_YAML // 4)) + b"}}\n"
+        b"spec: {nodeSelector: {"
+        + b", ".join(b"k%d: v" % each for each in range(MAX_YAML_BYTES_ON_LOOP // 4))
+        + b"}}\n"
     )
     found = await READER.read_object(long + b"metadata: {name: a}", "application/yaml", POD, "", [])
     others.cancel()
@@ -207,7 +209,7 @@ async def test_long_yaml_does_not_hold_up_the_loop():
 
 
 async def test_a_long_configuration_in_yaml_is_parsed_elsewhere():
-    long = b"# " + b"x" * INLINE_YAML + b"\na: 1\na: 2"
+    long = b"# " + b"x" * MAX_YAML_BYTES_ON_LOOP + b"\na: 1\na: 2"
     patch = await READER.read_patch(long, "application/apply-patch+yaml")
     assert patch.data == b'{"a":2}'
     assert 'key "a" already set in map' in patch.repeated[0]
@@ -221,7 +223,7 @@ async def test_a_long_configuration_in_yaml_is_parsed_elsewhere():
     ids=["json", "yaml", "protobuf"],
 )
 async def test_more_content_than_users_bring_is_413(content_type):
-    data = {str(number): "" for number in range(MAX_NAMES + 1)}
+    data = {str(number): "" for number in range(MAX_FIELD_NAMES + 1)}
     body = json.dumps({"kind": "ConfigMap", "apiVersion": "v1", "data": data}).encode()
     if "protobuf" in content_type:
         body = json_to_protobuf(body)
@@ -248,7 +250,7 @@ async def test_pods_and_their_templates_have_a_smaller_limit():
 
 @pytest.mark.parametrize("content_type", ["application/merge-patch+json", "application/apply-patch+yaml"])
 async def test_patches_with_more_content_than_users_bring_are_413(content_type):
-    body = json.dumps({str(number): "" for number in range(MAX_NAMES + 1)}).encode()
+    body = json.dumps({str(number): "" for number in range(MAX_FIELD_NAMES + 1)}).encode()
     with pytest.raises(ApiError, match="limit is") as caught:
         await READER.read_patch(body, content_type)
     assert caught.value.code == 413

@@ -8,7 +8,7 @@ import pytest
 
 from kube.api.types.rbac_v1 import PolicyRule, Role, RoleBinding, RoleRef, Subject
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.storage.errors import MAX_CORRUPT
+from kube.apiserver.storage.errors import MAX_REPORTED_CORRUPT_OBJECTS
 
 CONFIG_MAPS = "/api/v1/namespaces/default/configmaps"
 BAD = f"{CONFIG_MAPS}/x"
@@ -85,10 +85,10 @@ class TestReads:
         assert "object not decodable revision=" in cause["message"]
 
     async def test_of_very_many_some_are_named(self, api, store):
-        for number in range(MAX_CORRUPT + 1):
+        for number in range(MAX_REPORTED_CORRUPT_OBJECTS + 1):
             await store.put(KEY + b"%d" % number, b"garbage")
         causes = (await api.get(CONFIG_MAPS)).json["details"]["causes"]
-        assert len(causes) == MAX_CORRUPT + 1
+        assert len(causes) == MAX_REPORTED_CORRUPT_OBJECTS + 1
         assert causes[-1] == {
             "reason": "FieldValueTooMany",
             "message": "too many errors, the list is truncated",

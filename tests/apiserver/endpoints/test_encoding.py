@@ -20,7 +20,7 @@ from kube.apimachinery.meta.v1 import ObjectMeta, Status
 from kube.apimachinery.serializer import decode, encode
 from kube.apimachinery.yaml import writer as yaml_writer
 from kube.apiserver.endpoints.encoding import PIECE, encode_result, encode_status, to_yaml
-from kube.apiserver.endpoints.negotiation import PLAIN, ResponseRepresentation
+from kube.apiserver.endpoints.negotiation import PLAIN_JSON, ResponseRepresentation
 from kube.apiserver.endpoints.tables import TableBuilder, parse_include_object, sort_for_table
 from kube.apiserver.http.messages import parse_query
 from kube.apiserver.registry.rest import ObjectResult, StatusResult
@@ -60,7 +60,7 @@ def made(piece):
     return piece if isinstance(piece, bytes) else piece()
 
 
-def encoded(result, form=PLAIN, include="Metadata"):
+def encoded(result, form=PLAIN_JSON, include="Metadata"):
     return whole(encode_result(result, PODS, form, include, NOW))
 
 
@@ -138,7 +138,7 @@ def test_strings_that_look_like_other_values_are_quoted_in_yaml():
 
 def test_a_long_list_comes_in_pieces_and_is_the_same():
     entries = [entry(f"p{i}", big="x" * 3000) for i in range(300)]
-    body = encode_result(ListResult(entries=entries, resource_version="9"), PODS, PLAIN, "Metadata", NOW)
+    body = encode_result(ListResult(entries=entries, resource_version="9"), PODS, PLAIN_JSON, "Metadata", NOW)
     pieces = list(body)
     assert len(pieces) > 2
     assert all(len(piece) < PIECE + 10_000 for piece in pieces)
@@ -186,7 +186,7 @@ async def test_flow_schemas_are_shown_in_the_order_in_which_they_match():
         whole(encode_result(ordered, resource, ResponseRepresentation(transform="Table"), "None", NOW))
     )
     assert [row["cells"][0] for row in table["rows"]] == ["b", "a", "c"]
-    plain = json.loads(whole(encode_result(result, resource, PLAIN, "None", NOW)))
+    plain = json.loads(whole(encode_result(result, resource, PLAIN_JSON, "None", NOW)))
     assert [item["metadata"]["name"] for item in plain["items"]] == ["a", "b", "c"]
 
 

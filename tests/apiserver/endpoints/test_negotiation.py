@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from kube.apimachinery.errors import ApiError
 from kube.apiserver.endpoints.negotiation import (
-    PLAIN,
+    PLAIN_JSON,
     ResponseRepresentation,
     negotiate,
     negotiate_error_format,
@@ -23,15 +23,15 @@ METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,app
 @pytest.mark.parametrize(
     ("accept", "expected"),
     [
-        ("", PLAIN),
-        ("*/*", PLAIN),
-        ("*", PLAIN),
-        ("application/*", PLAIN),
-        ("application/json", PLAIN),
-        ("application/json, */*", PLAIN),
+        ("", PLAIN_JSON),
+        ("*/*", PLAIN_JSON),
+        ("*", PLAIN_JSON),
+        ("application/*", PLAIN_JSON),
+        ("application/json", PLAIN_JSON),
+        ("application/json, */*", PLAIN_JSON),
         ("application/vnd.kubernetes.protobuf,application/json", ResponseRepresentation("protobuf")),
         ("application/vnd.kubernetes.protobuf;q=1, */*;q=0.1", ResponseRepresentation("protobuf")),
-        ("text/html,application/xhtml+xml,*/*;q=0.8", PLAIN),
+        ("text/html,application/xhtml+xml,*/*;q=0.8", PLAIN_JSON),
         ("application/yaml", ResponseRepresentation("yaml")),
         ("application/json;q=0.5,application/yaml", ResponseRepresentation("yaml")),
         ("*/*,application/yaml", ResponseRepresentation("yaml")),
@@ -39,10 +39,10 @@ METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,app
         (KUBECTL, ResponseRepresentation(transform="Table")),
         ("application/json;as=Table;v=v1beta1;g=meta.k8s.io", ResponseRepresentation(transform="Table", version="v1beta1")),
         (METADATA, ResponseRepresentation(transform="PartialObjectMetadataList")),
-        ("application/json;as=Table;v=v2;g=meta.k8s.io,application/json", PLAIN),
+        ("application/json;as=Table;v=v2;g=meta.k8s.io,application/json", PLAIN_JSON),
         ("application/json;as=Chair;v=v1;g=meta.k8s.io,application/yaml", ResponseRepresentation("yaml")),
-        ("application/json;as=Table;v=v1;g=other.io,*/*;q=0.1", PLAIN),
-        ("application/json;q=high", PLAIN),
+        ("application/json;as=Table;v=v1;g=other.io,*/*;q=0.1", PLAIN_JSON),
+        ("application/json;q=high", PLAIN_JSON),
     ],
 )  # fmt: skip
 def test_accept(accept, expected):
@@ -68,12 +68,12 @@ def test_what_cannot_be_had_is_406(accept):
     assert (
         status.message == f"{opening}application/json, application/yaml, application/vnd.kubernetes.protobuf"
     )
-    assert negotiate_error_format(accept) == PLAIN
+    assert negotiate_error_format(accept) == PLAIN_JSON
 
 
 def test_a_watch_is_never_yaml():
-    assert negotiate("application/json;stream=watch", streaming=True) == PLAIN
-    assert negotiate("application/yaml,*/*;q=0.1", streaming=True) == PLAIN
+    assert negotiate("application/json;stream=watch", streaming=True) == PLAIN_JSON
+    assert negotiate("application/yaml,*/*;q=0.1", streaming=True) == PLAIN_JSON
     with pytest.raises(
         ApiError,
         match=r"^only the following media types are accepted: application/json, application/vnd.kubernetes.protobuf$",
@@ -82,8 +82,8 @@ def test_a_watch_is_never_yaml():
 
 
 def test_a_status_is_no_table():
-    assert negotiate_error_format(KUBECTL) == PLAIN
-    assert negotiate(KUBECTL, transforms=False) == PLAIN
+    assert negotiate_error_format(KUBECTL) == PLAIN_JSON
+    assert negotiate(KUBECTL, transforms=False) == PLAIN_JSON
 
 
 @pytest.mark.parametrize(

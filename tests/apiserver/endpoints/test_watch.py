@@ -13,7 +13,7 @@ from kube.apimachinery.errors import ApiError, expired
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apimachinery.serializer import encode
 from kube.apiserver.endpoints import watch as watch_module
-from kube.apiserver.endpoints.negotiation import PLAIN, ResponseRepresentation
+from kube.apiserver.endpoints.negotiation import PLAIN_JSON, ResponseRepresentation
 from kube.apiserver.endpoints.watch import WatchFlusher, WatchFrameEncoder, WatchStream
 from kube.apiserver.storage.interface import StoredEvent, StoredObjectVersion
 from kube.base.metrics import Counter
@@ -346,7 +346,7 @@ def event(name, type_="ADDED"):
     )
 
 
-def new_stream(form=PLAIN):
+def new_stream(form=PLAIN_JSON):
     return WatchStream(
         WatchFrameEncoder(form, CONFIG_MAP_ROW, "Metadata", lambda: 0.0, chunked=True),
         WatchFlusher(),
@@ -406,7 +406,7 @@ async def test_others_have_turns_while_many_streams_write(monkeypatch):
     monkeypatch.setattr(watch_module, "_TIME_SLICE_SECONDS", 0.0)
     monkeypatch.setattr(watch_module, "_TIME_SLICE_PER_EVENT", 0.0)
     flusher = WatchFlusher()
-    frames = [WatchFrameEncoder(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True) for _ in range(8)]
+    frames = [WatchFrameEncoder(PLAIN_JSON, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True) for _ in range(8)]
     streams, writers = (
         [WatchStream(each, flusher, Counter()) for each in frames],
         [Writer() for _ in range(8)],
@@ -444,7 +444,7 @@ async def test_a_stream_that_cannot_be_written_stops_no_other():
     broken.write = broken.abort = None
     for writer in (broken, sound):
         stream = WatchStream(
-            WatchFrameEncoder(PLAIN, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True), flusher, Counter()
+            WatchFrameEncoder(PLAIN_JSON, CONFIG_MAP_ROW, "", lambda: 0.0, chunked=True), flusher, Counter()
         )
         stream.on_opened(writer, writer.finish)
         stream.on_watch_started(Handle())

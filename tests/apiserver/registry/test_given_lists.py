@@ -6,7 +6,7 @@ import pytest
 
 from kube.api.resources import build_builtin_resource_table
 from kube.apiserver.registry.given_lists import (
-    ALWAYS_PRESENT,
+    ALWAYS_SERIALIZED_LISTS,
     mark_explicit_empty_lists,
     pop_explicit_empty_lists,
 )
@@ -25,12 +25,13 @@ def body(api_version, kind, path, value, **metadata):
 
 
 @pytest.mark.parametrize(
-    ("kind", "path"), [(kind, path) for kind in ALWAYS_PRESENT for path in ALWAYS_PRESENT[kind]]
+    ("kind", "path"),
+    [(kind, path) for kind in ALWAYS_SERIALIZED_LISTS for path in ALWAYS_SERIALIZED_LISTS[kind]],
 )
 def test_each_list_is_found(kind, path):
     given, absent = body(*kind, path, []), body(*kind, path[:-1], {})
-    assert pop_explicit_empty_lists(given, ALWAYS_PRESENT[kind]) == (absent, [path])
-    assert pop_explicit_empty_lists(absent, ALWAYS_PRESENT[kind]) == (absent, [])
+    assert pop_explicit_empty_lists(given, ALWAYS_SERIALIZED_LISTS[kind]) == (absent, [path])
+    assert pop_explicit_empty_lists(absent, ALWAYS_SERIALIZED_LISTS[kind]) == (absent, [])
 
 
 async def test_the_last_client_that_gave_it_is_its_owner(api):

@@ -3,7 +3,7 @@
 import pytest
 
 from kube.api.resources import BUILTIN, build_builtin_resource_table
-from kube.apiserver.registry.rest import METHODS, Registry
+from kube.apiserver.registry.rest import HANDLER_METHOD_BY_VERB, Registry
 from kube.apiserver.registry.table import install_all_resources
 
 
@@ -30,7 +30,7 @@ def test_every_row_has_the_methods_of_its_verbs(registry):
     for row in registry.table:
         rest = registry.find_handlers(row).rest
         for verb in row.verbs:
-            assert hasattr(rest, METHODS.get(verb, verb)), (row.gvr, verb)
+            assert hasattr(rest, HANDLER_METHOD_BY_VERB.get(verb, verb)), (row.gvr, verb)
 
 
 def test_every_subresource_is_served_but_for_tokens(registry):
@@ -42,7 +42,11 @@ def test_every_subresource_is_served_but_for_tokens(registry):
                 missing.add((row.plural, sub.name))
                 continue
             for verb in sub.verbs:
-                method = "connect" if sub.is_connect_subresource or sub.options else METHODS.get(verb, verb)
+                method = (
+                    "connect"
+                    if sub.is_connect_subresource or sub.options
+                    else HANDLER_METHOD_BY_VERB.get(verb, verb)
+                )
                 assert hasattr(served[sub.name], method), (row.gvr, sub.name, verb)
     assert missing == {("serviceaccounts", "token")}
 

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from kube.actors.cluster.cluster import Cluster
-from kube.apiserver.storage.check import FRESH_SECONDS, TIMEOUT_SECONDS, StoreHealthCheck
+from kube.apiserver.storage.check import RESULT_CACHE_SECONDS, TIMEOUT_SECONDS, StoreHealthCheck
 from kube.base.clock import LoopClock
 from kube.base.metrics import Metrics
 from kube.simulation.loop import run
@@ -45,7 +45,7 @@ def test_the_endpoints_report_the_current_state(monkeypatch: pytest.MonkeyPatch)
             assert b'storage_size_bytes{storage_cluster_id="etcd-0"} %d' % size in b"".join(wire.received)
             assert await wire.send("GET", "/livez") == 200
             count_status_calls(cluster, monkeypatch, delay=10 * TIMEOUT_SECONDS)
-            await asyncio.sleep(2 * FRESH_SECONDS)
+            await asyncio.sleep(2 * RESULT_CACHE_SECONDS)
             assert await wire.send("GET", "/livez?exclude=etcd") == 200
             assert await wire.send("GET", "/livez/etcd") == 500
             assert b"the store did not respond within 2 s" in b"".join(wire.received)

@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import Pod, PodSpec
 from kube.apimachinery.meta.v1 import ObjectMeta
 from kube.apiserver.storage.interface import Selection, StoredObjectVersion
 from kube.apiserver.storage.watch_cache import (
-    FRESH_SECONDS,
+    HISTORY_MAX_AGE_SECONDS,
     MAX_HISTORY,
     MAX_HISTORY_BYTES,
     MIN_HISTORY,
@@ -135,7 +135,7 @@ class TestHistory:
         cache = make_cache()
         for revision in range(1, MIN_HISTORY + 1):
             cache.put(entry("a", "p", revision), 0.0)
-        cache.put(entry("a", "p", 500), FRESH_SECONDS + 1)
+        cache.put(entry("a", "p", 500), HISTORY_MAX_AGE_SECONDS + 1)
         assert cache.floor == 1
         assert len(cache.history) == MIN_HISTORY
 
@@ -163,9 +163,9 @@ class TestHistory:
         for revision, size in enumerate((1_000_000, 1_000_000, 10), 1):
             made = entry("a", "p", revision)
             cache.put(StoredObjectVersion(made.key, revision, made.object, bytes(size)), 0.0)
-        cache.trim_history(FRESH_SECONDS)
+        cache.trim_history(HISTORY_MAX_AGE_SECONDS)
         assert len(cache.history) == 3
-        cache.trim_history(FRESH_SECONDS + 1)
+        cache.trim_history(HISTORY_MAX_AGE_SECONDS + 1)
         assert ([event.revision for event in cache.history], cache.floor) == ([3], 2)
 
     def test_what_is_loaded_is_no_event(self):

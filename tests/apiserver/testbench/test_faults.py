@@ -11,7 +11,7 @@ from kube import ApiError, Client, Cluster, ConnectionFailedError, ForbiddenErro
 from kube.api.types.authentication_v1 import UserInfo
 from kube.api.types.core_v1 import ConfigMap
 from kube.apimachinery.meta.v1 import ObjectMeta
-from kube.apiserver.request_log import LIMIT, LoggedRequest, RequestLog
+from kube.apiserver.request_log import MAX_LOG_ENTRIES, LoggedRequest, RequestLog
 from kube.client.http.transport import HTTPTransport
 from kube.client.typed import TypedClient
 
@@ -130,7 +130,7 @@ async def test_what_was_used_in_several_namespaces_or_in_none_goes_into_a_cluste
 
 def test_the_log_drops_its_oldest_requests_and_keeps_their_permissions() -> None:
     log = RequestLog()
-    for number in range(LIMIT + 2):
+    for number in range(MAX_LOG_ENTRIES + 2):
         where = {
             "group": "",
             "resource": "pods" if number else "secrets",
@@ -138,7 +138,7 @@ def test_the_log_drops_its_oldest_requests_and_keeps_their_permissions() -> None
             "name": str(number),
         }
         log.add(LoggedRequest(user="u", agent="a", verb="get", status=200, changed=False, **where))
-    assert (len(log), log.dropped, log[0].name, len(log[-3:])) == (LIMIT, 2, "2", 3)
+    assert (len(log), log.dropped, log[0].name, len(log[-3:])) == (MAX_LOG_ENTRIES, 2, "2", 3)
     assert "- secrets" in log.role()
 
 

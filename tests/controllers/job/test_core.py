@@ -35,7 +35,7 @@ from kube.controllers.job.indexes import COMPLETION_INDEX, FAILURE_COUNT, IndexS
 from kube.controllers.job.observation import FINALIZER, observe_job
 from kube.controllers.job.policies import match_pod_failure_policy, match_success_policy
 from kube.controllers.job.tracking import (
-    MAX_UNCOUNTED,
+    MAX_UNCOUNTED_PODS,
     build_final_status,
     move_uncounted_pods_to_counters,
     plan_finished_pod_accounting,
@@ -394,8 +394,10 @@ def test_a_pod_that_fails_by_itself_is_counted_though_the_success_policy_is_met(
 
 
 def test_no_status_grows_without_bound():
-    result = tracked(job(completions=2000), *(pod(f"p{i}", "Succeeded") for i in range(MAX_UNCOUNTED + 5)))
-    assert len(result.remove) == MAX_UNCOUNTED
+    result = tracked(
+        job(completions=2000), *(pod(f"p{i}", "Succeeded") for i in range(MAX_UNCOUNTED_PODS + 5))
+    )
+    assert len(result.remove) == MAX_UNCOUNTED_PODS
     assert not result.complete
 
 

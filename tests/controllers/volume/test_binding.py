@@ -22,7 +22,7 @@ from kube.api.types.core_v1 import (
     NFSVolumeSource,
 )
 from kube.controllers.volume.binding import (
-    DELETABLE,
+    DELETABLE_HOST_PATH_ROOT,
     PRE_RESIZE_CAPACITY,
     bind_claim_to_volume,
     clear_claim_ref,
@@ -194,7 +194,7 @@ def test_only_some_volumes_can_be_deleted():
     assert ": no volume plugin matched" in get_deletion_error(volume(host_path=None))
     shared = NFSVolumeSource(server="s", path="/p")
     assert ": no deletable volume plugin matched" in get_deletion_error(volume(host_path=None, nfs=shared))
-    whole = volume(host_path=HostPathVolumeSource(path=f"{DELETABLE}/"))
+    whole = volume(host_path=HostPathVolumeSource(path=f"{DELETABLE_HOST_PATH_ROOT}/"))
     assert "host_path deleter only supports" in get_deletion_error(whole)
 
 

@@ -6,9 +6,9 @@ from ipaddress import ip_address
 import pytest
 
 from kube.cri.network.packets import (
+    ECHO_REQUEST_TYPES,
     ICMP,
     ICMP6,
-    REQUEST,
     UDP,
     Packet,
     PacketAddress,
@@ -55,7 +55,7 @@ def test_an_answer_has_valid_checksums(protocol, pod, server, size):
 
 
 def test_echo_requests_are_read_and_other_packets_ignored():
-    ping = build_echo_message(REQUEST[ICMP], 99, b"\0\1data")
+    ping = build_echo_message(ECHO_REQUEST_TYPES[ICMP], 99, b"\0\1data")
     head = bytes.fromhex("4500 0022 0000 0000 4001 0000 0af40002 c0000201".replace(" ", ""))
     assert parse_packet(head + ping) == Packet(
         ICMP, PacketAddress("10.244.0.2", 99), PacketAddress("192.0.2.1", 0), b"\0\1data"

@@ -7,7 +7,7 @@ import socket
 import pytest
 
 from kube.cri.interface import PortMapping, RuntimeServiceError
-from kube.cri.network.packets import ICMP, ICMP6, REQUEST, build_echo_message
+from kube.cri.network.packets import ECHO_REQUEST_TYPES, ICMP, ICMP6, build_echo_message
 
 RECEIVE_ERRORS = {socket.AF_INET: (socket.IPPROTO_IP, 11), socket.AF_INET6: (socket.IPPROTO_IPV6, 25)}
 """Linux' option with which UDP and ICMP sockets report that a host can't be reached."""
@@ -137,7 +137,7 @@ async def test_unused_addresses_of_the_cluster_are_unreachable(hosts):
                 family, kind, protocol, namespace=f"/run/netns/{sandbox}"
             ) as client:
                 client.setsockopt(*RECEIVE_ERRORS[family], 1)
-                message = build_echo_message(REQUEST[ping], 7, b"\0\1hello")
+                message = build_echo_message(ECHO_REQUEST_TYPES[ping], 7, b"\0\1hello")
                 with pytest.raises(OSError) as refused:
                     await asyncio.to_thread(exchange, client, (address, port), message)
             assert refused.value.errno in {errno.EHOSTUNREACH, errno.ENETUNREACH}, (sandbox, address)

@@ -161,13 +161,13 @@ def test_a_history_that_overtakes_the_feed_answers_a_request_for_progress() -> N
 
 def test_recent_events_are_bounded_by_number_and_by_size() -> None:
     feed = WatchEventFeed(0)
-    for revision in range(1, module.RECENT + 11):
+    for revision in range(1, module.MAX_RECENT_EVENTS + 11):
         feed.receive([event(b"a", revision)], revision)
     assert feed.add(Receiver(b"a", b"", 11).subscription)
     assert not feed.add(Receiver(b"a", b"", 10).subscription)
     large = WatchEventFeed(0)
     for revision in range(1, 5):
-        large.receive([event(b"a", revision, value=b"x" * (module.RECENT_BYTES // 2))], revision)
+        large.receive([event(b"a", revision, value=b"x" * (module.MAX_RECENT_EVENT_BYTES // 2))], revision)
     assert large.add(Receiver(b"a", b"", 3).subscription)
     assert not large.add(Receiver(b"a", b"", 2).subscription)
 

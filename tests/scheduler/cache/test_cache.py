@@ -25,7 +25,7 @@ def cache():
 
 def test_an_assumed_pod_counts_and_is_forgotten(cache):
     each = pod(requests={"cpu": "1"})
-    cache.assume(each, cache.facts.get_facts(each), "a")
+    cache.assume(each, cache.facts.get_scheduling_properties(each), "a")
     assert cpu(cache, "a") == 1000
     assert cache.forget(each.metadata.uid)
     assert cpu(cache, "a") == 0
@@ -34,7 +34,7 @@ def test_an_assumed_pod_counts_and_is_forgotten(cache):
 
 def test_a_confirmed_pod_is_not_counted_twice_and_cannot_be_forgotten(cache):
     each = pod(requests={"cpu": "1"})
-    cache.assume(each, cache.facts.get_facts(each), "a")
+    cache.assume(each, cache.facts.get_scheduling_properties(each), "a")
     cache.put_pod(bound(each, "a"))
     assert cpu(cache, "a") == 1000
     assert not cache.forget(each.metadata.uid)
@@ -51,7 +51,7 @@ def test_the_log_of_changes_keeps_no_large_pod_that_is_gone(cache, size, is_kept
 
 def test_the_api_server_is_right_about_the_node(cache):
     each = pod(requests={"cpu": "1"})
-    cache.assume(each, cache.facts.get_facts(each), "a")
+    cache.assume(each, cache.facts.get_scheduling_properties(each), "a")
     cache.put_pod(bound(each, "b"))
     assert (cpu(cache, "a"), cpu(cache, "b")) == (0, 1000)
 

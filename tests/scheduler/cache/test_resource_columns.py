@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from scheduler_objects import node, pod
 
 from kube.scheduler.cache.cache import Cache
-from kube.scheduler.cache.resource_columns import FIRST_RESOURCES, ResourceColumns
+from kube.scheduler.cache.resource_columns import INITIAL_DENSE_RESOURCES, ResourceColumns
 from kube.scheduler.scheduler import BindPodInstruction, Scheduler, SchedulingFailureReport
 
 OWN = "example.com/gpu"
@@ -24,7 +24,7 @@ def test_a_resource_of_few_nodes_has_no_columns():
         cache.put_node(node(f"n{i}", {f"{OWN}-{i}": 2, "example.com/all": 3}))
         cache.put_pod(bound(pod(f"p{i}", {f"{OWN}-{i}": 1}), f"n{i}"))
     resources = cache.columns.resources
-    assert set(resources.common) == {*FIRST_RESOURCES, "example.com/all"}
+    assert set(resources.common) == {*INITIAL_DENSE_RESOURCES, "example.com/all"}
     row = cache.columns.row_of["n7"]
     for rows in (slice(0, 100), np.arange(100)):
         allocatable, requested = resources.amounts_for_nodes(f"{OWN}-7", rows)
@@ -39,7 +39,7 @@ def test_resources_go_with_their_last_node():
         cache.put_pod(bound(pod(f"p{i}", {f"{OWN}-{i}": 1}), f"n{i}"))
     for i in range(2):
         cache.remove_node(f"n{i}")
-    assert set(cache.columns.resources.names()) == {*FIRST_RESOURCES, f"{OWN}-2", OWN}
+    assert set(cache.columns.resources.names()) == {*INITIAL_DENSE_RESOURCES, f"{OWN}-2", OWN}
 
 
 def test_amounts_stay_when_a_resource_gets_columns():

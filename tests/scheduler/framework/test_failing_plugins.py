@@ -162,7 +162,7 @@ def test_what_the_columns_cannot_take_leaves_no_trace():
     first, second = pod(requests={"cpu": "1"}), pod(requests={"cpu": "2"})
     first, second = (replace(each, spec=replace(each.spec, node_name="n0")) for each in (first, second))
     made.pod_changed(None, first, 0.0)
-    made.cache.facts.get_facts(second).host_ports = (("neither address nor protocol",),)
+    made.cache.facts.get_scheduling_properties(second).host_ports = (("neither address nor protocol",),)
     made.pod_changed(None, second, 0.0)
     assert differences(made, made.objects, [first]) == []
 

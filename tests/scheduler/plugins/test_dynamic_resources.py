@@ -128,7 +128,7 @@ def test_a_pod_that_another_plugin_refuses_leaves_the_devices_to_its_group():
     place = Place(device_class(), GPU, CLAIM, device_claim("d", request()), GANG)
     assert place.place(**MEMBER) == "b"
     cycle, other = place.core.cycles["default-scheduler"], pod(**MEMBER)
-    found = cycle.evaluate_uncached(PodInfo(other, cycle.cache.facts.get_facts(other)))
+    found = cycle.evaluate_uncached(PodInfo(other, cycle.cache.facts.get_scheduling_properties(other)))
     cycle.framework.run_unreserve(found.state, other, "b")
     assert place.place(**uses("d")).startswith("2 cannot allocate all claims.")
 

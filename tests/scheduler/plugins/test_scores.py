@@ -72,9 +72,9 @@ def test_scores(plugin, requests, there, score):
     cache.put_node(node("n", NODE))
     if there:
         other = pod("other", there)
-        cache.assume(other, cache.facts.get_facts(other), "n")
+        cache.assume(other, cache.facts.get_scheduling_properties(other), "n")
     each = pod("each", requests)
-    info, state = PodInfo(each, cache.facts.get_facts(each)), CycleState()
+    info, state = PodInfo(each, cache.facts.get_scheduling_properties(each)), CycleState()
     assert plugin.score_row(state, info, cache.columns, 0) == score
     assert plugin.score_all(state, info, RowView.for_all_nodes(cache.columns)).tolist() == [score]
 
@@ -89,11 +89,11 @@ def test_a_row_and_all_rows_agree(strategy):
         cache.put_node(node(f"n{i}", sizes))
     for i in range(600):
         other = pod(f"p{i}", {"cpu": f"{rng.randrange(2000)}m", "memory": str(rng.randrange(2**31))})
-        cache.assume(other, cache.facts.get_facts(other), f"n{rng.randrange(300)}")
+        cache.assume(other, cache.facts.get_scheduling_properties(other), f"n{rng.randrange(300)}")
     for columns_are_exact in (False, True):
         cache.columns.exact = columns_are_exact
         each = pod("each", {"cpu": "333m", "memory": "12345678"})
-        info = PodInfo(each, cache.facts.get_facts(each))
+        info = PodInfo(each, cache.facts.get_scheduling_properties(each))
         for one in (plugin, BALANCED):
             scores = one.score_all(CycleState(), info, RowView.for_all_nodes(cache.columns)).tolist()
             rows = [one.score_row(CycleState(), info, cache.columns, row) for row in range(300)]
@@ -109,7 +109,7 @@ def test_images(holders, nodes, size_mb, containers, score):
     for i in range(nodes):
         cache.put_node(node(f"n{i}", images={"app:latest": size_mb * 2**20} if i < holders else {}))
     each = pod("each", image="app", containers=containers)
-    info = PodInfo(each, cache.facts.get_facts(each))
+    info = PodInfo(each, cache.facts.get_scheduling_properties(each))
     scores = ImageLocality().score_all(CycleState(), info, RowView.for_all_nodes(cache.columns))
     assert (0 if scores is None else scores[0]) == score
 
@@ -136,7 +136,9 @@ def test_an_image_in_a_volume_counts_like_that_of_a_container():
     of_volume = replace(one, spec=replace(one.spec, volumes=(volume,)))
     scores = [
         ImageLocality().score_all(
-            CycleState(), PodInfo(each, cache.facts.get_facts(each)), RowView.for_all_nodes(cache.columns)
+            CycleState(),
+            PodInfo(each, cache.facts.get_scheduling_properties(each)),
+            RowView.for_all_nodes(cache.columns),
         )[0]
         for each in (of_containers, of_volume)
     ]

@@ -24,8 +24,8 @@ from kube.apiserver.authorization.interface import (
 
 CLIENT_SIGNER: Final = "kubernetes.io/kube-apiserver-client"
 _UPDATE: Final[frozenset[Operation]] = frozenset(("UPDATE",))
-_REQUESTS: Final[frozenset[Name]] = frozenset((("certificates.k8s.io", "certificatesigningrequests"),))
-_BUNDLES: Final[frozenset[Name]] = frozenset((("certificates.k8s.io", "clustertrustbundles"),))
+_CSR_RESOURCES: Final[frozenset[Name]] = frozenset((("certificates.k8s.io", "certificatesigningrequests"),))
+_TRUST_BUNDLE_RESOURCES: Final[frozenset[Name]] = frozenset((("certificates.k8s.io", "clustertrustbundles"),))
 
 
 class _SignerPermissionPlugin:
@@ -55,7 +55,7 @@ class _SignerPermissionPlugin:
 class CertificateApproval(_SignerPermissionPlugin):
     name = "CertificateApproval"
     operations = _UPDATE
-    resources = _REQUESTS
+    resources = _CSR_RESOURCES
     subresources = frozenset(("approval",))
 
     async def validate(self, ctx: AdmissionContext) -> None:
@@ -67,7 +67,7 @@ class CertificateApproval(_SignerPermissionPlugin):
 class CertificateSigning(_SignerPermissionPlugin):
     name = "CertificateSigning"
     operations = _UPDATE
-    resources = _REQUESTS
+    resources = _CSR_RESOURCES
     subresources = frozenset(("status",))
 
     async def validate(self, ctx: AdmissionContext) -> None:
@@ -80,7 +80,7 @@ class CertificateSigning(_SignerPermissionPlugin):
 class ClusterTrustBundleAttest(_SignerPermissionPlugin):
     name = "ClusterTrustBundleAttest"
     operations = WRITE
-    resources = _BUNDLES
+    resources = _TRUST_BUNDLE_RESOURCES
 
     async def validate(self, ctx: AdmissionContext) -> None:
         """Requires the `attest` permission for the bundle's signer. An update that leaves the spec unchanged
@@ -97,7 +97,7 @@ class CertificateSubjectRestriction:
 
     name = "CertificateSubjectRestriction"
     operations = CREATE
-    resources = _REQUESTS
+    resources = _CSR_RESOURCES
     subresources = MAIN_RESOURCE_ONLY
 
     async def validate(self, ctx: AdmissionContext) -> None:

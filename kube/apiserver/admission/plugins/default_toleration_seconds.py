@@ -13,10 +13,10 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import MAIN_RESOURCE_ONLY, PODS, WRITE
 from kube.base.cache import memoize_recent_calls
 
-SECONDS: Final = 300
+DEFAULT_TOLERATION_SECONDS: Final = 300
 
-_DEFAULTS: Final = tuple(
-    Toleration(key=key, operator="Exists", effect="NoExecute", toleration_seconds=SECONDS)
+_DEFAULT_TOLERATIONS: Final = tuple(
+    Toleration(key=key, operator="Exists", effect="NoExecute", toleration_seconds=DEFAULT_TOLERATION_SECONDS)
     for key in (NOT_READY, UNREACHABLE)
 )
 
@@ -35,7 +35,7 @@ class DefaultTolerationSeconds:
 @memoize_recent_calls
 def _add_default_tolerations(spec: PodSpec) -> PodSpec:
     held = spec.tolerations
-    missing = tuple(each for each in _DEFAULTS if not _tolerates_no_execute(held, each.key))
+    missing = tuple(each for each in _DEFAULT_TOLERATIONS if not _tolerates_no_execute(held, each.key))
     return replace(spec, tolerations=(*held, *missing)) if missing else spec
 
 

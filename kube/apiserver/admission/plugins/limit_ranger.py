@@ -16,7 +16,7 @@ from kube.apiserver.admission.context import AdmissionContext
 from kube.apiserver.admission.plugins.lookup import WRITE, CachedObjectReader, Name, Stores, forbidden_error
 
 ANNOTATION: Final = "kubernetes.io/limit-ranger"
-_CLAIM: Final = "PersistentVolumeClaim"
+_PVC_LIMIT_TYPE: Final = "PersistentVolumeClaim"
 
 Quantities = Mapping[str, Quantity]
 
@@ -126,7 +126,7 @@ def iter_pod_limit_violations(pod: Pod, limit_range: LimitRange) -> Iterator[str
 def find_pvc_limit_violations(claim: PersistentVolumeClaim, limit_range: LimitRange) -> Iterator[str]:
     requests = claim.spec.resources.requests
     for item in limit_range.spec.limits:
-        if item.type != _CLAIM:
+        if item.type != _PVC_LIMIT_TYPE:
             continue
         for name, bound in sorted(item.min.items()):
             yield from _iter_min_max_violations("minimum", item.type, name, bound, request=requests)

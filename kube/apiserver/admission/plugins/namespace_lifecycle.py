@@ -12,8 +12,8 @@ from kube.apimachinery.meta.v1 import StatusCause
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.admission.plugins.lookup import CachedObjectReader, Name, Stores, forbidden_error
 
-IMMORTAL: Final = frozenset(("default", "kube-system", "kube-public"))
-_REVIEW: Final = ("authorization.k8s.io", "localsubjectaccessreviews")
+UNDELETABLE_NAMESPACES: Final = frozenset(("default", "kube-system", "kube-public"))
+_LOCAL_ACCESS_REVIEWS: Final = ("authorization.k8s.io", "localsubjectaccessreviews")
 """LocalSubjectAccessReviews are allowed even in a namespace that does not exist."""
 
 
@@ -33,12 +33,12 @@ class NamespaceLifecycle:
         if not namespace:
             if (
                 ctx.operation == "DELETE"
-                and ctx.name in IMMORTAL
+                and ctx.name in UNDELETABLE_NAMESPACES
                 and (resource.group, resource.plural) == ("", "namespaces")
             ):
                 raise forbidden("namespaces", ctx.name, "this namespace may not be deleted")
             return ctx.object
-        if ctx.operation == "DELETE" or (resource.group, resource.plural) == _REVIEW:
+        if ctx.operation == "DELETE" or (resource.group, resource.plural) == _LOCAL_ACCESS_REVIEWS:
             return ctx.object
         return self._admit_after_lookup(ctx) if found is None else _admit_unless_terminating(found, ctx)
 

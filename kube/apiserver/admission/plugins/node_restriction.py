@@ -30,7 +30,7 @@ from kube.apiserver.authorization.interface import (
 from kube.apiserver.authorization.node import NODE_LEASE_NAMESPACE, node_name_from_user
 from kube.base.wire import certificate_request
 
-_OWN_LABELS: Final = frozenset(
+_KUBELET_LABELS: Final = frozenset(
     (
         *("kubernetes.io/hostname", "kubernetes.io/os", "kubernetes.io/arch"),
         *("topology.kubernetes.io/zone", "topology.kubernetes.io/region"),
@@ -39,9 +39,9 @@ _OWN_LABELS: Final = frozenset(
         *("beta.kubernetes.io/os", "beta.kubernetes.io/arch"),
     )
 )
-_OWN_DOMAINS: Final = (".kubelet.kubernetes.io", ".node.kubernetes.io")
-_KUBERNETES: Final = (".kubernetes.io", ".k8s.io")
-_RESTRICTED: Final = ".node-restriction.kubernetes.io"
+_KUBELET_LABEL_DOMAINS: Final = (".kubelet.kubernetes.io", ".node.kubernetes.io")
+_KUBERNETES_DOMAINS: Final = (".kubernetes.io", ".k8s.io")
+_NODE_RESTRICTION_DOMAIN: Final = ".node-restriction.kubernetes.io"
 _NODE_SIGNERS: Final = ("kubernetes.io/kubelet-serving", "kubernetes.io/kube-apiserver-client-kubelet")
 
 Check = Callable[[AdmissionContext, str], Coroutine[Any, Any, None] | None]
@@ -226,7 +226,9 @@ class NodeRestriction:
             asked, real = quote(spec.service_account_name), quote(pod.spec.service_account_name)
             why = f"contains serviceAccountName ({asked}) that differs from running pod ({real})"
             raise forbidden_error(ctx, f"PodCertificateRequest for pod {quote(where)} {why}")
-        if not _mounts_signer(pod, spec.signer_name) and not await self._is_authorized_for_signer(ctx):
+        if not _has_volume_for_signer(pod, spec.signer_name) and not await self._is_authorized_for_signer(
+            ctx
+        ):
             why = f"does not mount a podCertificate projected volume for signer {quote(spec.signer_name)}"
             raise forbidden_error(ctx, f"pod {quote(where)} {why}")
 
@@ -248,7 +250,7 @@ class NodeRestriction:
         ).decision is Decision.ALLOW
 
 
-def _mounts_signer(pod: Pod, signer: str) -> bool:
+def _has_volume_for_signer(pod: Pod, signer: str) -> bool:
     return any(
         source.pod_certificate is not None and source.pod_certificate.signer_name == signer
         for volume in pod.spec.volumes
@@ -325,9 +327,13 @@ def _forbidden_labels(new: Mapping[str, str], old: Mapping[str, str]) -> list[st
 def _is_forbidden_label(label: str) -> bool:
     domain, slash, _ = label.partition("/")
     domain = f".{domain}" if slash else ""
-    if domain.endswith(_RESTRICTED):
+    if domain.endswith(_NODE_RESTRICTION_DOMAIN):
         return True
-    return domain.endswith(_KUBERNETES) and label not in _OWN_LABELS and not domain.endswith(_OWN_DOMAINS)
+    return (
+        domain.endswith(_KUBERNETES_DOMAINS)
+        and label not in _KUBELET_LABELS
+        and not domain.endswith(_KUBELET_LABEL_DOMAINS)
+    )
 
 
 def _check_pvc_write(ctx: AdmissionContext, node: str) -> None:

@@ -12,9 +12,9 @@ from kube.apimachinery.meta.v1 import StatusCause
 from kube.apiserver.admission.context import AdmissionContext, Operation
 from kube.apiserver.admission.plugins.lookup import PODS, CachedObjectReader, Stores, forbidden_error
 
-_SYSTEM: Final = "kubernetes.io/os"
-_MILLI: Final = 10**6
-_ONE: Final = 10**9
+_OS_LABEL: Final = "kubernetes.io/os"
+_NANOS_PER_MILLI: Final = 10**6
+_NANOS_PER_UNIT: Final = 10**9
 
 
 class PodResizeValidator:
@@ -34,7 +34,7 @@ class PodResizeValidator:
         node: Node | None = await self._nodes.get("", name)
         if node is None:
             raise forbidden_error(ctx, f"node {quote(name)} not found")
-        system = node.metadata.labels.get(_SYSTEM, "linux")
+        system = node.metadata.labels.get(_OS_LABEL, "linux")
         if system != "linux":
             why = f"pod resize is only supported on linux nodes, node {quote(name)} is {quote(system)}"
             raise forbidden_error(ctx, why).with_causes(StatusCause(reason="UnsupportedPlatform"))
@@ -47,6 +47,6 @@ def _insufficient_resources(pod: Pod, node: Node) -> list[str]:
     asked, there = pod_requests(pod), to_amounts(node.status.allocatable)
     return [
         f"{name}, requested: {-(-asked[name] // unit)}, allocatable: {-(-there.get(name, 0) // unit)}"
-        for name, unit in (("cpu", _MILLI), ("memory", _ONE))
+        for name, unit in (("cpu", _NANOS_PER_MILLI), ("memory", _NANOS_PER_UNIT))
         if asked.get(name, 0) > there.get(name, 0)
     ]

@@ -29,15 +29,15 @@ ENFORCE: Final = f"{PREFIX}enforce"
 WARN: Final = f"{PREFIX}warn"
 AUDIT: Final = f"{PREFIX}audit"
 MODES: Final = ("enforce", "audit", "warn")
-_MODES: Final = frozenset((ENFORCE, WARN, AUDIT))
+_MODE_LABELS: Final = frozenset((ENFORCE, WARN, AUDIT))
 MAX_PODS: Final = 3000
 """The maximum number of existing pods to check when a namespace's labels change."""
 
-_VERSION: Final = re.compile(r"latest|v1\.(0|[1-9][0-9]{0,8})", re.ASCII)
+_VERSION_PATTERN: Final = re.compile(r"latest|v1\.(0|[1-9][0-9]{0,8})", re.ASCII)
 _PRIVILEGED: Final = PodSecurityLevelVersion()
 _NAMESPACES: Final = ("", "namespaces")
 _PODS: Final = ("", "pods")
-_WITH_TEMPLATE: Final = frozenset(
+_POD_TEMPLATE_RESOURCES: Final = frozenset(
     (
         ("", "podtemplates"),
         ("", "replicationcontrollers"),
@@ -54,7 +54,7 @@ _WITH_TEMPLATE: Final = frozenset(
 class PodSecurityAdmissionPlugin:
     name = "PodSecurity"
     operations: frozenset[Operation] = frozenset(("CREATE", "UPDATE"))
-    resources: frozenset[Name] = frozenset((_NAMESPACES, _PODS)) | _WITH_TEMPLATE
+    resources: frozenset[Name] = frozenset((_NAMESPACES, _PODS)) | _POD_TEMPLATE_RESOURCES
     subresources = frozenset(("", "ephemeralcontainers"))
 
     def __init__(self, stores: Stores, metrics: Metrics) -> None:
@@ -74,7 +74,7 @@ class PodSecurityAdmissionPlugin:
 
     def _evaluate_request(self, ctx: AdmissionContext, name: Name, labels: Mapping[str, str]) -> None:
         is_audited = ctx.is_audited
-        if _MODES.isdisjoint(labels) and not is_audited:
+        if _MODE_LABELS.isdisjoint(labels) and not is_audited:
             if name == _PODS:
                 self._metrics.record_evaluation(ctx, "enforce", _PRIVILEGED, allowed=True)
             return
@@ -202,7 +202,7 @@ def _warn_standard_from_labels(labels: Mapping[str, str]) -> PodSecurityLevelVer
 
 def _version_from_labels(labels: Mapping[str, str], mode: str) -> str:
     version = labels.get(f"{PREFIX}{mode}-version", "latest")
-    return version if _VERSION.fullmatch(version) else "latest"
+    return version if _VERSION_PATTERN.fullmatch(version) else "latest"
 
 
 def _is_significant_pod_update(new: Pod, old: Pod) -> bool:
@@ -235,7 +235,7 @@ def _validate_pod_security_labels(ctx: AdmissionContext) -> None:
     for mode in MODES:
         for label, is_known, wanted in (
             (PREFIX + mode, LEVELS.__contains__, "must be one of privileged, baseline, restricted"),
-            (f"{PREFIX}{mode}-version", _VERSION.fullmatch, 'must be "latest" or "v1.x"'),
+            (f"{PREFIX}{mode}-version", _VERSION_PATTERN.fullmatch, 'must be "latest" or "v1.x"'),
         ):
             value = labels.get(label)
             if value is not None and value != old.get(label) and not is_known(value):

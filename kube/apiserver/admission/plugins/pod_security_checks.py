@@ -60,8 +60,8 @@ _SELINUX_TYPES: Final[Mapping[str, int]] = {
     "container_engine_t": 31,
 }
 """Maps each SELinux type to the Kubernetes minor version that first allowed it."""
-_NEVER: Final = 1_000_000
-_PROFILES: Final = frozenset(("RuntimeDefault", "Localhost"))
+_NEVER_ALLOWED_VERSION: Final = 1_000_000
+_ALLOWED_PROFILE_TYPES: Final = frozenset(("RuntimeDefault", "Localhost"))
 _RESTRICTED_VOLUMES: Final = frozenset(
     (
         "config_map",
@@ -75,7 +75,7 @@ _RESTRICTED_VOLUMES: Final = frozenset(
         "secret",
     )
 )
-_NO_CONTEXT: Final = SecurityContext()
+_EMPTY_SECURITY_CONTEXT: Final = SecurityContext()
 
 
 class PodUnderCheck(Struct, frozen=True):
@@ -96,7 +96,11 @@ class PodUnderCheck(Struct, frozen=True):
         return None if self.spec.security_context is None else getattr(self.spec.security_context, field)
 
     def find_violating_containers(self, is_bad: Callable[[SecurityContext], bool]) -> list[str]:
-        return [each.name for each in self.containers() if is_bad(each.security_context or _NO_CONTEXT)]
+        return [
+            each.name
+            for each in self.containers()
+            if is_bad(each.security_context or _EMPTY_SECURITY_CONTEXT)
+        ]
 
     def describe_violators(self, field: str, is_bad: Callable[[Any], bool]) -> str:
         """Describes where the field has a forbidden value, e.g. 'pod and container "a"', or returns ""."""
@@ -143,7 +147,7 @@ def _find_forbidden_profiles(judged: PodUnderCheck, field: str) -> tuple[str, li
     types: set[str] = set()
 
     def is_forbidden_profile(profile: Any) -> bool:
-        if profile is None or profile.type in _PROFILES:
+        if profile is None or profile.type in _ALLOWED_PROFILE_TYPES:
             return False
         types.add(profile.type)
         return True
@@ -269,7 +273,7 @@ def check_selinux_options(judged: PodUnderCheck) -> Violation | None:
     def has_forbidden_options(options: Any) -> bool:
         if options is None:
             return False
-        is_forbidden = _SELINUX_TYPES.get(options.type, _NEVER) > judged.minor
+        is_forbidden = _SELINUX_TYPES.get(options.type, _NEVER_ALLOWED_VERSION) > judged.minor
         if is_forbidden:
             types.add(options.type)
         fields = {name for name in ("user", "role") if getattr(options, name)}
@@ -316,7 +320,9 @@ def check_seccomp_baseline(judged: PodUnderCheck) -> Violation | None:
 
 def check_sysctls(judged: PodUnderCheck) -> Violation | None:
     held = judged.get_pod_security_field("sysctls") or ()
-    names = [each.name for each in held if _SAFE_SYSCTLS.get(each.name, _NEVER) > judged.minor]
+    names = [
+        each.name for each in held if _SAFE_SYSCTLS.get(each.name, _NEVER_ALLOWED_VERSION) > judged.minor
+    ]
     return ("forbidden sysctls", ", ".join(names)) if names else None
 
 

@@ -9,7 +9,7 @@ from kube.base.version import KUBERNETES_MINOR
 
 Mode = Literal["enforce", "audit", "warn"]
 
-_REQUEST: Final = ("request_operation", "resource", "subresource")
+_REQUEST_LABELS: Final = ("request_operation", "resource", "subresource")
 
 
 class PodSecurityMetrics:
@@ -17,10 +17,12 @@ class PodSecurityMetrics:
         self._evaluations = metrics.counter(
             "pod_security_evaluations_total",
             "Pods and templates that were compared with a standard.",
-            ("decision", "policy_level", "policy_version", "mode", *_REQUEST),
+            ("decision", "policy_level", "policy_version", "mode", *_REQUEST_LABELS),
         )
         exemptions = metrics.counter(
-            "pod_security_exemptions_total", "Always 0, because this server has no exemptions.", _REQUEST
+            "pod_security_exemptions_total",
+            "Always 0, because this server has no exemptions.",
+            _REQUEST_LABELS,
         )
         for operation in ("create", "update"):
             for resource in ("pod", "controller"):

@@ -24,7 +24,7 @@ from kube.base.cache import memoize_recent_calls
 if TYPE_CHECKING:
     from kube.api.types.scheduling_v1beta1 import PodGroup
 
-NO_CLASS: Final = PriorityClass(value=0, preemption_policy="PreemptLowerPriority")
+FALLBACK_PRIORITY_CLASS: Final = PriorityClass(value=0, preemption_policy="PreemptLowerPriority")
 """Used for pods that name no PriorityClass when there is no default class."""
 
 
@@ -50,7 +50,7 @@ class PriorityAdmissionPlugin:
         classes = self._classes.get_memoized_list()
         if pod.spec.priority_class_name or classes is None:
             return self._admit_pod(ctx)
-        return _apply_priority_class(ctx, _find_default_class(classes) or NO_CLASS)
+        return _apply_priority_class(ctx, _find_default_class(classes) or FALLBACK_PRIORITY_CLASS)
 
     async def _admit_pod(self, ctx: AdmissionContext) -> Pod:
         return _apply_priority_class(
@@ -62,7 +62,7 @@ class PriorityAdmissionPlugin:
         does not exist.
         """
         if not name:
-            return _find_default_class(await self._classes.list()) or NO_CLASS
+            return _find_default_class(await self._classes.list()) or FALLBACK_PRIORITY_CLASS
         found: PriorityClass | None = await self._classes.get_cached_or_live("", name)
         if found is None:
             raise forbidden_error(ctx, f"no PriorityClass with name {name} was found")

@@ -28,13 +28,13 @@ DEFAULT_NAME: Final = "default"
 MOUNT_PATH: Final = "/var/run/secrets/kubernetes.io/serviceaccount"
 VOLUME_PREFIX: Final = "kube-api-access-"
 
-_DEFAULT_ATTEMPTS: Final = 10
+_DEFAULT_ACCOUNT_ATTEMPTS: Final = 10
 """The number of attempts to find a namespace's default ServiceAccount, which may not have been created
 yet.
 """
-_ATTEMPT_SECONDS: Final = (0.1, 0.2)
+_RETRY_DELAY_RANGE: Final = (0.1, 0.2)
 
-_TOKEN: Final = v1.ProjectedVolumeSource(
+_TOKEN_VOLUME_SOURCE: Final = v1.ProjectedVolumeSource(
     sources=(
         v1.VolumeProjection(
             service_account_token=v1.ServiceAccountTokenProjection(
@@ -104,10 +104,10 @@ class ServiceAccountAdmission:
         is not found.
         """
         namespace = ctx.namespace
-        attempts = _DEFAULT_ATTEMPTS if name == DEFAULT_NAME else 1
+        attempts = _DEFAULT_ACCOUNT_ATTEMPTS if name == DEFAULT_NAME else 1
         for attempt in range(attempts):
             if attempt:
-                await self._clock.sleep(self._chance.uniform(*_ATTEMPT_SECONDS))
+                await self._clock.sleep(self._chance.uniform(*_RETRY_DELAY_RANGE))
             found: v1.ServiceAccount | None = await self._accounts.get_live(namespace, name)
             if found is not None:
                 return found
@@ -148,7 +148,7 @@ def _token_mount_changes(spec: v1.PodSpec, chance: SeededRandom) -> dict[str, An
         if any(new is not old for new, old in zip(after, before, strict=True)):
             changes[field] = after
     if changes and not existing:
-        changes["volumes"] = (*spec.volumes, v1.Volume(name=mount.name, projected=_TOKEN))
+        changes["volumes"] = (*spec.volumes, v1.Volume(name=mount.name, projected=_TOKEN_VOLUME_SOURCE))
     return changes
 
 

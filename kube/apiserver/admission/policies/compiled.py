@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from kube.api.admission.expressions import CONDITION, AdmissionCelCompiler
+from kube.api.admission.expressions import CONDITION_RESULT_TYPES, AdmissionCelCompiler
 from kube.api.types.admissionregistration_v1 import MutatingAdmissionPolicySpec, ValidatingAdmissionPolicySpec
 from kube.apiserver.admission.evaluation import CONDITIONS_BUDGET, Activation, meets_conditions
 
@@ -16,7 +16,7 @@ class CompiledPolicy:
             each.name: self.compiler.define_variable(each.name, each.expression) for each in spec.variables
         }
         self._conditions = [
-            self.compiler.compile(each.expression, CONDITION) for each in spec.match_conditions
+            self.compiler.compile(each.expression, CONDITION_RESULT_TYPES) for each in spec.match_conditions
         ]
 
     @property

@@ -12,7 +12,7 @@ Policy = admission.ValidatingAdmissionPolicy | admission.MutatingAdmissionPolicy
 Binding = admission.ValidatingAdmissionPolicyBinding | admission.MutatingAdmissionPolicyBinding
 Compiled = TypeVar("Compiled")
 
-_EVERYTHING: Final = (
+_MATCH_ALL_RULES: Final = (
     admission.NamedRuleWithOperations(
         operations=("*",), api_groups=("*",), api_versions=("*",), resources=("*/*",), scope="*"
     ),
@@ -25,7 +25,7 @@ def build_match_criteria(match: admission.MatchResources | None) -> MatchCriteri
     """
     match = match or admission.MatchResources()
     return match_criteria_from_rules(
-        match.resource_rules or _EVERYTHING,
+        match.resource_rules or _MATCH_ALL_RULES,
         match.match_policy,
         match.namespace_selector,
         match.object_selector,

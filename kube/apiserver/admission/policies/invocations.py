@@ -18,7 +18,7 @@ from kube.apiserver.admission.policies.hooks import Binding, PolicyHook
 from kube.apiserver.admission.policies.params import ConfigurationError, ParamResolver
 from kube.apiserver.admission.versions import VersionConverter
 
-_EXCLUDED: Final = frozenset(("authentication.k8s.io", "authorization.k8s.io"))
+_EXCLUDED_API_GROUPS: Final = frozenset(("authentication.k8s.io", "authorization.k8s.io"))
 """The API groups of token and access reviews. Policies skip them, because rejecting them would break the cluster."""
 
 
@@ -49,7 +49,9 @@ class PolicyInvocationResolver:
         self, ctx: AdmissionContext, subject: AdmissionAttributes, hooks: Sequence[PolicyHook[Any]]
     ) -> list[PolicyInvocation | MisconfiguredPolicy]:
         found: list[PolicyInvocation | MisconfiguredPolicy] = []
-        if subject.resource.group in _EXCLUDED or is_exempt_from_dynamic_admission(subject, ctx.features):
+        if subject.resource.group in _EXCLUDED_API_GROUPS or is_exempt_from_dynamic_admission(
+            subject, ctx.features
+        ):
             return found
         for hook in hooks:
             binding = None

@@ -12,10 +12,15 @@ from kube.apimachinery.managedfields.schema import SchemaNode
 from kube.apimachinery.managedfields.validation import find_schema_errors, format_errors
 from kube.apimachinery.patch import json_patch
 from kube.apimachinery.patch.errors import PatchError, PatchTestError
-from kube.apiserver.admission.evaluation import BUDGET, Activation, CostBudgetExceededError, ExpressionError
+from kube.apiserver.admission.evaluation import (
+    POLICY_COST_BUDGET,
+    Activation,
+    CostBudgetExceededError,
+    ExpressionError,
+)
 from kube.apiserver.admission.policies.compiled import CompiledPolicy
 
-_APPLY: Final = "ApplyConfiguration"
+_APPLY_CONFIGURATION: Final = "ApplyConfiguration"
 
 
 class CompiledMutatingPolicy(CompiledPolicy):
@@ -29,7 +34,7 @@ class CompiledMutatingPolicy(CompiledPolicy):
         if expression.fault:
             raise ExpressionError(expression.fault)
         try:
-            found = Activation(values, BUDGET, self.variables).run(expression)
+            found = Activation(values, POLICY_COST_BUDGET, self.variables).run(expression)
         except CostBudgetExceededError as error:
             raise ExpressionError(str(error)) from None
         if expression.program is not None and (why := find_type_name_mismatch(expression.program.tree)):
@@ -37,7 +42,7 @@ class CompiledMutatingPolicy(CompiledPolicy):
         patch, live = cel_value_to_json(found), values["object"]
         return (
             _merge_apply_configuration(patch, live, schema)
-            if kind == _APPLY
+            if kind == _APPLY_CONFIGURATION
             else _apply_json_patch(patch, live)
         )
 
@@ -49,8 +54,8 @@ def _compile_mutations(
     patchType names.
     """
     for each in mutations:
-        patch = each.apply_configuration if each.patch_type == _APPLY else each.json_patch
-        if patch is not None and each.patch_type in (_APPLY, "JSONPatch"):
+        patch = each.apply_configuration if each.patch_type == _APPLY_CONFIGURATION else each.json_patch
+        if patch is not None and each.patch_type in (_APPLY_CONFIGURATION, "JSONPatch"):
             yield each.patch_type, compiler.compile_patch(patch.expression, each.patch_type)
 
 

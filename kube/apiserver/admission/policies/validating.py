@@ -31,8 +31,8 @@ from kube.apiserver.admission.policies.validator import (
 from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissionRequest
 from kube.base.offload import offload
 
-_CODES: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
-_FAILURE: Final = "validation.policy.admission.k8s.io/validation_failure"
+_STATUS_CODE_BY_REASON: Final = {"Forbidden": 403, "Unauthorized": 401, "RequestEntityTooLarge": 413}
+_FAILURE_ANNOTATION: Final = "validation.policy.admission.k8s.io/validation_failure"
 _MAX_ANNOTATION_LENGTH: Final = 10 * 1024
 _MAX_AUDITED_FAILURES: Final = 50
 """The maximum number of failures listed in the audit event of one request."""
@@ -89,7 +89,9 @@ class Dispatcher:
         for key, texts in annotations.items():
             ctx.annotate(key, ", ".join(texts))
         if audited:
-            ctx.annotate(_FAILURE, json.dumps(audited[:_MAX_AUDITED_FAILURES], separators=(",", ":")))
+            ctx.annotate(
+                _FAILURE_ANNOTATION, json.dumps(audited[:_MAX_AUDITED_FAILURES], separators=(",", ":"))
+            )
         if denials:
             raise _denial_error(ctx, *denials[0])
 
@@ -136,4 +138,4 @@ def _denial_error(
     message = f"{where} denied request: {denial.message}"
     error = forbidden_error(ctx, message).with_causes(StatusCause(message=message))
     reason = denial.reason or "Invalid"
-    return ApiError(_CODES.get(reason, 422), reason, error.message, error.details)
+    return ApiError(_STATUS_CODE_BY_REASON.get(reason, 422), reason, error.message, error.details)

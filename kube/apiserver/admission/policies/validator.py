@@ -5,9 +5,19 @@ from typing import Any, Final
 
 from msgspec import Struct
 
-from kube.api.admission.expressions import ANNOTATION, CONDITION, MESSAGE, CompiledExpression
+from kube.api.admission.expressions import (
+    ANNOTATION_RESULT_TYPES,
+    CONDITION_RESULT_TYPES,
+    MESSAGE_RESULT_TYPES,
+    CompiledExpression,
+)
 from kube.api.types.admissionregistration_v1 import ValidatingAdmissionPolicy, Validation
-from kube.apiserver.admission.evaluation import BUDGET, Activation, CostBudgetExceededError, ExpressionError
+from kube.apiserver.admission.evaluation import (
+    POLICY_COST_BUDGET,
+    Activation,
+    CostBudgetExceededError,
+    ExpressionError,
+)
 from kube.apiserver.admission.policies.compiled import CompiledPolicy
 
 _MAX_MESSAGE_BYTES: Final = 5 * 1024
@@ -37,15 +47,16 @@ class CompiledValidatingPolicy(CompiledPolicy):
         self._validations: list[tuple[Validation, CompiledExpression, CompiledExpression | None]] = [
             (
                 each,
-                compiler.compile(each.expression, CONDITION),
-                compiler.compile(each.message_expression, MESSAGE, authorizer=False)
+                compiler.compile(each.expression, CONDITION_RESULT_TYPES),
+                compiler.compile(each.message_expression, MESSAGE_RESULT_TYPES, authorizer=False)
                 if each.message_expression
                 else None,
             )
             for each in spec.validations
         ]
         self._annotations = [
-            (each.key, compiler.compile(each.value_expression, ANNOTATION)) for each in spec.audit_annotations
+            (each.key, compiler.compile(each.value_expression, ANNOTATION_RESULT_TYPES))
+            for each in spec.audit_annotations
         ]
 
     def validate(self, values: Mapping[str, Any]) -> PolicyValidationOutcome:
@@ -53,8 +64,10 @@ class CompiledValidatingPolicy(CompiledPolicy):
         try:
             if not self.matches(values):
                 return PolicyValidationOutcome()
-            denials = self._run_validations(Activation(values, BUDGET, self.variables))
-            annotations, faults = self._evaluate_audit_annotations(Activation(values, BUDGET, self.variables))
+            denials = self._run_validations(Activation(values, POLICY_COST_BUDGET, self.variables))
+            annotations, faults = self._evaluate_audit_annotations(
+                Activation(values, POLICY_COST_BUDGET, self.variables)
+            )
         except (ExpressionError, CostBudgetExceededError) as error:
             return PolicyValidationOutcome(self._denials_for_error(str(error), 0))
         return PolicyValidationOutcome(denials, annotations, faults)

@@ -18,9 +18,9 @@ from kube.base.logging import get_logger
 from kube.base.offload import offload
 
 _LOG: Final = get_logger(__name__)
-_DEFAULT_SECONDS: Final = 10
-_WITHOUT_SIDE_EFFECTS: Final = ("None", "NoneOnDryRun")
-_JSON: Final = (("Content-Type", "application/json"), ("Accept", "application/json, */*"))
+_DEFAULT_TIMEOUT_SECONDS: Final = 10
+_DRY_RUN_SAFE_SIDE_EFFECTS: Final = ("None", "NoneOnDryRun")
+_JSON_HEADERS: Final = (("Content-Type", "application/json"), ("Accept", "application/json, */*"))
 
 
 class WebhookCaller:
@@ -45,7 +45,7 @@ class WebhookCaller:
         start = self._clock.monotonic()
         code, error = 200, ""
         try:
-            if ctx.dry_run and hook.webhook.side_effects not in _WITHOUT_SIDE_EFFECTS:
+            if ctx.dry_run and hook.webhook.side_effects not in _DRY_RUN_SAFE_SIDE_EFFECTS:
                 code, error = 0, SERVER_ERROR
                 raise bad_request(f"admission webhook {quote(hook.name)} does not support dry run")
             verdict = await self._send_review(hook, versioned)
@@ -81,14 +81,14 @@ class WebhookCaller:
         webhook = hook.webhook
         version = reviews.negotiate_version(webhook.admission_review_versions)
         uid = self._rng.uid()
-        seconds = webhook.timeout_seconds or _DEFAULT_SECONDS
+        seconds = webhook.timeout_seconds or _DEFAULT_TIMEOUT_SECONDS
         body = await offload(partial(reviews.encode_review_request, versioned, version=version, uid=uid))
         try:
             answer = await self._client.request(
                 hook.target,
                 "POST",
                 path=f"?timeout={seconds}s",
-                headers=_JSON,
+                headers=_JSON_HEADERS,
                 body=body,
                 seconds=seconds,
                 limit=MAX_BYTES,

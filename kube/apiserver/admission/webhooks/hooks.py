@@ -111,7 +111,9 @@ def _compile_conditions(
     if not conditions:
         return (), False
     # Imported lazily because the CEL compiler takes 50 ms to load, and most webhooks have no conditions.
-    from kube.api.admission.expressions import CONDITION, AdmissionCelCompiler  # noqa: PLC0415
+    from kube.api.admission.expressions import CONDITION_RESULT_TYPES, AdmissionCelCompiler  # noqa: PLC0415
 
     compiler = AdmissionCelCompiler(params=False)
-    return tuple(compiler.compile(each.expression, CONDITION) for each in conditions), compiler.asks
+    return tuple(
+        compiler.compile(each.expression, CONDITION_RESULT_TYPES) for each in conditions
+    ), compiler.asks

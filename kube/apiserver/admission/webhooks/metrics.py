@@ -4,8 +4,8 @@ from typing import Final
 
 from kube.base.metrics import Metrics
 
-_SECONDS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5, 10.0, 25.0)
-_HIGHEST_CODE: Final = 600
+_LATENCY_BUCKETS: Final = (0.005, 0.025, 0.1, 0.5, 1.0, 2.5, 10.0, 25.0)
+_MAX_STATUS_CODE_LABEL: Final = 600
 _PREFIX: Final = "apiserver_admission_webhook"
 
 CALLING_ERROR: Final = "calling_webhook_error"
@@ -20,7 +20,7 @@ class WebhookMetrics:
             f"{_PREFIX}_admission_duration_seconds",
             "Admission webhook latency histogram in seconds",
             (*who, "rejected"),
-            _SECONDS,
+            _LATENCY_BUCKETS,
         )
         self._requests = metrics.counter(
             f"{_PREFIX}_request_total", "Admission webhook request total", (*who, "code", "rejected")
@@ -38,7 +38,7 @@ class WebhookMetrics:
         """Records a webhook call. `labels` is (name, type, operation), and `error` is set if the request was
         rejected.
         """
-        shown, rejected = str(min(code, _HIGHEST_CODE)), str(bool(error)).lower()
+        shown, rejected = str(min(code, _MAX_STATUS_CODE_LABEL)), str(bool(error)).lower()
         self._seconds.get_or_create_series(*labels, rejected).observe(seconds)
         self._requests.get_or_create_series(*labels, shown, rejected).inc()
         if error:

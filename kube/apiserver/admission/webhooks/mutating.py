@@ -29,8 +29,8 @@ from kube.base.cost import charge_loop_work_budget
 from kube.base.offload import offload
 
 PLUGIN: Final = "MutatingAdmissionWebhook"
-_MUTATION: Final = "mutation.webhook.admission.k8s.io/"
-_PATCH: Final = "patch.webhook.admission.k8s.io/"
+_MUTATION_ANNOTATION_PREFIX: Final = "mutation.webhook.admission.k8s.io/"
+_PATCH_ANNOTATION_PREFIX: Final = "patch.webhook.admission.k8s.io/"
 
 
 class Dispatcher:
@@ -71,7 +71,7 @@ class Dispatcher:
         verdict = await self._caller.call(hook, ctx, versioned)
         new, changed = ctx.object, False
         if verdict is None:
-            ctx.annotate(f"failed-open.{_MUTATION}{place}", hook.name)
+            ctx.annotate(f"failed-open.{_MUTATION_ANNOTATION_PREFIX}{place}", hook.name)
         elif verdict.patch:
             if versioned.object is None:
                 why = "attempted to modify the object, which is not supported for this operation"
@@ -90,11 +90,11 @@ class Dispatcher:
                 raise internal_error(error) from None
             changed = not semantic_equal(ctx.object, new)
             ctx.annotate(
-                f"{_PATCH}{place}",
+                f"{_PATCH_ANNOTATION_PREFIX}{place}",
                 _format_audit_annotation(hook, patch=verdict.patch, patchType="JSONPatch"),
                 "Request",
             )
-        ctx.annotate(f"{_MUTATION}{place}", _format_audit_annotation(hook, mutated=changed))
+        ctx.annotate(f"{_MUTATION_ANNOTATION_PREFIX}{place}", _format_audit_annotation(hook, mutated=changed))
         return new, changed
 
 

@@ -15,7 +15,7 @@ from kube.apiserver.admission.versions import VersionConverter, VersionedAdmissi
 from kube.apiserver.admission.webhooks.caller import WebhookCaller
 from kube.apiserver.admission.webhooks.hooks import Configuration, ConfiguredWebhook, HookCache
 
-_FAILED_OPEN: Final = "failed-open.validating.webhook.admission.k8s.io/round_0_index_"
+_FAILED_OPEN_ANNOTATION_PREFIX: Final = "failed-open.validating.webhook.admission.k8s.io/round_0_index_"
 
 
 class Dispatcher:
@@ -58,4 +58,4 @@ class Dispatcher:
         self, hook: ConfiguredWebhook, ctx: AdmissionContext, versioned: VersionedAdmissionRequest, index: int
     ) -> None:
         if await self._caller.call(hook, ctx, versioned) is None:
-            ctx.annotate(f"{_FAILED_OPEN}{index}", hook.name)
+            ctx.annotate(f"{_FAILED_OPEN_ANNOTATION_PREFIX}{index}", hook.name)

@@ -21,7 +21,7 @@ from kube.cri.interface import RuntimeServiceError
 if TYPE_CHECKING:
     from kube.apiserver.endpoints.pods.remote_kubelets import RemoteKubelets
 
-_PIECE: Final = 32 * 1024
+_READ_CHUNK_BYTES: Final = 32 * 1024
 
 
 class LocalPodStreams:
@@ -91,7 +91,7 @@ class LocalPodStreams:
 
 async def _copy_stream(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     with suppress(OSError):  # one side has disconnected
-        while piece := await reader.read(_PIECE):
+        while piece := await reader.read(_READ_CHUNK_BYTES):
             await write_and_drain(writer, piece)
     with suppress(OSError):
         write_eof(writer)

@@ -21,11 +21,11 @@ if TYPE_CHECKING:
     from aiohttp import web
 
 
-TUNNEL: Final = "SPDY/3.1+portforward.k8s.io"
+SPDY_TUNNEL_PROTOCOL: Final = "SPDY/3.1+portforward.k8s.io"
 """The subprotocol that tunnels SPDY inside a WebSocket."""
-WEBSOCKET_PROTOCOLS: Final = (TUNNEL, "v4.channel.k8s.io", "v4.base64.channel.k8s.io")
+WEBSOCKET_PROTOCOLS: Final = (SPDY_TUNNEL_PROTOCOL, "v4.channel.k8s.io", "v4.base64.channel.k8s.io")
 SPDY_PROTOCOLS: Final = ("portforward.k8s.io",)
-_READ: Final = 32 * 1024
+_READ_CHUNK_BYTES: Final = 32 * 1024
 
 
 class PortForwardSession:
@@ -43,7 +43,7 @@ class PortForwardSession:
         self, connection: UpgradableConnection, request: HttpRequest, answer: HttpUpgrade
     ) -> None:
         async def serve_over_websocket(socket: "web.WebSocketResponse") -> None:
-            if self._protocol == TUNNEL:
+            if self._protocol == SPDY_TUNNEL_PROTOCOL:
                 await self._serve_spdy(connection, WebSocketPipe(socket))
             else:
                 await self._serve_websocket(connection, socket)
@@ -121,7 +121,7 @@ class PortForwardSession:
             else:
                 work.start(_copy_to_pod(data, writer))
                 try:
-                    while piece := await reader.read(_READ):
+                    while piece := await reader.read(_READ_CHUNK_BYTES):
                         await data.write(piece)
                 finally:
                     data.feed_eof()

@@ -23,9 +23,9 @@ from kube.apiserver.webhook.tls import TlsConfig, create_context
 from kube.base.checkpoints import checkpoint
 from kube.base.outgoing.errors import format_connection_error
 
-MAX_PAGE: Final = 3 * 1024 * 1024
+MAX_REWRITTEN_PAGE_BYTES: Final = 3 * 1024 * 1024
 """Links are not rewritten in pages larger than this."""
-_PART: Final = 4 * 1024
+_REWRITE_CHUNK_BYTES: Final = 4 * 1024
 """A page is rewritten in chunks of this size."""
 _CORS: Final = "access-control-allow-"
 _TAG: Final = re.compile(rb"<[a-zA-Z][^<>]*>")
@@ -50,7 +50,7 @@ class HttpRequestProxy:
         _, mark, query = request.target.partition("?")
         came_from = request.header("X-Forwarded-For")
         headers = {
-            "X-Forwarded-Uri": quote(f"{prefix}{path}", safe=_SAFE),
+            "X-Forwarded-Uri": quote(f"{prefix}{path}", safe=_URL_SAFE_CHARACTERS),
             "X-Forwarded-For": f"{came_from}, {request.remote}" if came_from else request.remote,
         }
         own = f"{target.host}:{target.port}"
@@ -58,7 +58,7 @@ class HttpRequestProxy:
             answer = await proxy_request_to_backend(
                 request,
                 lambda: self._connect(target),
-                f"{quote(path or '/', safe=_SAFE)}{mark}{query}",
+                f"{quote(path or '/', safe=_URL_SAFE_CHARACTERS)}{mark}{query}",
                 headers.items(),
             )
         except OutgoingRequestError as error:
@@ -77,7 +77,7 @@ class HttpRequestProxy:
         )
 
 
-_SAFE: Final = "/:@!$&'()*+,;=~-._"
+_URL_SAFE_CHARACTERS: Final = "/:@!$&'()*+,;=~-._"
 
 
 @cache
@@ -115,7 +115,7 @@ class LinkRewriter:
         parts = []
         start = 0
         while start < len(page):
-            end = start + _PART
+            end = start + _REWRITE_CHUNK_BYTES
             if end < len(page) and (tag := page.rfind(b"<", start + 1, end)) > 0:
                 end = tag  # end the chunk before its last tag, so that the tag is not cut in two
             parts.append(_TAG.sub(self._rewrite_tag, page[start:end]))
@@ -150,7 +150,7 @@ async def _rewrite_response(answer: HttpResponse, links: LinkRewriter) -> None:
     if encoding:
         unpacker = zlib.decompressobj(31)
         try:
-            page = unpacker.decompress(page, MAX_PAGE)
+            page = unpacker.decompress(page, MAX_REWRITTEN_PAGE_BYTES)
         except zlib.error:
             return
         if unpacker.unconsumed_tail:
@@ -162,13 +162,13 @@ async def _rewrite_response(answer: HttpResponse, links: LinkRewriter) -> None:
 async def _read_page_if_small(
     pieces: AsyncGenerator[bytes, None],
 ) -> bytes | AsyncGenerator[bytes, None]:
-    """Returns the whole page as bytes, or a stream of all its chunks if it exceeds ``MAX_PAGE``."""
+    """Returns the whole page as bytes, or a stream of all its chunks if it exceeds ``MAX_REWRITTEN_PAGE_BYTES``."""
     kept: list[bytes] = []
     size = 0
     async for piece in pieces:
         kept.append(piece)
         size += len(piece)
-        if size > MAX_PAGE:
+        if size > MAX_REWRITTEN_PAGE_BYTES:
             return _prepend_chunk(b"".join(kept), pieces)
     return b"".join(kept)
 

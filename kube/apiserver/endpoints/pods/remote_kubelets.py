@@ -30,7 +30,7 @@ from kube.apiserver.registry.pods.streams import PodStream
 from kube.apiserver.webhook.services import ObjectLookup, WebhookServiceAddress
 from kube.apiserver.webhook.tls import TlsConfig, TlsContextCache
 from kube.base.outgoing.errors import format_connection_error
-from kube.cri.stream_client import COMMANDS, open_spdy_channels, run_remote_command
+from kube.cri.stream_client import REMOTE_COMMAND_PROTOCOL, open_spdy_channels, run_remote_command
 from kube.cri.streaming import Terminal
 
 DIAL_SECONDS: Final = 30.0
@@ -38,8 +38,8 @@ _ADDRESS_TYPES: Final = ("ExternalIP", "InternalIP", "Hostname")
 """Node address types in order of preference. ExternalIP comes first, because the InternalIP of a node with
 real containers is only reachable from its own host.
 """
-_PATHS: Final = {"exec": "exec", "attach": "attach", "portforward": "portForward"}
-_FLAGS: Final = {"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"}
+_KUBELET_PATH_BY_SUBRESOURCE: Final = {"exec": "exec", "attach": "attach", "portforward": "portForward"}
+_KUBELET_STREAM_PARAMETERS: Final = {"stdin": "input", "stdout": "output", "stderr": "error", "tty": "tty"}
 """The kubelet's names for the options of exec and attach."""
 _LOG_PARAMETERS: Final = {
     "follow": "follow",
@@ -50,7 +50,7 @@ _LOG_PARAMETERS: Final = {
     "tail_lines": "tailLines",
     "limit_bytes": "limitBytes",
 }
-_SHOWN_BYTES: Final = 50_000
+_MAX_ERROR_BODY_BYTES: Final = 50_000
 Dial = Callable[[str, int], Awaitable[socket | None]]
 
 
@@ -81,7 +81,7 @@ class RemoteKubelets:
         body = answer.body if isinstance(answer.body, AsyncGenerator) else _single_chunk_stream(answer.body)
         if answer.status == 200:
             return body
-        said = b"".join([piece async for piece in body])[:_SHOWN_BYTES].decode("utf-8", "replace")
+        said = b"".join([piece async for piece in body])[:_MAX_ERROR_BODY_BYTES].decode("utf-8", "replace")
         if answer.status == 500:
             raise internal_error(said)
         raise (
@@ -92,7 +92,7 @@ class RemoteKubelets:
 
     async def forward_stream(self, request: HttpRequest, subresource: str, found: PodStream) -> Answer:
         """Forward an exec, attach or port-forward. Raises ApiError."""
-        path = f"{_kubelet_endpoint_path(_PATHS[subresource], found)}?{urlencode(tuple(_stream_query_params(found.options)))}"
+        path = f"{_kubelet_endpoint_path(_KUBELET_PATH_BY_SUBRESOURCE[subresource], found)}?{urlencode(tuple(_stream_query_params(found.options)))}"
         return await self._forward(
             request, found.node, path, lambda _, why: ApiError(500, "", f"error dialing backend: {why}")
         )
@@ -100,7 +100,7 @@ class RemoteKubelets:
     async def exec(self, found: PodStream, terminal: Terminal) -> int:
         """Runs a command for an in-process client. Raises ApiError, OSError or RuntimeServiceError."""
         url = f"{await self._kubelet_url(found.node)}{_kubelet_endpoint_path('exec', found)}?{urlencode(tuple(_stream_query_params(found.options)))}"
-        async with open_spdy_channels(url, COMMANDS, dial=self._dial) as channels:
+        async with open_spdy_channels(url, REMOTE_COMMAND_PROTOCOL, dial=self._dial) as channels:
             return await run_remote_command(channels, terminal)
 
     async def proxy_request(self, request: HttpRequest, node: str, path: str) -> Answer:
@@ -190,7 +190,7 @@ def _log_query(options: PodLogOptions) -> Iterator[tuple[str, str]]:
 
 
 def _stream_query_params(options: Any) -> Iterator[tuple[str, str]]:
-    for field, name in _FLAGS.items():
+    for field, name in _KUBELET_STREAM_PARAMETERS.items():
         if getattr(options, field, False):
             yield name, "1"
     for part in getattr(options, "command", ()):

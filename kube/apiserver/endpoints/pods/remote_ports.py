@@ -13,7 +13,7 @@ from kube.base.outgoing.errors import format_connection_error
 from kube.base.tasks import TaskOwner, wait_for_task
 from kube.cri.interface import RuntimeServiceError
 from kube.cri.relay import PodPortRelay
-from kube.cri.stream_client import PORTS, Dial, Streams, forward_port, open_spdy_channels
+from kube.cri.stream_client import PORT_FORWARD_PROTOCOL, Dial, Streams, forward_port, open_spdy_channels
 
 REFUSAL_SECONDS: Final = 0.1
 """How long to wait for an error after first connecting to a pod's port, in seconds. Kubelets do not confirm a
@@ -61,7 +61,7 @@ class RemotePodPortTunnels:
         """Forwards the socket's traffic to a pod's port through the kubelet. Raises RuntimeServiceError."""
         reader, writer = await asyncio.open_connection(sock=far)
         try:
-            async with open_spdy_channels(url, PORTS, dial=self._dial) as channels:
+            async with open_spdy_channels(url, PORT_FORWARD_PROTOCOL, dial=self._dial) as channels:
                 await forward_port(channels, port, reader, writer)
         except TimeoutError:
             raise RuntimeServiceError("the kubelet did not respond") from None

@@ -32,7 +32,7 @@ WEBSOCKET_PROTOCOLS: Final = (
 SPDY_PROTOCOLS: Final = ("v4.channel.k8s.io", "v3.channel.k8s.io", "v2.channel.k8s.io", "channel.k8s.io")
 CHANNELS: Final = ("stdin", "stdout", "stderr", "error", "resize")
 """The channel names. The index is the WebSocket channel number, and the name is the SPDY stream type."""
-CREATION_SECONDS: Final = 30.0
+STREAM_CREATION_TIMEOUT: Final = 30.0
 """The timeout for a SPDY client to open its streams."""
 
 Command = PodExecOptions | PodAttachOptions
@@ -125,7 +125,7 @@ class RemoteCommandSession:
 
         channels = SpdyChannels(pipe, on_channel_opened)
         with suppress(ConnectionError, TimeoutError), background_receive_loop(connection, channels.run()):
-            async with asyncio.timeout(CREATION_SECONDS):
+            async with asyncio.timeout(STREAM_CREATION_TIMEOUT):
                 await complete.wait()
             await self._run_and_report_status(found)
             await channels.go_away()

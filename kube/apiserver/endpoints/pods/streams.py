@@ -62,7 +62,7 @@ def serve_port_forward(request: HttpRequest, ports: Sequence[int], connect: Conn
     protocol = negotiate_subprotocol(request, portforward.WEBSOCKET_PROTOCOLS, portforward.SPDY_PROTOCOLS)
     if isinstance(protocol, HttpResponse):
         return protocol
-    if request.upgrade == "websocket" and protocol != portforward.TUNNEL and not ports:
+    if request.upgrade == "websocket" and protocol != portforward.SPDY_TUNNEL_PROTOCOL and not ports:
         return text_response(400, 'query parameter "port" is required')
     return HttpUpgrade(portforward.PortForwardSession(connect, pod, ports, protocol).upgrade)
 

@@ -20,7 +20,7 @@ from kube.apiserver.registry.strategy import StatusStrategy, Strategy
 
 Conditions = tuple[CertificateSigningRequestCondition, ...]
 
-_DECISIONS: Final = ("Approved", "Denied")
+_APPROVAL_CONDITION_TYPES: Final = ("Approved", "Denied")
 
 
 class CertificateStrategy(Strategy):
@@ -45,7 +45,7 @@ class CertificateStatusStrategy(StatusStrategy):
         self, ctx: Context, new: CertificateSigningRequest, old: CertificateSigningRequest
     ) -> CertificateSigningRequest:
         conditions = new.status.conditions
-        for decision in _DECISIONS:
+        for decision in _APPROVAL_CONDITION_TYPES:
             conditions = _restore_stored_conditions(conditions, old.status.conditions, decision)
         conditions = _fill_condition_timestamps(conditions, old, time_from_unix_seconds(ctx.now))
         return replace(old, metadata=new.metadata, status=replace(new.status, conditions=conditions))

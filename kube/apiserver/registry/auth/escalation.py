@@ -30,7 +30,7 @@ from kube.apiserver.registry.store import Store
 from kube.apiserver.registry.strategy import Strategy
 
 ALL: Final = "*"
-_EVERYTHING: Final = (
+_CLUSTER_ADMIN_RULES: Final = (
     PolicyRule(verbs=(ALL,), api_groups=(ALL,), resources=(ALL,)),
     PolicyRule(verbs=(ALL,), non_resource_urls=(ALL,)),
 )
@@ -68,7 +68,7 @@ class EscalationGuard:
             return
         self._require_rules_held(ctx, role.metadata.name, role.rules)
         aggregates = isinstance(role, ClusterRole) and role.aggregation_rule is not None
-        if aggregates and self._find_missing_rules(ctx, _EVERYTHING):
+        if aggregates and self._find_missing_rules(ctx, _CLUSTER_ADMIN_RULES):
             why = "must have cluster-admin privileges to use the aggregationRule"
             raise self._forbidden_error(ctx, role.metadata.name, why)
 

@@ -18,7 +18,7 @@ from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.rest import CreateOnlyRestHandler, ObjectResult
 
 GROUP: Final = "authentication.k8s.io"
-MAX_TOKEN: Final = 100_000
+MAX_TOKEN_LENGTH: Final = 100_000
 """The maximum token size in bytes. Upstream has no limit, but real tokens are a few kilobytes and must fit in
 a request header.
 """
@@ -35,9 +35,9 @@ class TokenReviewHandler(CreateOnlyRestHandler):
             raise bad_request(f"namespace is not allowed on this type: {ctx.namespace}")
         if not obj.spec.token:
             raise bad_request("token is required for TokenReview in authentication")
-        if len(obj.spec.token) > MAX_TOKEN:
+        if len(obj.spec.token) > MAX_TOKEN_LENGTH:
             raise bad_request(
-                f"token is too long for TokenReview in authentication: may not be more than {MAX_TOKEN} bytes"
+                f"token is too long for TokenReview in authentication: may not be more than {MAX_TOKEN_LENGTH} bytes"
             )
         return obj
 

@@ -39,12 +39,12 @@ from kube.apiserver.registry.rest import CreateOnlyRestHandler, ObjectResult
 from kube.apiserver.registry.store import Store
 
 KIND: Final = "TokenRequest.authentication.k8s.io"
-EXTENDED_SECONDS: Final = 365 * 86400
+EXTENDED_TOKEN_LIFETIME: Final = 365 * 86400
 """The actual lifetime of the tokens in pods' default service account volumes. It is far longer than
 requested, so that clients that never reload their token keep working.
 """
 
-_BOUND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}
+_RESOURCE_BY_BOUND_KIND: Final = {"Pod": "pods", "Node": "nodes", "Secret": "secrets"}
 _WEBHOOK_GROUP: Final = "admissionregistration.k8s.io"
 _WEBHOOK_KINDS: Final = ("MutatingWebhookConfiguration", "ValidatingWebhookConfiguration")
 _WEBHOOK_TOKEN_SECONDS: Final = 600
@@ -106,7 +106,7 @@ class TokenRest(CreateOnlyRestHandler):
             request = replace(request, spec=replace(spec, expiration_seconds=seconds))
         valid_for = seconds
         if binding.pod and seconds == POD_TOKEN_SECONDS and set(audiences) <= set(self._issuer.audiences):
-            binding, valid_for = replace(binding, warnafter=int(ctx.now) + seconds), EXTENDED_SECONDS
+            binding, valid_for = replace(binding, warnafter=int(ctx.now) + seconds), EXTENDED_TOKEN_LIFETIME
         token_id = ctx.chance.uid()
         token = self._issuer.issue(binding, audiences, ctx.now, valid_for, token_id)
         ctx.annotate("authentication.kubernetes.io/issued-credential-id", f"JTI={token_id}")
@@ -129,7 +129,7 @@ class TokenRest(CreateOnlyRestHandler):
         if wanted is None:
             return binding
         group, _, version = wanted.api_version.rpartition("/")
-        plural = "" if group else _BOUND.get(wanted.kind, "")
+        plural = "" if group else _RESOURCE_BY_BOUND_KIND.get(wanted.kind, "")
         if not plural:
             shown = f"{group}/{version}, Kind={wanted.kind}"
             raise bad_request(f"cannot bind token to object of type {shown}")

@@ -24,8 +24,8 @@ from kube.apiserver.authorization.interface import (
 )
 from kube.apiserver.registry.context import Context
 
-_ON_ITS_NODE: Final = "associated-node:"
-_ON_ANY_NODE: Final = "arbitrary-node:"
+_ASSOCIATED_NODE_VERB_PREFIX: Final = "associated-node:"
+_ARBITRARY_NODE_VERB_PREFIX: Final = "arbitrary-node:"
 
 
 async def authorize_status_update(
@@ -50,9 +50,9 @@ async def authorize_status_update(
             )
     if new.allocation is None:
         return
-    verbs = [_ON_ANY_NODE + ctx.verb]
+    verbs = [_ARBITRARY_NODE_VERB_PREFIX + ctx.verb]
     if _is_caller_on_allocated_node(ctx, new.allocation):
-        verbs.insert(0, _ON_ITS_NODE + ctx.verb)
+        verbs.insert(0, _ASSOCIATED_NODE_VERB_PREFIX + ctx.verb)
     for driver in drivers_with_changed_device_status(new.devices, old.devices):
         of_driver = replace(asked, subresource="driver", namespace=ctx.namespace, name=driver)
         why = await _denial_message(authorizer, of_driver, verbs)

@@ -24,9 +24,9 @@ from kube.apiserver.registry.rest import CreateOnlyRestHandler, StatusResult
 from kube.apiserver.registry.store import Store
 from kube.base.cache import memoize_recent_calls
 
-_SCHEDULED: Final = PodCondition(type=POD_SCHEDULED, status="True")
-_BINDINGS: Final = "pods/binding"
-_BOUND: Final = StatusResult(Status(status="Success", code=201), created=True)
+_SCHEDULED_CONDITION: Final = PodCondition(type=POD_SCHEDULED, status="True")
+_BINDING_RESOURCE: Final = "pods/binding"
+_BINDING_SUCCESS_RESULT: Final = StatusResult(Status(status="Success", code=201), created=True)
 
 
 class BindingRest(CreateOnlyRestHandler):
@@ -57,7 +57,7 @@ class BindingRest(CreateOnlyRestHandler):
         await self._pods.update_bypassing_admission(
             ctx, ctx.namespace, binding.metadata.name, bound, preconditions
         )
-        return _BOUND
+        return _BINDING_SUCCESS_RESULT
 
 
 def _preconditions_from_metadata(meta: ObjectMeta) -> Preconditions | None:
@@ -70,12 +70,12 @@ def _bind_pod(binding: Binding, now: float, clears_nomination: bool, pod: Pod) -
     meta, spec = pod.metadata, pod.spec
     if meta.deletion_timestamp is not None:
         why = f"pod {meta.name} is being deleted, cannot be assigned to a host"
-        raise conflict(_BINDINGS, meta.name, why)
+        raise conflict(_BINDING_RESOURCE, meta.name, why)
     if spec.node_name:
         why = f"pod {meta.name} is already assigned to node {quote(spec.node_name)}"
-        raise conflict(_BINDINGS, meta.name, why)
+        raise conflict(_BINDING_RESOURCE, meta.name, why)
     if spec.scheduling_gates:
-        raise conflict(_BINDINGS, meta.name, f"pod {meta.name} has non-empty .spec.schedulingGates")
+        raise conflict(_BINDING_RESOURCE, meta.name, f"pod {meta.name} has non-empty .spec.schedulingGates")
     more = binding.metadata
     if more.annotations or more.labels:
         meta = replace(
@@ -93,5 +93,5 @@ def _bind_pod(binding: Binding, now: float, clears_nomination: bool, pod: Pod) -
 @memoize_recent_calls
 def _with_scheduled_condition(status: PodStatus, now: Time) -> PodStatus:
     """Returns the status of a bound pod. Memoized, so that pods bound in the same second share one object."""
-    status = with_condition(status, _SCHEDULED, now)
+    status = with_condition(status, _SCHEDULED_CONDITION, now)
     return replace(status, nominated_node_name="") if status.nominated_node_name else status

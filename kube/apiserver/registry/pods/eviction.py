@@ -27,17 +27,17 @@ MAX_DISRUPTED_PODS: Final = 2000
 """The maximum number of evictions that a PodDisruptionBudget can grant before its controller confirms them."""
 CONFLICT_ATTEMPTS: Final = 20
 
-_EVICTED: Final = StatusResult(meta_v1.Status(status="Success", code=201), created=True)
-_BUDGETS: Final = GroupResource("policy", "poddisruptionbudget")
+_EVICTION_SUCCESS_RESULT: Final = StatusResult(meta_v1.Status(status="Success", code=201), created=True)
+_PDB_RESOURCE: Final = GroupResource("policy", "poddisruptionbudget")
 _DISRUPTION_ALLOWED: Final = "DisruptionAllowed"
-_TARGETED: Final = PodCondition(
+_DISRUPTION_TARGET_CONDITION: Final = PodCondition(
     type=DISRUPTION_TARGET,
     status="True",
     reason="EvictionByEvictionAPI",
     message="Eviction API: evicting",
 )
-_VIOLATION: Final = "Cannot evict pod as it would violate the pod's disruption budget."
-_TOO_MANY_BUDGETS: Final = (
+_PDB_VIOLATION_MESSAGE: Final = "Cannot evict pod as it would violate the pod's disruption budget."
+_MULTIPLE_PDBS_MESSAGE: Final = (
     "This pod has more than one PodDisruptionBudget, which the eviction subresource does not support."
 )
 
@@ -77,9 +77,9 @@ class EvictionRest(CreateOnlyRestHandler):
                 if not (errors.is_conflict(error) and retries):
                     raise
                 continue
-            return _EVICTED
+            return _EVICTION_SUCCESS_RESULT
         await self._evict_pod(ctx, pod, options)
-        return _EVICTED
+        return _EVICTION_SUCCESS_RESULT
 
     async def _evict_pod(self, ctx: Context, pod: Pod, options: meta_v1.DeleteOptions) -> None:
         budget = await self._find_pdb(pod)
@@ -105,7 +105,7 @@ class EvictionRest(CreateOnlyRestHandler):
         )
         found = [entry.object for entry in listed.entries if _pdb_selects_pod(entry.object, meta.labels)]
         if len(found) > 1:
-            raise ApiError(500, "", _TOO_MANY_BUDGETS)
+            raise ApiError(500, "", _MULTIPLE_PDBS_MESSAGE)
         return found[0] if found else None
 
     async def _consume_disruption(self, ctx: Context, budget: PodDisruptionBudget, pod: str) -> None:
@@ -136,7 +136,12 @@ class EvictionRest(CreateOnlyRestHandler):
         def add_condition(old: Pod) -> Pod:
             if wanted is not None and old.metadata.resource_version != wanted:
                 raise errors.conflict("pods", ctx.name)
-            return replace(old, status=with_condition(old.status, _TARGETED, time_from_unix_seconds(ctx.now)))
+            return replace(
+                old,
+                status=with_condition(
+                    old.status, _DISRUPTION_TARGET_CONDITION, time_from_unix_seconds(ctx.now)
+                ),
+            )
 
         written = await self._pods.update_bypassing_admission(ctx, ctx.namespace, ctx.name, add_condition)
         if wanted is None or asked is None:
@@ -185,12 +190,12 @@ def _pdb_selects_pod(budget: PodDisruptionBudget, pod_labels: Mapping[str, str])
 
 def _pdb_violation_error(retry_after: int, why: str) -> ApiError:
     cause = meta_v1.StatusCause(reason="DisruptionBudget", message=why)
-    return too_many_requests(_VIOLATION, retry_after).with_causes(cause)
+    return too_many_requests(_PDB_VIOLATION_MESSAGE, retry_after).with_causes(cause)
 
 
 def _invalid_pdb_error(name: str, why: str, detail: str) -> ApiError:
     message = f"The disruption budget {name} does not allow evicting pods currently: {detail}"
-    return forbidden(_BUDGETS, name, why).with_causes(
+    return forbidden(_PDB_RESOURCE, name, why).with_causes(
         meta_v1.StatusCause(reason="DisruptionBudget", message=message)
     )
 

@@ -24,10 +24,10 @@ from kube.apiserver.registry.pods.app_armor import with_app_armor_fields
 from kube.apiserver.registry.pods.label_keys import with_label_keys_merged
 from kube.apiserver.registry.strategy import StatusStrategy, Strategy, with_generation
 
-_NEW_STATUS: Final = {
+_INITIAL_STATUS_BY_QOS: Final = {
     qos: PodStatus(phase=PENDING, qos_class=qos) for qos in ("Guaranteed", "Burstable", "BestEffort")
 }
-_GATED: Final = PodCondition(
+_SCHEDULING_GATED_CONDITION: Final = PodCondition(
     type=POD_SCHEDULED,
     status="False",
     reason="SchedulingGated",
@@ -47,9 +47,9 @@ class PodStrategy(Strategy):
         if obj.spec.resources is not None:
             obj = replace(obj, spec=default_pod_level_resources(obj.spec, ctx.features))
         qos = obj.status.qos_class or compute_pod_qos_with_gates(obj.spec, ctx.features)
-        status = _NEW_STATUS.get(qos) or PodStatus(phase=PENDING, qos_class=qos)
+        status = _INITIAL_STATUS_BY_QOS.get(qos) or PodStatus(phase=PENDING, qos_class=qos)
         if obj.spec.scheduling_gates:
-            status = with_condition(status, _GATED, time_from_unix_seconds(ctx.now))
+            status = with_condition(status, _SCHEDULING_GATED_CONDITION, time_from_unix_seconds(ctx.now))
         meta = obj.metadata if obj.metadata.generation == 1 else replace(obj.metadata, generation=1)
         obj = _fix_negative_grace_period(obj)
         spec = with_label_keys_merged(

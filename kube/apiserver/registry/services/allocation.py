@@ -17,12 +17,12 @@ from kube.apiserver.registry.services.ip_allocator import IPAllocator
 from kube.apiserver.registry.services.number_allocator import AllocationError, NumberAllocator, NumberRange
 from kube.apiserver.storage.interface import ListOptions, Selection, Storage, StoredEvent, WatchOptions
 
-ALLOCATED_PORT: Final = "provided port is already allocated"
-_UP_TO_DATE: Final = ListOptions(selection=Selection(namespace="-", name="-"))
+PORT_ALLOCATED_MESSAGE: Final = "provided port is already allocated"
+_CACHE_SYNC_LIST_OPTIONS: Final = ListOptions(selection=Selection(namespace="-", name="-"))
 """List options that match no objects. Listing with them is a cheap way to wait until the watch cache, and
 therefore every watch, has reached the store's latest revision.
 """
-_FIRST_EXAMPLE: Final = 32769
+_FIRST_DRY_RUN_PORT: Final = 32769
 """The first of the placeholder node ports that a dry run returns, as in upstream. A dry run allocates no real ports."""
 
 
@@ -92,7 +92,7 @@ class ServiceAllocator:
     async def load_ports(self) -> None:
         """Wait until the node ports of all stored services are known. Raises ApiError."""
         if self._held is not None and not self._held.ended:
-            await self._services.get_list(_UP_TO_DATE)
+            await self._services.get_list(_CACHE_SYNC_LIST_OPTIONS)
             return
         held = _NodePortTracker(self.ports)
         watch = await self._services.watch(WatchOptions(), held)
@@ -141,17 +141,17 @@ class AllocationTransaction:
         ports, now = self._allocator.ports, self._ctx.now
         if self._ctx.dry_run:
             if port in self._ports or not ports.is_free(port, now):
-                raise AllocationError(ALLOCATED_PORT)
+                raise AllocationError(PORT_ALLOCATED_MESSAGE)
         elif port not in ports:
             raise self._allocator.port_out_of_range_error()
         elif not ports.reserve(port, now):
-            raise AllocationError(ALLOCATED_PORT)
+            raise AllocationError(PORT_ALLOCATED_MESSAGE)
         self._ports.append(port)
 
     def allocate_next_port(self) -> int:
         """Allocates and returns a free node port. Raises AllocationError."""
         if self._ctx.dry_run:
-            port = max(self._ports) + 1 if self._ports else _FIRST_EXAMPLE
+            port = max(self._ports) + 1 if self._ports else _FIRST_DRY_RUN_PORT
         else:
             port = self._allocator.ports.reserve_next(self._ctx.chance, self._ctx.now)
         self._ports.append(port)

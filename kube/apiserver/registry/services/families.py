@@ -47,7 +47,7 @@ def default_ip_families(
     errors = field.errors
     if errors:
         raise invalid_object("Service", name, errors)
-    changes: dict[str, Any] = _drop_secondary_ip_family_changes(spec, old, policy, errors)
+    changes: dict[str, Any] = _single_stack_downgrade_changes(spec, old, policy, errors)
     families = _infer_ip_families(replace(spec, **changes), configured, errors)
     if errors:
         raise invalid_object("Service", name, errors)
@@ -71,7 +71,7 @@ def _is_unchanged_prefer_dual(spec: ServiceSpec, old: ServiceSpec) -> bool:
     )
 
 
-def _drop_secondary_ip_family_changes(
+def _single_stack_downgrade_changes(
     spec: ServiceSpec, old: ServiceSpec | None, policy: str, errors: list[FieldError]
 ) -> dict[str, Any]:
     """Returns the spec changes that remove the second cluster IP and IP family when a Service switches to

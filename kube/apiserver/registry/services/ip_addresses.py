@@ -17,14 +17,14 @@ from kube.apimachinery.time import time_from_unix_seconds
 
 MANAGED_BY: Final = "ipaddress.kubernetes.io/managed-by"
 ALLOCATOR: Final = "ipallocator.k8s.io"
-_FAMILY: Final = "ipaddress.kubernetes.io/ip-family"
-_LEGACY: Final = re.compile(r"(?:^|\.)0\d|:")
+_IP_FAMILY_LABEL: Final = "ipaddress.kubernetes.io/ip-family"
+_MAYBE_NON_CANONICAL_IP: Final = re.compile(r"(?:^|\.)0\d|:")
 """Matches IPs that may not be in canonical form: IPv4 addresses with leading zeros, and all IPv6 addresses."""
-_LABELS: Final = {family: {_FAMILY: family, MANAGED_BY: ALLOCATOR} for family in ("IPv4", "IPv6")}
+_LABELS: Final = {family: {_IP_FAMILY_LABEL: family, MANAGED_BY: ALLOCATOR} for family in ("IPv4", "IPv6")}
 _MANAGED_FIELDS: Final = Raw(
     b'{"f:metadata":{"f:labels":{".":{},"f:%s":{},"f:%s":{}}},'
     b'"f:spec":{"f:parentRef":{".":{},"f:name":{},"f:namespace":{},"f:resource":{}}}}'
-    % (_FAMILY.encode(), MANAGED_BY.encode())
+    % (_IP_FAMILY_LABEL.encode(), MANAGED_BY.encode())
 )
 """Precomputed managedFields, because every allocated IPAddress has the same fields."""
 
@@ -33,7 +33,7 @@ def ip_address_name(ip: str) -> str:
     """Returns the IPAddress object name for an IP, which is its canonical form. Old Services may hold
     non-canonical IPs.
     """
-    if _LEGACY.search(ip) is None:
+    if _MAYBE_NON_CANONICAL_IP.search(ip) is None:
         return ip
     parsed = parse_ip(ip)
     return ip if parsed is None else str(parsed)

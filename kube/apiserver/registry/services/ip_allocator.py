@@ -16,14 +16,14 @@ from kube.apimachinery.errors import ApiError, is_already_exists
 from kube.apimachinery.gofmt import quote
 from kube.apiserver.registry.context import Context
 from kube.apiserver.registry.services.ip_addresses import build_ip_address, ip_address_name, ip_family
-from kube.apiserver.registry.services.number_allocator import FULL, AllocationError, NumberRange
+from kube.apiserver.registry.services.number_allocator import RANGE_FULL_MESSAGE, AllocationError, NumberRange
 from kube.apiserver.registry.store import Store
 from kube.apiserver.storage.errors import StorageError
 from kube.apiserver.storage.interface import Storage
 from kube.store.errors import StoreError
 
-ALLOCATED: Final = "provided IP is already allocated"
-OUT_OF_NETWORK: Final = "the provided network does not match the current range"
+IP_ALLOCATED_MESSAGE: Final = "provided IP is already allocated"
+IP_OUT_OF_RANGE_MESSAGE: Final = "the provided network does not match the current range"
 
 _Spans = dict[str, list[NumberRange]]
 """Maps each IP family to its address ranges."""
@@ -60,9 +60,9 @@ class IPAllocator:
         """Allocate this IP to a Service. Raises AllocationError, ApiError."""
         await self._wait_until_ready()
         if not _ranges_contain(await self._usable_ranges(), ip):
-            raise AllocationError(OUT_OF_NETWORK)
+            raise AllocationError(IP_OUT_OF_RANGE_MESSAGE)
         if not await self.create_ip_address(ctx, service, ip):
-            raise AllocationError(ALLOCATED)
+            raise AllocationError(IP_ALLOCATED_MESSAGE)
 
     async def allocate_next(self, ctx: Context, service: Service, family: str) -> str:
         """Allocate any free IP of a family to a Service. Raises AllocationError, ApiError."""
@@ -79,7 +79,7 @@ class IPAllocator:
                     continue
                 if await self.create_ip_address(ctx, service, ip):
                     return ip
-        raise AllocationError(FULL)
+        raise AllocationError(RANGE_FULL_MESSAGE)
 
     async def release(self, ip: str) -> None:
         """Deletes the IPAddress, ignoring errors. If the store is unreachable, the repair controller cleans

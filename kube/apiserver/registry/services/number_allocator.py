@@ -5,9 +5,9 @@ from typing import Final, NamedTuple
 
 from kube.base.chance import SeededRandom
 
-RESERVED_SECONDS: Final = 120.0
+RESERVATION_TTL_SECONDS: Final = 120.0
 """How long a reservation lasts: enough for the request to finish and its object to appear in the watch."""
-FULL: Final = "range is full"
+RANGE_FULL_MESSAGE: Final = "range is full"
 
 
 class AllocationError(Exception):
@@ -53,7 +53,7 @@ class NumberAllocator:
         """Reserves a number. Returns False if it is in use. ``now`` is a Unix timestamp."""
         is_free = self.is_free(number, now)
         if is_free:
-            self._reserved[number] = now + RESERVED_SECONDS
+            self._reserved[number] = now + RESERVATION_TTL_SECONDS
         return is_free
 
     def reserve_next(self, chance: SeededRandom, now: float) -> int:
@@ -61,7 +61,7 @@ class NumberAllocator:
         for number in self.span.iter_candidates(chance):
             if self.reserve(number, now):
                 return number
-        raise AllocationError(FULL)
+        raise AllocationError(RANGE_FULL_MESSAGE)
 
     def unreserve(self, number: int) -> None:
         self._reserved.pop(number, None)

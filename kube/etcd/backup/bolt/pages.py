@@ -41,18 +41,18 @@ META_BODY: Final = Struct("<IIIIQQQQQ")
 """The meta page fields: magic, version, page size, flags, root page, root sequence, freelist page, page count
 and transaction ID.
 """
-META_SUM: Final = Struct("<Q")
+META_CHECKSUM: Final = Struct("<Q")
 BUCKET: Final = Struct("<QQ")
 """The bucket header: root page and sequence."""
 LEAF_ELEMENT: Final = Struct("<IIII")
 """The leaf element header: flags, key offset, key size and value size. The value follows the key."""
 BRANCH_ELEMENT: Final = Struct("<IIQ")
 """The branch element header: key offset, key size and child page."""
-META_BYTES: Final = PAGE.size + META_BODY.size + META_SUM.size
+META_BYTES: Final = PAGE.size + META_BODY.size + META_CHECKSUM.size
 
 _FNV_OFFSET: Final = 0xCBF29CE484222325
 _FNV_PRIME: Final = 0x100000001B3
-_MASK: Final = (1 << 64) - 1
+_UINT64_MASK: Final = (1 << 64) - 1
 
 
 class MetaPage(msgspec.Struct, frozen=True):
@@ -67,7 +67,7 @@ class MetaPage(msgspec.Struct, frozen=True):
 
 def fnv1a(data: bytes) -> int:
     """Returns the 64-bit FNV-1a hash, which is the checksum of a meta page."""
-    return reduce(lambda found, byte: (found ^ byte) * _FNV_PRIME & _MASK, data, _FNV_OFFSET)
+    return reduce(lambda found, byte: (found ^ byte) * _FNV_PRIME & _UINT64_MASK, data, _FNV_OFFSET)
 
 
 def encode_meta(page: int, meta: MetaPage) -> bytes:
@@ -75,7 +75,7 @@ def encode_meta(page: int, meta: MetaPage) -> bytes:
     body = META_BODY.pack(
         MAGIC, VERSION, meta.page_bytes, 0, meta.root, 0, meta.freelist, meta.pages, meta.transaction
     )
-    encoded = PAGE.pack(page, META, 0, 0) + body + META_SUM.pack(fnv1a(body))
+    encoded = PAGE.pack(page, META, 0, 0) + body + META_CHECKSUM.pack(fnv1a(body))
     return encoded.ljust(meta.page_bytes, b"\0")
 
 
@@ -91,7 +91,7 @@ def decode_meta(page: bytes) -> MetaPage | str:
         return "it does not have bbolt's magic number"
     if version != VERSION:
         return f"it is of version {version} instead of {VERSION}"
-    if META_SUM.unpack(page[PAGE.size + META_BODY.size : META_BYTES])[0] != fnv1a(body):
+    if META_CHECKSUM.unpack(page[PAGE.size + META_BODY.size : META_BYTES])[0] != fnv1a(body):
         return "its checksum is wrong"
     if page_bytes & (page_bytes - 1) or not MIN_PAGE_BYTES <= page_bytes <= MAX_PAGE_BYTES:
         return f"the page size {page_bytes} is invalid"

@@ -19,13 +19,13 @@ from kube.etcd.backup.bolt.pages import (
     decode_meta,
 )
 
-_META_PLACES: Final = tuple(1 << power for power in range(9, 25))
+_SECOND_META_PAGE_OFFSETS: Final = tuple(1 << power for power in range(9, 25))
 """The possible offsets of the second meta page, one per page size. They are tried if the first meta page is
 invalid.
 """
 _ROOT_PARENT: Final = 1
 """The dummy parent page ID of the root bucket. Page 1 is a meta page, so it is never a real parent."""
-_MISPLACED: Final = "an element is outside of its page, or overlaps another element"
+_BAD_ELEMENT_POSITION_MESSAGE: Final = "an element is outside of its page, or overlaps another element"
 
 
 class CorruptFileError(Exception):
@@ -45,7 +45,7 @@ def read_newest_meta_page(data: memoryview) -> MetaPage:
     """Returns the valid meta page with the higher transaction ID. Raises CorruptFileError."""
     first = _read_meta_page_at(data, 0)
     second: MetaPage | str = "it is not found"
-    places = _META_PLACES if isinstance(first, str) else (first.page_bytes,)
+    places = _SECOND_META_PAGE_OFFSETS if isinstance(first, str) else (first.page_bytes,)
     for place in places:
         found = _read_meta_page_at(data, place)
         if isinstance(found, MetaPage) and found.page_bytes == place:
@@ -157,7 +157,7 @@ class Bucket:
                 middle = begin + key_bytes
                 end = middle + value_bytes
                 if begin < free or end > len(node):
-                    raise CorruptFileError(offset + at, _MISPLACED)
+                    raise CorruptFileError(offset + at, _BAD_ELEMENT_POSITION_MESSAGE)
                 free = end
                 key = bytes(node[begin:middle])
                 if last is not None and key <= last:
@@ -201,7 +201,7 @@ def _read_branch_children(node: memoryview, count: int, offset: int) -> list[tup
     for position, key_bytes, child in BRANCH_ELEMENT.iter_unpack(node[PAGE.size : free]):
         begin = at + position
         if begin < free or begin + key_bytes > len(node):
-            raise CorruptFileError(offset + at, _MISPLACED)
+            raise CorruptFileError(offset + at, _BAD_ELEMENT_POSITION_MESSAGE)
         free = begin + key_bytes
         key = bytes(node[begin : begin + key_bytes])
         if children and key <= last:

@@ -32,7 +32,7 @@ LEAF_BYTES: Final = 4 * PAGE_BYTES
 """The maximum size of a leaf, unless a single element is larger. Leaves span several pages, because single
 pages would waste half their space on 2 KB values.
 """
-STEP: Final = 500
+ELEMENTS_PER_YIELD: Final = 500
 """How many elements ``BulkWriter.assign_pages`` processes before yielding to the caller."""
 _INLINE_BYTES: Final = PAGE_BYTES // 4
 """bbolt's size limit for an inline bucket."""
@@ -135,7 +135,7 @@ class BulkWriter:
             tree = _BTreePageLayout()
             for count, (key_bytes, value_bytes) in enumerate(bucket.iter_key_and_value_sizes(), 1):
                 tree.add(key_bytes, value_bytes)
-                if not count % STEP:
+                if not count % ELEMENTS_PER_YIELD:
                     yield
             inline = tree.inline_bytes <= _INLINE_BYTES
             if not inline:

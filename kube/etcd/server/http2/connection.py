@@ -31,7 +31,7 @@ _MAX_QUEUED_BYTES: Final = 8_388_608
 """The maximum total bytes queued in the streams and in ``output`` before the connection counts as
 congested.
 """
-_IDLE_PING: Final = 7_200.0
+_IDLE_PING_SECONDS: Final = 7_200.0
 """The minimum seconds between pings from a peer that has no open streams."""
 
 
@@ -87,7 +87,7 @@ class Connection:
         self._max_frame = frames.DEFAULT_MAX_FRAME
         self._answered = 0
         self._resets = 0
-        self._last_ping = -_IDLE_PING
+        self._last_ping = -_IDLE_PING_SECONDS
         self._ping_strikes = 0
         self._handlers: dict[int, Callable[[int, int, bytes], None]] = {
             frames.DATA: self._on_data,
@@ -553,7 +553,7 @@ class Connection:
         if flags & frames.ACK:
             return
         strikes, now = self._ping_strikes, self._now()
-        least = self._limits.min_ping_interval if self.streams else _IDLE_PING
+        least = self._limits.min_ping_interval if self.streams else _IDLE_PING_SECONDS
         if now - self._last_ping < least:
             strikes += 1
         self._last_ping = now

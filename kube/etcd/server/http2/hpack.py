@@ -27,7 +27,7 @@ TABLE_SIZE: Final = 4096
 never changes.
 """
 ENTRY_OVERHEAD: Final = 32
-_MEMO: Final = 256
+_DECODED_BLOCK_CACHE_SIZE: Final = 256
 """The number of decoded header blocks to cache."""
 _decode_huffman: Final = memoize(1024)(decode_huffman)
 
@@ -81,7 +81,7 @@ class Decoder:
         self._dynamic: deque[Header] = deque()
         self._size = 0
         self._max_size = TABLE_SIZE
-        self._memo: LruCache[bytes, Headers] = LruCache(_MEMO)
+        self._memo: LruCache[bytes, Headers] = LruCache(_DECODED_BLOCK_CACHE_SIZE)
         """Decoded blocks, valid until the table changes."""
 
     def decode(self, block: bytes) -> Headers:

@@ -10,7 +10,7 @@ from kube.api.types.core_v1 import HostPathVolumeSource, Volume
 from kube.kubelet.config import ExtraMount
 from kube.kubelet.volumes.plugins.interface import MountSource, Run, VolumeSetupContext
 
-_TYPES: Final = {
+_HOST_PATH_TYPE_CHECKS: Final = {
     "Directory": ("-d", "directory"),
     "File": ("-f", "file"),
     "Socket": ("-S", "socket file"),
@@ -18,10 +18,10 @@ _TYPES: Final = {
     "BlockDevice": ("-b", "block device"),
 }
 """Maps each hostPath type to its shell test flag and its name in error messages."""
-_FIND_TYPE: Final = "".join(f'[ {flag} "$1" ] && echo {type_}; ' for type_, (flag, _) in _TYPES.items()) + (
-    '[ -e "$1" ] || echo missing'
-)
-_CREATE: Final = {
+_DETECT_FILE_TYPE_SCRIPT: Final = "".join(
+    f'[ {flag} "$1" ] && echo {type_}; ' for type_, (flag, _) in _HOST_PATH_TYPE_CHECKS.items()
+) + ('[ -e "$1" ] || echo missing')
+_CREATE_SCRIPT_BY_TYPE: Final = {
     "DirectoryOrCreate": '[ -e "$1" ] || mkdir -p -m 755 "$1"',
     "FileOrCreate": '[ -e "$1" ] || { : > "$1"; chmod 644 "$1"; }',
 }
@@ -49,17 +49,17 @@ async def ensure_host_path(source: HostPathVolumeSource, run: Run) -> Path:
     """
     path, type_ = source.path, source.type or ""
     if type_:
-        if type_ in _CREATE:
-            await run("sh", "-ec", _CREATE[type_], "sh", path)
+        if type_ in _CREATE_SCRIPT_BY_TYPE:
+            await run("sh", "-ec", _CREATE_SCRIPT_BY_TYPE[type_], "sh", path)
         wanted = type_.removesuffix("OrCreate")
-        found = (await run("sh", "-c", _FIND_TYPE, "sh", path)).decode().strip()
+        found = (await run("sh", "-c", _DETECT_FILE_TYPE_SCRIPT, "sh", path)).decode().strip()
         if found != wanted:
-            raise ValueError(_type_mismatch_message(path, _TYPES[wanted][1], found))
+            raise ValueError(_type_mismatch_message(path, _HOST_PATH_TYPE_CHECKS[wanted][1], found))
     return Path(path)
 
 
 def _type_mismatch_message(path: str, what: str, found: str) -> str:
-    if found in _TYPES:
+    if found in _HOST_PATH_TYPE_CHECKS:
         return f"hostPath type check failed: {path} is not a {what}, it's a {found}"
     why = "only recognise file, directory, socket, block device and character device"
     if found == "missing":

@@ -19,7 +19,7 @@ from kube.kubelet.volumes.files import DEFAULT_MODE, build_downward_api_files, b
 from kube.kubelet.volumes.pod_certificates import PodCertificateManager
 from kube.kubelet.volumes.trust_bundles import BUNDLE_LIFETIME, get_trust_anchors
 
-_PRIVATE: Final = 0o600
+_OWNER_ONLY_FILE_MODE: Final = 0o600
 
 
 def has_projected_files(volume: Volume) -> bool:
@@ -78,7 +78,7 @@ class ProjectedVolumeBuilder:
             return build_downward_api_files(source.downward_api.items, facts, mode), inf
         owner, context = common_run_as_user(facts.pod), facts.pod.spec.security_context
         is_private = owner is not None or (context is not None and context.fs_group is not None)
-        private = _PRIVATE if is_private else DEFAULT_MODE if mode is None else mode
+        private = _OWNER_ONLY_FILE_MODE if is_private else DEFAULT_MODE if mode is None else mode
         if (bundle := source.cluster_trust_bundle) is not None:
             anchors = await get_trust_anchors(self._client, bundle)
             return {

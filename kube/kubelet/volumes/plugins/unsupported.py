@@ -7,7 +7,7 @@ from msgspec.structs import fields
 from kube.api.helpers.csi_migration import migrated_plugin
 from kube.api.types.core_v1 import PersistentVolumeSpec, Volume
 
-_REMEDY: Final = "use a PVC with the StorageClass standard, a hostPath or an emptyDir"
+_SUPPORTED_VOLUMES_HINT: Final = "use a PVC with the StorageClass standard, a hostPath or an emptyDir"
 
 
 def unsupported_volume_error(volume: Volume | PersistentVolumeSpec) -> ValueError:
@@ -15,7 +15,7 @@ def unsupported_volume_error(volume: Volume | PersistentVolumeSpec) -> ValueErro
     if (served := volume.csi or migrated_plugin(volume)) is not None:
         return ValueError(
             f"driver name {served.driver} not found in the list of registered CSI drivers. "
-            f"This node can't run CSI drivers: {_REMEDY}"
+            f"This node can't run CSI drivers: {_SUPPORTED_VOLUMES_HINT}"
         )
     types = [
         field.encode_name
@@ -23,5 +23,5 @@ def unsupported_volume_error(volume: Volume | PersistentVolumeSpec) -> ValueErro
         if type(getattr(volume, field.name)).__name__.endswith("VolumeSource")
     ]
     return ValueError(
-        f"no volume plugin matched. This node can't mount the type {', '.join(types)}: {_REMEDY}"
+        f"no volume plugin matched. This node can't mount the type {', '.join(types)}: {_SUPPORTED_VOLUMES_HINT}"
     )

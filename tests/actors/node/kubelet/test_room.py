@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from kube.api.types.core_v1 import Container, Pod, ResourceRequirements
-from kube.kubelet.pods.allocation import PENDING_SECONDS
+from kube.kubelet.pods.allocation import PENDING_RESIZE_RETRY_SECONDS
 from tests.simulation.cluster.connection import Conditions
 
 WHOLE = Container(name="web", image="web:1", resources=ResourceRequirements(requests={"cpu": "1"}))
@@ -123,7 +123,9 @@ async def test_room_goes_to_the_most_important_resize_or_else_to_the_oldest(worl
     for name in ("asked-first", "asked-later"):
         await world.client.patch(Pod, name, wanted, subresource="resize")
         await world.until(name, is_deferred)
-        await world.advance(PENDING_SECONDS / 2 + 1)  # so the first one has been tried again at the end
+        await world.advance(
+            PENDING_RESIZE_RETRY_SECONDS / 2 + 1
+        )  # so the first one has been tried again at the end
     await world.client.delete(Pod, "big")
     await world.until(first, lambda pod: not is_deferred(pod))
     assert [is_deferred(await world.pod(name)) for name in ("asked-first", "asked-later")].count(True) == 1

@@ -10,7 +10,13 @@ from cryptography.x509.oid import NameOID
 
 from kube.api.helpers.bootstrap_tokens import NAME_PREFIX
 from kube.api.helpers.bootstrap_tokens import TYPE as JOIN_TOKEN
-from kube.api.helpers.legacy_tokens import ACCOUNT_NAME, SINCE, TRACKING, TRACKING_NAMESPACE, format_date
+from kube.api.helpers.legacy_tokens import (
+    ACCOUNT_NAME,
+    TRACKING_CONFIG_MAP_NAME,
+    TRACKING_NAMESPACE,
+    TRACKING_SINCE_KEY,
+    format_date,
+)
 from kube.api.helpers.legacy_tokens import TYPE as ACCOUNT_TOKEN
 from kube.api.types.certificates_v1 import CertificateSigningRequest
 from kube.api.types.core_v1 import ConfigMap, Secret, ServiceAccount
@@ -42,9 +48,11 @@ async def make_account(users: Users) -> str | None:
         await users.client.delete(ServiceAccount, name, namespace=namespace)
         return "Account deleted"
     since = {
-        "data": {SINCE: format_date(users.cluster.system.clock.now())}
+        "data": {TRACKING_SINCE_KEY: format_date(users.cluster.system.clock.now())}
     }  # an API server with a port writes it
-    await users.ensure(msgspec.convert(_meta(TRACKING, TRACKING_NAMESPACE) | since, ConfigMap))
+    await users.ensure(
+        msgspec.convert(_meta(TRACKING_CONFIG_MAP_NAME, TRACKING_NAMESPACE) | since, ConfigMap)
+    )
     secret = f"{name}-token-{users.chance.suffix()}"
     account = _meta(name, namespace) | {"secrets": [{"name": secret}]}
     await users.client.create(msgspec.convert(account, ServiceAccount))
